@@ -18,6 +18,7 @@ import yaml
 from filelock import FileLock
 
 from lab.claims import history
+from lab.migration import find_prior_claims, store_prior_claims
 from lab.model import EXIT_FAULT, EXIT_OK, Cell, LeftBehind, NodeError, heaviest_code
 from lab.run import Lab, Plan, to_measure
 from lab.stages.contract import Stage
@@ -90,7 +91,7 @@ def measure_here(experiment: bytes, words: list[str]) -> tuple[bytes, str]:
 def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id: str = "") -> int:
     """Store attempts that were measured elsewhere, but not one that is here already; how many there are.
 
-    Whether they count is decided by the claims here.
+    An attempt counts if the claims here are committed and all of them stood when it began.
     """
     count = 0
     for quick in (False, True):
@@ -99,8 +100,15 @@ def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id
             count += 1
             if (attempt.cell, attempt.stage, attempt.started) in known:
                 continue
-            reasons = history.uncountable_reasons(claims, attempt.stage, attempt.cell, attempt.started_unix)
-            store.adopt(attempt, reasons, run_id or attempt.run_id)
+            prior = find_prior_claims(attempt, claims)
+            later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
+            reasons = [
+                f"claim {claim.id} is not known to predate the measurement in this form"
+                for claim in claims.claims
+                if claim.digest in later
+            ]
+            adopted = store.adopt(attempt, [*claims.uncountable_reasons, *reasons], run_id or attempt.run_id)
+            store_prior_claims(adopted, prior)
     return count
 
 

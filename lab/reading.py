@@ -12,6 +12,7 @@ from typing import Any
 
 from lab.claims import history
 from lab.claims.judge import judge
+from lab.migration import find_prior_claims
 from lab.model import Verdict
 from lab.stages import by_name
 from lab.store import Attempt
@@ -25,6 +26,8 @@ class Reading(Attempt):
     view: Mapping[str, Any] | None
     problem: str
     verdicts: tuple[Verdict, ...]
+    claims_assumed: bool = False
+    """Whether nothing shows which claims stood when it began."""
 
 
 def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
@@ -32,7 +35,8 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
 
     But not for a quick run: it never counts, and is for claims that are still being written.
     """
-    later = frozenset() if attempt.quick else history.written_later(claims, attempt.started_unix)
+    prior = None if attempt.quick else find_prior_claims(attempt, claims)
+    later = {claim.id for claim in claims.claims if prior and claim.digest not in prior.digests}
     found = judge(by_name[attempt.stage], attempt.cell, attempt.raw(), claims.claims, later)
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
@@ -40,6 +44,7 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         view=found.view,
         problem=found.problem,
         verdicts=found.verdicts,
+        claims_assumed=bool(prior and prior.assumed and found.verdicts),
     )
 
 

@@ -150,11 +150,11 @@ def collect(stage: Stage, cluster: Cluster, plan: Plan, lab: Lab) -> Reading:
         environment=cluster.environment,
         run_id=plan.run_id,
         quick=quick,
-        uncountable=history.uncountable_reasons(lab.claims, stage.name, cell, time.time()),
+        claim_digests=lab.claims.select_digests(stage.name, cell),
+        uncountable=lab.claims.uncountable_reasons,
+        scratch=lab.logs,
         extra={"seed": plan.seed, "node": cluster.node.id, "side_by_side": min(plan.parallel, len(plan.cells))},
     )
-    for name, text in cluster.texts.items():
-        attempt.save(name, text)
     context = StageContext(
         cluster=cluster,
         experiment=lab.experiment,
@@ -163,14 +163,18 @@ def collect(stage: Stage, cluster: Cluster, plan: Plan, lab: Lab) -> Reading:
         seed=plan.seed,
         progress=lambda text: lab.say(f"{cell.label}: {text}"),
     )
-    try:
-        stage.collect(context)
-    except TransportError:
-        raise
-    except LabError as error:
-        lab.say(f"{cell.label}: {stage.name} failed: {error}")
-        attempt.save(PROBLEM, f"{error}\n")
-    return read(attempt.seal(), lab.claims)
+    with attempt:
+        for name, text in cluster.texts.items():
+            attempt.save(name, text)
+        try:
+            stage.collect(context)
+        except TransportError:
+            lab.say(f"{cell.label}: the incomplete raw output of {stage.name} is in {attempt.path}")
+            raise
+        except LabError as error:
+            lab.say(f"{cell.label}: {stage.name} failed: {error}")
+            attempt.save(PROBLEM, f"{error}\n")
+        return read(attempt.seal(), lab.claims)
 
 
 def stamp(stage: Stage, cell: Cell, plan: Plan, lab: Lab) -> Stamp:

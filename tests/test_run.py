@@ -144,13 +144,7 @@ def notes(tmp_path):
 
 @pytest.fixture
 def lab(tmp_path, notes):
-    committed = ClaimFile(
-        path=ROOT / "CLAIM.md",
-        text="",
-        claims=claims(),
-        state="clean",
-        first_seen={each.digest: 0 for each in claims()},
-    )
+    committed = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=claims(), state="clean")
     return lifecycle.Lab(
         provider=Provider(notes), kubernetes=Kubernetes(), experiment=EXPERIMENT, scripts=SCRIPTS, claims=committed,
         store=Store(tmp_path / "results"), logs=tmp_path / "logs", say=print,
@@ -190,6 +184,8 @@ def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes,
     assert lifecycle.run(plan(replaying("class", happens), replaying("kernel")), lab) == code
     assert notes.read() == ["made", "gone"]
     assert lab.store.attempts() == []
+    assert not list(lab.store.root.rglob("*.partial"))
+    assert list(lab.logs.glob("*/raw/node-facts.txt"))
 
 
 def test_a_signal_in_the_middle_of_a_removal_does_not_stop_it(lab, notes):

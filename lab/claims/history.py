@@ -1,24 +1,25 @@
-"""CLAIM.md on disk and in git: since when each claim has stood there, and why an attempt may not count.
+"""CLAIM.md on disk and in git: whether it is committed, and its earlier revisions.
 
-I/O: runs ``git`` in the folder of CLAIM.md. Only committed text can prove that a claim is older than a measurement,
-and commit times are the committer's own. The CLAIM.md of an installed package is as old as its installation.
+Runs ``git`` in the folder of CLAIM.md. The state decides whether a new attempt counts. Only :mod:`lab.migration` needs
+the revisions.
 """
 
 from __future__ import annotations
 
-import hashlib
+import functools
 import subprocess
-from base64 import urlsafe_b64encode
+import tomllib
 from collections.abc import Mapping
-from dataclasses import dataclass, field
-from datetime import UTC, datetime
-from importlib import metadata
+from dataclasses import dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
-from lab.claims import language as claims
+from lab.claims import language
 from lab.model import Cell, UsageError
 from lab.texts import decoded, read_text
+
+BUNDLED = Path(__file__).parent.parent / "article"
 
 State = Literal["clean", "dirty", "untracked", "no-git"]
 
@@ -31,82 +32,76 @@ _STATE_REASONS: Mapping[State, str] = {
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ClaimFile:
-    """CLAIM.md as it lies on disk.
+    """CLAIM.md as it is on disk.
 
-    ``state`` is about this one file; ``no-git`` also covers a git that is not installed or refuses the folder. An
-    installed file that nobody has changed is as good as a committed one.
-    ``first_seen`` maps the digests of the claims in HEAD to Unix commit times, 0 for those that are
-    older than a history that was cut (``git clone --depth``).
+    ``state`` is about this one file; ``no-git`` also covers a git that is not installed or refuses the folder. The
+    bundled file is ``clean`` without git as long as it has exactly the released claims.
     """
 
     path: Path
     text: str
-    claims: tuple[claims.Claim, ...]
+    claims: tuple[language.Claim, ...]
     state: State
-    first_seen: Mapping[str, int] = field(default_factory=dict)
 
-    def since(self, digest: str) -> int | None:
-        """Unix time of the commit since which a claim with this digest has stood in CLAIM.md without a break.
+    @property
+    def uncountable_reasons(self) -> tuple[str, ...]:
+        """Why an attempt that starts now does not count; empty if it does."""
+        return () if self.state == "clean" else (_STATE_REASONS[self.state],)
 
-        None when HEAD does not hold it. A version in between that lacks it, or cannot be parsed, is a break.
-        """
-        return self.first_seen.get(digest)
+    def select_digests(self, stage: str, cell: Cell) -> frozenset[str]:
+        """The digests of the claims about this stage and cell."""
+        return select_digests(self.claims, stage, cell)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Revision:
+    """CLAIM.md in one commit. It has no claims if the file was absent or invalid."""
+
+    commit: str
+    committed_unix: int
+    claims: tuple[language.Claim, ...]
+
+
+def select_digests(claims: tuple[language.Claim, ...], stage: str, cell: Cell) -> frozenset[str]:
+    """The digests of the claims about this stage and cell."""
+    return frozenset(claim.digest for claim in claims if claim.stage == stage and language.applies(claim, cell))
 
 
 def read(path: Path) -> ClaimFile:
-    """CLAIM.md with its claims and its history; UsageError when it cannot be read or is faulty."""
+    """CLAIM.md with its claims and its state; UsageError if it is unreadable or invalid."""
     text = read_text(path)
-    parsed = claims.parse_claims(text)
-    if installed := installed_at(path):
-        first_seen = dict.fromkeys((claim.digest for claim in parsed), installed)
-        return ClaimFile(path=path, text=text, claims=parsed, state="clean", first_seen=first_seen)
+    claims = language.parse_claims(text)
     state = _state(path)
-    first_seen = _first_seen(path) if state in ("clean", "dirty") else {}
-    return ClaimFile(path=path, text=text, claims=parsed, state=state, first_seen=first_seen)
+    if state in ("untracked", "no-git") and read_released(path).keys() == {claim.digest for claim in claims}:
+        state = "clean"
+    return ClaimFile(path=path, text=text, claims=claims, state=state)
 
 
-def installed_at(path: Path) -> int | None:
-    """Unix time since when this file is here as the package node-lab published it; None for any other file."""
-    try:
-        files = {Path(str(file.locate())): file for file in metadata.files("node-lab") or ()}
-    except metadata.PackageNotFoundError:
-        return None
-    published = files.get(path)
-    if published is None or published.hash is None:
-        return None
-    digest = hashlib.new(published.hash.mode, path.read_bytes()).digest()
-    if urlsafe_b64encode(digest).decode().rstrip("=") != published.hash.value:
-        return None
-    # Installers write this list last.
-    return next(int(file.stat().st_mtime) for file in files if file.name == "RECORD")
+def read_released(path: Path) -> dict[str, datetime]:
+    """For the bundled CLAIM.md, the commit time of every released claim by digest; empty for any other file."""
+    if path.resolve() != (BUNDLED / "CLAIM.md").resolve():
+        return {}
+    return tomllib.loads(read_text(BUNDLED / "claims.toml"))
 
 
-def uncountable_reasons(claim_file: ClaimFile, stage: str, cell: Cell, started_unix: float) -> tuple[str, ...]:
-    """Why an attempt of this stage and cell, started at that Unix time, may not count; empty when it may."""
-    if claim_file.state in ("untracked", "no-git"):
-        return (_STATE_REASONS[claim_file.state],)
-    reasons = [_STATE_REASONS[claim_file.state]] if claim_file.state == "dirty" else []
-    for claim in claim_file.claims:
-        if claim.stage != stage or not claims.applies(claim, cell):
-            continue
-        since = claim_file.since(claim.digest)
-        if since is None:
-            reasons.append(f"claim {claim.id} is not committed in this form")
-        elif since > started_unix:
-            reasons.append(f"claim {claim.id} was committed at {_iso(since)}, after the start at {_iso(started_unix)}")
-    return tuple(reasons)
+def list_revisions(path: Path) -> tuple[Revision, ...]:
+    """The committed revisions of the file, newest first, across renames."""
+    output = _git(path.parent, "rev-parse", "--show-toplevel", "--show-prefix", "HEAD")
+    if output is None:
+        return ()
+    root, prefix, head = output.splitlines()
+    return _walk(Path(root), head, prefix + path.name)
 
 
-def written_later(claim_file: ClaimFile, started_unix: float) -> frozenset[str]:
-    """Claims that did not stand in their present form when something was measured; none where git cannot tell."""
-    if claim_file.state in ("untracked", "no-git"):
-        return frozenset()
-    since = {claim.id: claim_file.since(claim.digest) for claim in claim_file.claims}
-    return frozenset(claim for claim, unix in since.items() if unix is None or unix > started_unix)
+def is_shallow(folder: Path) -> bool:
+    """Whether the folder is in a clone with truncated history."""
+    return (_git(folder, "rev-parse", "--is-shallow-repository") or "").strip() == "true"
 
 
-def _iso(unix: float) -> str:
-    return datetime.fromtimestamp(unix, UTC).isoformat(timespec="seconds")
+def is_in_commit(folder: Path, commit: str, file: Path) -> bool:
+    """Whether a commit of the folder's repository has a file with this content, under any name."""
+    blob = (_git(folder, "hash-object", "--", str(file.resolve())) or "").strip()
+    return bool(blob) and blob in (_git(folder, "ls-tree", "-r", "--full-tree", commit) or "")
 
 
 def _git(folder: Path, *arguments: str) -> str | None:
@@ -117,14 +112,6 @@ def _git(folder: Path, *arguments: str) -> str | None:
     except FileNotFoundError:
         return None
     return decoded(done.stdout, f"git {arguments[0]}") if done.returncode == 0 else None
-
-
-def _committed(path: Path, revision: str) -> str | None:
-    """Text of the file in a revision; None when the revision lacks it, or has something else there."""
-    try:
-        return _git(path.parent, "show", "--no-textconv", f"{revision}:./{path.name}")
-    except UsageError:
-        return None
 
 
 def _state(path: Path) -> State:
@@ -138,33 +125,25 @@ def _state(path: Path) -> State:
     return "dirty" if status else "clean"
 
 
-def _first_seen(path: Path) -> dict[str, int]:
-    """Walks back from HEAD while any claim of HEAD still stands; rev-list is ``git log`` without its settings."""
-    listing = _git(path.parent, "rev-list", "--timestamp", "HEAD", "--", path.name)
-    cut = _cut_at(path.parent)
-    first_seen: dict[str, int] = {}
-    standing: set[str] | None = None
-    for line in (listing or "").splitlines():
-        unix, revision = line.split()
-        digests = _digests(_committed(path, revision))
-        standing = digests if standing is None else standing & digests
-        if not standing:
-            break
-        first_seen.update(dict.fromkeys(standing, 0 if revision in cut else int(unix)))
-    return first_seen
+def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
+    """Uses plumbing: ``git log --follow`` skips merges, follows copies and depends on the user's configuration."""
+    lines = (_git(root, "rev-list", "--timestamp", start, "--", name) or "").splitlines()
+    revisions = tuple(
+        Revision(commit=commit, committed_unix=int(unix), claims=_read_claims(root, commit, name))
+        for unix, commit in map(str.split, lines)
+    )
+    if not revisions:
+        return ()
+    oldest = revisions[-1].commit
+    renames = _git(root, "diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", f"{oldest}^", oldest)
+    columns = (renames or "").split("\0")
+    previous = dict(zip(columns[2::3], columns[1::3], strict=True)).get(name)
+    return revisions + (_walk(root, f"{oldest}^", previous) if previous else ())
 
 
-def _cut_at(folder: Path) -> frozenset[str]:
-    """The commits before which a shallow clone has no history: what they hold is at least as old."""
-    place = folder / (_git(folder, "rev-parse", "--git-path", "shallow") or "shallow").strip()
-    return frozenset(place.read_text().split()) if place.is_file() else frozenset()
-
-
-def _digests(text: str | None) -> set[str]:
-    if text is None:
-        return set()
+@functools.cache
+def _read_claims(root: Path, commit: str, name: str) -> tuple[language.Claim, ...]:
     try:
-        return {claim.digest for claim in claims.parse_claims(text)}
+        return language.parse_claims(_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
     except UsageError:
-        # An unreadable version promised nothing that anybody could check.
-        return set()
+        return ()
