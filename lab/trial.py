@@ -79,13 +79,17 @@ def pods_at(path: str, problems: list[str] | None = None) -> list[Trial]:
     if not os.path.isdir(path):
         return pods_in(read_text(path), "standard input" if path == "-" else path, problems)
 
-    def stop(error: OSError) -> None:
-        raise UsageError(f"{error.filename}: cannot be read: {error.strerror}")
+    def report(error: OSError) -> None:
+        _fail(f"{error.filename}: cannot be read: {error.strerror}", problems)
 
     items: list[Item] = []
-    for file in files_in(path, stop):
+    for file in files_in(path, report):
         if file.lower().endswith((".yaml", ".yml", ".json")):
-            text = read_text(file)
+            try:
+                text = read_text(file)
+            except UsageError as error:
+                _fail(str(error), problems)
+                continue
             # Other programs have files of these kinds, too.
             items += _items(text, file, problems if "containers" in text else [])
     return _pods(items, path, problems)
@@ -115,10 +119,15 @@ def _items(text: str, file: str, problems: list[str] | None) -> Iterator[Item]:
 def _pods(items: Sequence[Item], name: str, problems: list[str] | None) -> list[Trial]:
     """``name`` is that of the file or folder they come from."""
     around = [item.value for item in items if isinstance(item.value, dict) and item.value.get("kind") in NAMESPACED]
-    # A patch has no containers: they are in what it is laid over.
-    found = [(item.file, each) for item in items for each in search(item) if isinstance(each, PodSpec)]
+    sites: list[tuple[str, PodSpec]] = []
+    for item in items:
+        try:
+            sites += [(item.file, site) for site in search(item) if isinstance(site, PodSpec)]
+        except UsageError as error:
+            _fail(f"{item.file}: {error}", problems)
     trials: list[Trial] = []
-    for file, site in found:
+    for file, site in sites:
+        # A patch has no containers: they are in what it is laid over.
         if "containers" not in site.spec:
             continue
         if problem := _malformed(site.spec):

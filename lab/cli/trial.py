@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import shlex
 import tempfile
 from collections.abc import Sequence
@@ -56,10 +57,18 @@ def try_pod(
     from lab.rules.written import miswritten
     from lab.trial import pods_at
 
+    cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
+    node_flags = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
+    node_flags["--artifacts"] = artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", ""))
+    if unused := ", ".join(flag for flag, value in (node_flags if live else cluster_flags).items() if value):
+        raise UsageError(
+            f"--live asks your cluster and starts no node: remove {unused}"
+            if live
+            else f"only --live uses your cluster: add it, or remove {unused}"
+        )
     trials = pods_at(manifest)
     if live:
-        given = {"namespace": namespace, "context": context, "kubeconfig": kubeconfig}
-        return _ask_cluster(trials, [f"--{name}={value}" for name, value in given.items() if value])
+        return _ask_cluster(trials, [f"{flag}={value}" for flag, value in cluster_flags.items() if value])
     # No node has to boot for these.
     for trial in trials:
         if refused := "; ".join(miswritten(trial.spec)):
@@ -184,7 +193,7 @@ def _show_cpu(trials: Sequence[Trial], attempts: Sequence[Reading]) -> int:
     views = [(attempt.view or {}).get("pods", {}) for attempt in attempts]
     cores = {each.name: [view.get(each.name, {}).get("cores") for view in views] for each in trials}
     rows = [
-        [each.title, *("not measured" if seen is None else f"{seen:.2f} cores" for seen in cores[each.name])]
+        [printable(each.title), *("not measured" if seen is None else f"{seen:.2f} cores" for seen in cores[each.name])]
         for each in trials
     ]
     console.show_table(["CPU next to a busy neighbour", *(each.cell.version for each in attempts)], rows)
@@ -259,15 +268,21 @@ spec:
 """
 
 
-def new(folder: Annotated[Path, typer.Argument(help="Must not exist yet.")]) -> None:
+def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one without an experiment.")]) -> None:
     """Make an experiment of your own: a claim and a pod, which run as they are."""
+    for path in (folder / "CLAIM.md", folder / "manifests"):
+        if os.path.lexists(path):
+            raise UsageError(f"{path} already exists: name a new folder")
     try:
         (folder / "manifests").mkdir(parents=True)
-        (folder / "CLAIM.md").open("x").write(NEW_CLAIMS)
-    except FileExistsError:
-        raise UsageError(f"{folder} is there already: name a new folder") from None
-    (folder / "manifests" / "web.yaml").write_text(NEW_POD)
-    (folder / ".gitattributes").write_text(NEW_ATTRIBUTES)
+    except OSError as error:
+        raise UsageError(f"cannot create an experiment in {folder}: {error.strerror}; name another folder") from None
+    for name, text in {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}.items():
+        try:
+            with (folder / name).open("x", encoding="utf-8") as file:
+                file.write(text)
+        except FileExistsError:
+            console.show_line(f"{folder / name} already exists and was not changed. Add these lines to it:\n{text}")
     console.show(f"{folder}/CLAIM.md says what you expect, {folder}/manifests/web.yaml is the pod.")
     command = shlex.join(["lab", "run", str(folder), "--quick", "--versions", "1.36,1.37"])
     console.show(f"Try it: {command}. Commit CLAIM.md before a run that counts.")

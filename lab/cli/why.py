@@ -92,6 +92,7 @@ def _answered(trial: Trial, minors: Sequence[int], memory: int) -> tuple[list[An
 
 
 def _show(trial: Trial, answers: Sequence[Answer], *, details: bool) -> None:
+    from lab.scan.podspecs import mapping_in
     from lab.why import is_completed, versions_text
 
     groups = [list(group) for _, group in groupby(answers, key=lambda each: (each.refused, each.reason))]
@@ -107,7 +108,7 @@ def _show(trial: Trial, answers: Sequence[Answer], *, details: bool) -> None:
         console.show(f"{each.reason.qos}{where}, because {printable(_listed(parts))}.")
         for line in _ways(each, details=details):
             console.show(printable(line))
-    names = [str(each.get("metadata", {}).get("name")) for each in trial.limit_ranges]
+    names = [str(mapping_in(each, "metadata").get("name")) for each in trial.limit_ranges]
     if names and is_completed(trial):
         console.show(f"Completed by LimitRange {printable(', '.join(names))}.", "dim")
     taken = [each for each in answers if not each.refused]
