@@ -12,16 +12,17 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import Any, cast
 
+from lab.markdown import escape, table
 from lab.model import JSON, Cell, Gate, UsageError
 from lab.report.finding import SIGNS, Finding, value_text
+from lab.report.frames import list_values
 from lab.report.selection import cell_order
-from lab.report.summary import table
 from lab.texts import read_text
 
 SLIGHT = 0.1
-"""Numbers that differ by a smaller part are counted, not listed; so are those whose repetitions overlap."""
+"""Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
 
 Point = float | int | str
 Key = tuple[str, str, str]
@@ -147,28 +148,30 @@ def _named(wanted: str, cells: Sequence[Cell]) -> list[Cell]:
 
 def _stored(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
     inputs = dict(finding.group.facts)
-    found: dict[str, tuple[dict[Key, list[Point]], dict[Key, str]]] = {cell.name: ({}, {}) for cell in cells}
-    comparisons = [finding.group.comparisons[name] for name in finding.stages if name in finding.group.comparisons]
-    for attempt in [attempt for comparison in comparisons for attempt in comparison.attempts]:
-        if attempt.cell.name in found and attempt.observation is not None:
-            points, units = found[attempt.cell.name]
-            stamp = attempt.stamp.inputs
-            inputs |= {f"{attempt.stage} {name.removeprefix('param/')}": str(value) for name, value in stamp.items()}
-            values = finding.stages[attempt.stage].values(attempt.observation)
-            if any(value.unit == "s" for value in values):
-                # Two nodes on one machine take longer for everything. Older attempts do not say how many there were.
-                count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
-                inputs[f"{attempt.stage}: nodes side by side"] = str(count)
-            for value in values:
-                key = (attempt.stage, value.pod, value.quantity)
-                units[key] = value.unit or units.get(key, "")
-                if value.value is not None:
-                    points.setdefault(key, []).append(value.value)
-    effects = {cell.name: {row.label: row.texts[0] for row in finding.effects([cell])} for cell in cells}
-    measured = [
-        Measured(cell=cell, points=found[cell.name][0], units=found[cell.name][1], effects=effects[cell.name])
-        for cell in cells
+    names = {cell.name for cell in cells}
+    comparisons = [finding.group.comparisons[stage] for stage in finding.stages if stage in finding.group.comparisons]
+    attempts = [
+        attempt
+        for comparison in comparisons
+        for attempt in comparison.attempts
+        if attempt.cell.name in names and attempt.observation is not None
     ]
+    values = list_values(attempts, finding.stages)
+    for attempt in attempts:
+        stamp = attempt.stamp.inputs
+        inputs |= {f"{attempt.stage} {key.removeprefix('param/')}": str(value) for key, value in stamp.items()}
+        if attempt.stage in set(values.stage[values.unit == "s"]):
+            # Two nodes on one machine take longer for everything. Older attempts do not say how many there were.
+            count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
+            inputs[f"{attempt.stage}: nodes side by side"] = str(count)
+    measured = []
+    for cell in cells:
+        rows = values[(values.cell == cell.name) & values.value.notna()]
+        groups = rows.groupby(["stage", "pod", "quantity"], sort=False)
+        points = cast(dict[Key, list[Point]], groups["value"].agg(list).to_dict())
+        units = cast(dict[Key, str], groups["unit"].max().to_dict())
+        effects = {row.label: row.texts[0] for row in finding.effects([cell])}
+        measured.append(Measured(cell=cell, points=points, units=units, effects=effects))
     return Side(name=name, cells=measured, inputs=inputs)
 
 
@@ -225,7 +228,7 @@ def compare(a: Side, b: Side) -> Diff:
         effects += [(name, label, one.effects[name], other.effects[name]) for name in shared]
     order = {key: place for place, key in enumerate(key for one in (*a.cells, *b.cells) for key in one.points)}
     rows = [
-        Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=change(old, new, unit))
+        Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=change(old, new, key, unit))
         for (key, unit, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
     ]
     return Diff(a=a, b=b, effects=effects, rows=rows)
@@ -235,18 +238,25 @@ def _kind(cell: Cell) -> tuple[int, tuple[str, ...]]:
     return cell.minor, cell.changes
 
 
-def change(a: Sequence[Point], b: Sequence[Point], unit: str = "") -> str:
+def change(a: Sequence[Point], b: Sequence[Point], key: Key, unit: str = "") -> str:
     """How much two sets of points differ. No test is made of it: few repetitions on different nodes allow none."""
     if set(a) == set(b):
         return "same"
     one, other = _numbers(a), _numbers(b)
-    if not one or not other:
+    if not _is_sampled(key) or not one or not other:
         return "changed"
     overlap = len(one) > 1 and len(other) > 1 and max(min(one), min(other)) <= min(max(one), max(other))
     middles = median(one), median(other)
     is_near = abs(middles[0] - middles[1]) < SLIGHT * max(map(abs, middles))
     is_chance = unit == "s" and min(len(one), len(other)) == 1
     return "slight" if overlap or is_near or is_chance else "changed"
+
+
+def _is_sampled(key: Key) -> bool:
+    """Whether a quantity varies between runs. All others are exact settings, where any difference is a change."""
+    stage, _, quantity = key
+    # oom_score follows the memory usage of the process.
+    return stage in ("cpu", "eviction", "eviction-priority") or "oom_score" in quantity.split()
 
 
 def _numbers(points: Iterable[Point]) -> list[float]:
@@ -265,9 +275,9 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
         for label, version, old, new in diff.effects
         if old != new
     ]
-    blocks = [f"## {diff.sentence()}", _table(diff, ["What happens"], effects)]
+    blocks = [f"## {escape(diff.sentence())}", _table(diff, ["What happens"], effects)]
     if diff.inputs():
-        blocks.append(f"A difference may also come from what went in: {', '.join(diff.inputs())}.")
+        blocks.append(f"A difference may also come from what went in: {escape(', '.join(diff.inputs()))}.")
     changed: dict[str, list[list[str]]] = {}
     for row in diff.rows:
         if row.change == "changed":
@@ -275,10 +285,10 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
             words = [labels.get(pod, pod) or "node", quantity, ", ".join(row.versions)]
             changed.setdefault(stage, []).append([*words, points_text(row.a, row.unit), points_text(row.b, row.unit)])
     for stage, rows in changed.items():
-        blocks += [f"### {stage}", _table(diff, ["Pod", "What"], rows)]
+        blocks += [f"### {escape(stage)}", _table(diff, ["Pod", "What"], rows)]
     blocks.append(
-        f"{diff.count('same')} values are the same; {diff.count('slight')} differ by less than {SLIGHT:.0%} or no more "
-        "than their repetitions do."
+        f"{diff.count('same')} values are the same; {diff.count('slight')} measurements differ by "
+        f"less than {SLIGHT:.0%} or no more than their repetitions do."
     )
     return "\n\n".join(filter(None, blocks)) + "\n"
 

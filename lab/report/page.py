@@ -14,9 +14,11 @@ import jinja2
 from markdown_it import MarkdownIt
 from markupsafe import Markup
 
+from lab import markdown
 from lab.report import notes as notes_md
 from lab.report import pictures, summary
 from lab.report.finding import Finding, value_text
+from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
 from lab.store import Attempt
 
@@ -84,7 +86,8 @@ def of_markdown(title: str, text: str) -> str:
 
 
 def _document(title: str, body: str) -> str:
-    return _templates().get_template("document.html.j2").render(title=title.replace("`", ""), body=Markup(body))
+    template = _templates().get_template("document.html.j2")
+    return markdown.escape_controls(template.render(title=title.replace("`", ""), body=Markup(body)))
 
 
 def _templates() -> jinja2.Environment:
@@ -92,16 +95,21 @@ def _templates() -> jinja2.Environment:
         loader=jinja2.PackageLoader("lab.report", "."), autoescape=True, trim_blocks=True, lstrip_blocks=True
     )
     templates.filters["prose"] = lambda text: Markup(MARKDOWN.renderInline(text.translate(SIGNS)))
+    templates.filters["literal"] = markdown.escape
     return templates
 
 
 def values_table(finding: Finding, comparison: Comparison, raw: RawLines) -> list[tuple[str, str, list[list[Cell]]]]:
     """Pod, quantity, and for each version the values of all repetitions."""
-    stage = finding.stages[comparison.stage]
-    rows: dict[tuple[str, str], list[list[Cell]]] = {}
-    for column, attempt in enumerate(comparison.attempts):
-        for value in [] if attempt.observation is None else stage.values(attempt.observation):
-            row = rows.setdefault((value.pod, value.quantity), [[] for _ in comparison.attempts])
-            anchor = raw.anchor(attempt, value.source)
-            row[column].append(Cell(text=value_text(value.value), unit=value.unit, anchor=anchor))
-    return [(finding.labels.get(pod, pod), quantity, cells) for (pod, quantity), cells in rows.items()]
+    attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
+    values = list_values(comparison.attempts, finding.stages)
+    entries = [
+        Cell(text=value_text(row["value"]), unit=row["unit"], anchor=raw.anchor(attempts[row["cell"]], row["source"]))
+        for row in values.to_dict("records")
+    ]
+    table = []
+    for key, rows in values.groupby(["pod", "quantity"], sort=False):
+        pod, quantity = map(str, key)
+        columns = [[entries[index] for index in rows.index[rows.cell == cell]] for cell in attempts]
+        table.append((finding.labels.get(pod, pod), quantity, columns))
+    return table

@@ -5,11 +5,11 @@ from __future__ import annotations
 import html
 from collections.abc import Iterable, Sequence
 
-from tabulate import tabulate
-
+from lab.markdown import bullets, escape, escape_controls, table
 from lab.model import Cell, Outcome
 from lab.report import notes as notes_md
 from lab.report.finding import NOTHING, SIGNS, Finding
+from lab.report.frames import summarize_stage, to_table
 from lab.report.selection import Comparison, Selection, facts_of, name_of
 
 WORDS = {
@@ -38,10 +38,10 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         inside = [*opening(other, "###"), *details(other)]
         blocks.append(fold(f"{other.where()}: not to be compared with the results above", inside))
     if hidden := left_out(selection):
-        blocks.append(fold("Attempts that are not shown", ["\n".join(f"- {line}" for line in hidden)]))
+        blocks.append(fold("Attempts that are not shown", [bullets(hidden)]))
     if rest := notes_md.other(notes):
         blocks.append(fold("Notes", [rest]))
-    return "\n\n".join(blocks) + "\n"
+    return escape_controls("\n\n".join(blocks)) + "\n"
 
 
 def opening(finding: Finding, level: str = "#") -> list[str]:
@@ -52,8 +52,8 @@ def opening(finding: Finding, level: str = "#") -> list[str]:
     blocks.append(table(*effects_table(finding, cells)) or table(*claims_table(finding)))
     if finding.claims and (failures(finding) or not finding.effects(cells)):
         blocks.append(f"**{finding.count()}.**")
-    blocks.append("\n".join(f"- {text}" for text in failures(finding)))
-    blocks.append(f"{finding.where()}.")
+    blocks.append(bullets(failures(finding)))
+    blocks.append(f"{escape(finding.where())}.")
     return [block for block in blocks if block]
 
 
@@ -77,7 +77,7 @@ def details(finding: Finding) -> list[str]:
     if finding.plain_cells and finding.gated_cells:
         blocks.append(fold("With feature gates changed", [table(*effects_table(finding, finding.gated_cells))]))
     if finding.claims:
-        missed = "\n".join(f"- {text}" for text in misses(finding))
+        missed = bullets(misses(finding))
         claims = [HOW_TO_READ, table(*claims_table(finding)), missed]
         blocks.append(fold(finding.count(), [text for text in claims if text]))
     headlines = finding.other_headlines()
@@ -85,9 +85,9 @@ def details(finding: Finding) -> list[str]:
         if name in finding.group.comparisons:
             comparison = finding.group.comparisons[name]
             said = [prose(headlines.get(name, [])), table(*stage_table(finding, comparison))]
-            said.append("\n".join(f"- {note}" for note in notes_of(finding, comparison)))
+            said.append(bullets(notes_of(finding, comparison)))
             blocks.append(fold(stage.title, [text for text in said if text]))
-    origin = [table(*origin_table(finding)), "\n".join(f"- {fact}" for fact in facts(finding))]
+    origin = [table(*origin_table(finding)), bullets(facts(finding))]
     blocks.append(fold("Where the numbers come from", origin))
     return blocks
 
@@ -98,13 +98,6 @@ def fold(title: str, blocks: Iterable[str]) -> str:
 
 
 Table = tuple[list[str], list[list[str]]]
-
-
-def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
-    """A Markdown table; "" without rows."""
-    cells = [[one_line(text).replace("|", "\\|") for text in row] for row in rows]
-    heads = [text.replace("|", "\\|") for text in columns]
-    return tabulate(cells, heads, tablefmt="pipe", disable_numparse=True) if rows else ""
 
 
 def prose(sentences: Iterable[str]) -> str:
@@ -141,17 +134,7 @@ def claims_table(finding: Finding) -> Table:
 def stage_table(finding: Finding, comparison: Comparison) -> Table:
     """Versions as rows, the stage's own columns. A row without an observation says why there is none."""
     stage = finding.stages[comparison.stage]
-    rows = [
-        {"problem": one_line(attempt.problem)}
-        if attempt.observation is None
-        else stage.row(attempt.observation, finding.labels)
-        for attempt in comparison.attempts
-    ]
-    columns = list(dict.fromkeys(name for row in rows for name in row))
-    return ["Version", *columns], [
-        [attempt.cell.label, *(row.get(name, NOTHING) for name in columns)]
-        for attempt, row in zip(comparison.attempts, rows, strict=True)
-    ]
+    return to_table(summarize_stage(stage, comparison.attempts, finding.labels), "Version")
 
 
 def notes_of(finding: Finding, comparison: Comparison) -> list[str]:

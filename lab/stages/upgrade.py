@@ -8,6 +8,7 @@ from dataclasses import replace
 from typing import Any
 
 from lab.manifests import Experiment
+from lab.markdown import escape, table
 from lab.model import Cell
 from lab.stages.contract import Labels
 from lab.stages.steps_seen import PodAfter, StepsSeen
@@ -61,7 +62,8 @@ def upgrade_table(seen: StepsSeen | None, labels: Labels) -> str:
         return look.pods if look and not steps[name].problem else {}
 
     old = {name: pod.life for name, pod in pods_after("start").items()}
-    lines = [["after", *(labels.get(name, name) for name in old), "created then"]]
+    header = ["after", *(labels.get(name, name) for name in old), "created then"]
+    rows = []
     replaced: dict[str, list[str]] = {}
     for name in ["start", *halves]:
         # Of the two looks after a half step the later one: a static pod has started again by then.
@@ -75,12 +77,11 @@ def upgrade_table(seen: StepsSeen | None, labels: Labels) -> str:
                 replaced.setdefault(labels.get(pod, pod), []).append(title)
             old[pod] = pods[pod].life
         states = [pods[pod].state if pod in pods else "not known" for pod in old]
-        lines.append([title, *states, "; ".join(new) or "-"])
-    lines.insert(1, ["---"] * len(lines[0]))
-    table = "".join(f"| {' | '.join(text.replace('|', chr(92) + '|') for text in line)} |\n" for line in lines)
+        rows.append([title, *states, "; ".join(new) or "-"])
     restarts = "; ".join(f"{pod} after {', '.join(titles)}" for pod, titles in replaced.items())
     programs = dict.fromkeys(program for step in steps.values() if step.look for program in step.look.programs)
-    return f"{table}\nStarted anew: {restarts or 'none of the pods'}.\nPrograms (sha256): {', '.join(programs)}.\n"
+    notes = [f"Started anew: {restarts or 'none of the pods'}.", f"Programs (sha256): {', '.join(programs)}."]
+    return "\n".join([table(header, rows), "", *map(escape, notes), ""])
 
 
 def _title(upgrade: Mapping[str, str]) -> str:
