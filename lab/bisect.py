@@ -1,4 +1,4 @@
-"""The release that changed the answer, by halves. Pure but for the lists of releases."""
+"""Binary search for the release where a verdict changes."""
 
 from __future__ import annotations
 
@@ -53,6 +53,11 @@ def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> Change |
         outcomes=(first, last),
         between=tuple(releases[place] for place in range(low + 1, high)),
     )
+
+
+def count_steps(releases: int) -> int:
+    """Return how many of these releases :func:`search` judges at most, if no verdict is UNKNOWN."""
+    return 2 + (releases - 2).bit_length()
 
 
 def releases_between(first: str, last: str, artifacts: Path | None) -> tuple[list[str], str]:

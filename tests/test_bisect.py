@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from lab.bisect import releases_between, search
+from lab.bisect import count_steps, releases_between, search
 from lab.model import Outcome, UsageError
 
 RELEASES = [f"v1.35.{patch}" for patch in range(16)]
@@ -22,7 +22,7 @@ def test_the_change_is_found_in_few_steps(changed):
     change = search(RELEASES, judge)
 
     assert (change.before, change.after) == (RELEASES[changed - 1], RELEASES[changed])
-    assert len(asked) == len(set(asked)) <= 6
+    assert len(asked) == len(set(asked)) <= count_steps(len(RELEASES)) == 6
 
 
 def test_what_cannot_be_judged_is_passed_over_and_named():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -11,12 +12,12 @@ import typer
 from lab.cli import console
 from lab.cli.provider_options import NodeWords, with_provider_options
 from lab.cli.results import ResultsOption, write_summary
-from lab.model import EXIT_OK, NodeError, Outcome, UsageError
-from lab.signals import interrupt_on_signal
+from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan, measure, read_results
+from lab.model import EXIT_OK, Cell, Outcome, UsageError
 
 if TYPE_CHECKING:
     from lab.claims.language import Claim
-    from lab.manifests import Experiment
+    from lab.run import Lab, Plan
 
 
 @with_provider_options
@@ -28,21 +29,23 @@ def bisect(
     nodes: NodeWords,
     claim: Annotated[str | None, typer.Option("--claim", help="Which claim (default: the only one).")] = None,
     quick: Annotated[bool, typer.Option("--quick", help="Quick tries, which never count.")] = False,
+    max_cost: MaxCostOption = None,
     results: ResultsOption = None,
     artifacts: Annotated[
         Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Only releases in this folder.")
     ] = None,
     as_json: console.JsonOption = False,
 ) -> int:
-    """Find the first release on which a claim has another verdict, by halves.
+    """Binary-search for the release where the verdict of a claim changes.
 
     Each step is a run like any other: what a stored result answers is not measured again.
+
+    Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
     """
     from lab.bisect import links, releases_between, search
     from lab.claims import history
     from lab.cli.setup import make_cells
     from lab.manifests import Experiment
-    from lab.store import Store
 
     experiment = Experiment.find(folder)
     chosen = _claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
@@ -50,14 +53,13 @@ def bisect(
     releases, origin = releases_between(ends[0].version, ends[-1].version, artifacts)
     console.say(f"{len(releases)} releases, by {origin}: {', '.join(releases)}")
 
-    def judge(release: str) -> Outcome:
-        outcome = _measured(experiment, chosen, release, nodes, quick=quick, results=results, artifacts=artifacts)
-        console.say(f"{release}: {outcome.value}")
-        return outcome
-
-    change = search(releases, judge)
+    flags = Flags(folder=folder, versions=releases, stages=[chosen.stage], quick=quick, missing=True, parallel=1)
+    plan, lab = make_plan(replace(flags, results=results, artifacts=artifacts), nodes)
+    judge = _prepare(chosen, plan, lab, nodes, max_cost)
+    cells = dict(zip(releases, plan.cells, strict=True))
+    change = search(releases, lambda release: judge(cells[release]))
     if not quick:
-        write_summary(experiment, Store(results or experiment.results))
+        write_summary(experiment, lab.store)
     if as_json:
         found = None if change is None else {"before": change.before, "after": change.after, "between": change.between}
         console.show_json({"claim": chosen.id, "releases": releases, "change": found})
@@ -84,32 +86,41 @@ def _claim(claims: tuple[Claim, ...], wanted: str | None) -> Claim:
     return found[0]
 
 
-def _measured(
-    experiment: Experiment,
-    claim: Claim,
-    release: str,
-    nodes: NodeWords,
-    *,
-    quick: bool,
-    results: Path | None,
-    artifacts: Path | None,
-) -> Outcome:
-    """The claim's verdict on one release: by the newest stored result, which is measured where there is none."""
-    from lab import run as lifecycle
+def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: float | None) -> Callable[[Cell], Outcome]:
+    """Validate the search and print its estimate; return the function that judges the claim on one release."""
+    from lab.bisect import count_steps
     from lab.claims.language import applies
-    from lab.cli.run import Flags, make_plan
-    from lab.reading import read
+    from lab.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
+    from lab.run import new_run_id
 
-    flags = Flags(folder=experiment.folder, versions=[release], stages=[claim.stage], quick=quick, missing=True)
-    plan, lab = make_plan(replace(flags, results=results, artifacts=artifacts), nodes)
-    if not applies(claim, plan.cells[0]):
-        raise UsageError(f"claim {claim.id} is not made for {release}: its `when` must hold on every release")
-    if lab.claims.state != "clean" and not quick:
-        raise UsageError(f"{lab.claims.path} is not committed: commit it, or use --quick")
-    with interrupt_on_signal():
-        code = lifecycle.run(plan, lab)
-    found = lab.store.attempts(quick=quick, cell=plan.cells[0], stage=claim.stage)
-    if not found:
-        raise NodeError(f"{release} could not be measured (exit code {code}); see above")
-    newest = read(max(found, key=lambda attempt: attempt.started), lab.claims)
-    return next(verdict.outcome for verdict in newest.verdicts if verdict.claim == claim.id)
+    validate(plan, lab)
+    for cell in plan.cells:
+        if not applies(claim, cell):
+            raise UsageError(f"claim {claim.id} does not apply to {cell.label}: its `when` must hold on every release")
+    if uncommitted := explain_uncommitted(plan, lab):
+        raise UsageError(uncommitted)
+    reusable = find_reusable(plan, lab)
+    longest = replace(plan, cells=drop_measured(plan, reusable).cells[: count_steps(len(plan.cells))])
+    cost = estimate(longest, lab)
+    for line in [*describe_rental(cost, nodes), f"Up to {describe_cost(longest, lab, cost)}"]:
+        console.say(line)
+    check_cost(cost, max_cost)
+    measured: list[Cell] = []
+
+    def judge(cell: Cell) -> Outcome:
+        reused = [attempt for attempt in reusable if attempt.cell == cell]
+        step = drop_measured(replace(plan, run_id=new_run_id(), cells=(cell,)), reused)
+        if step.cells:
+            # Every UNKNOWN verdict adds a step that the first estimate does not cover.
+            measured.append(cell)
+            total = estimate(replace(plan, cells=tuple(measured), only_missing=False), lab)
+            check_cost(total, max_cost, f"stopped before {cell.label}")
+        if code := measure(step, lab):
+            console.complain(f"the search stopped at {cell.label}; see above")
+            raise typer.Exit(code)
+        [reading] = read_results(step, lab, reused)
+        outcome = next(verdict.outcome for verdict in reading.verdicts if verdict.claim == claim.id)
+        console.say(f"{cell.label}: {outcome.value}")
+        return outcome
+
+    return judge

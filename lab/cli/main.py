@@ -5,12 +5,15 @@ The commands' modules import what measuring needs inside their functions: `lab s
 
 from __future__ import annotations
 
+import ast
 import io
-import logging
+import os
 import signal
 import sys
 import traceback
+from functools import cache
 from importlib import import_module
+from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -18,6 +21,7 @@ from typer.exceptions import TyperException
 
 from lab import __version__
 from lab.cli import console, earlier
+from lab.cli.setup import VerboseOption, set_verbose
 from lab.model import EXIT_FAULT, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
 
 COMMANDS = {
@@ -36,7 +40,7 @@ COMMANDS = {
 
 
 def program(verb: str = "") -> typer.Typer:
-    """What is to be called: the command ``verb`` alone, as loading all takes longer than an answer, else all."""
+    """Build the application. Only the subcommand ``verb`` is imported, or all of them for shell completion."""
     app = typer.Typer(
         name="lab",
         no_args_is_help=True,
@@ -45,16 +49,27 @@ def program(verb: str = "") -> typer.Typer:
     )
     app.callback()(options)
     is_known = any(verb in commands for commands in COMMANDS.values())
+    is_completion = any(name.startswith("_") and name.endswith("_COMPLETE") for name in os.environ)
     for panel, commands in COMMANDS.items():
         for name, place in commands.items():
             if is_known and name != verb:
                 continue
             module, _, function = place.partition(":")
+            if not is_known and not is_completion:
+                app.command(name, rich_help_panel=panel, help=_read_docstrings(module)[function])(lambda: None)
+                continue
             # What follows a node's name is for the command there: `lab ssh NODE df -h`.
             settings = {"allow_interspersed_args": name != "ssh"}
             command = getattr(import_module(f"lab.cli.{module}"), function)
             app.command(name, rich_help_panel=panel, context_settings=settings)(command)
     return app
+
+
+@cache
+def _read_docstrings(module: str) -> dict[str, str | None]:
+    """Read the docstrings of a module's functions for the list of subcommands, without paying for its imports."""
+    tree = ast.parse(Path(__file__).with_name(f"{module}.py").read_bytes())
+    return {node.name: ast.get_docstring(node) for node in tree.body if isinstance(node, ast.FunctionDef)}
 
 
 def _version(asked: bool) -> None:
@@ -64,15 +79,14 @@ def _version(asked: bool) -> None:
 
 
 def options(
-    verbose: Annotated[bool, typer.Option("--verbose", "-v", help="Log every command, ready to paste.")] = False,
+    verbose: VerboseOption = False,
     version: Annotated[
         bool, typer.Option("--version", "-V", callback=_version, is_eager=True, help="Print the version and stop.")
     ] = False,
 ) -> None:
     """What does Kubernetes version X really do to this pod? Answers with evidence from a real node."""
     del version
-    logging.basicConfig(level=logging.ERROR, format="%(asctime)s %(message)s")
-    logging.getLogger("lab").setLevel(logging.DEBUG if verbose else logging.ERROR)
+    set_verbose(verbose)
 
 
 def start() -> None:

@@ -41,9 +41,15 @@ class NodeWords:
         return chosen
 
     def options(self, chosen: type[Provider], **wanted: Any) -> NodeOptions:
-        """The options of a provider: what the experiment wants, and what was given for it."""
-        own = {field.name for field in fields(chosen.options)}
-        return chosen.options(**wanted, **{name: value for name, value in self.given.items() if name in own})
+        """Combine what the experiment wants with the given flags; UsageError for a flag of another provider."""
+        for name in self.given:
+            if name not in _flags(chosen.options):
+                owner = next(other for other in PROVIDERS if name in _flags(provider_named(other).options))
+                raise UsageError(
+                    f"--{name.replace('_', '-')} has no effect with provider {chosen.name}: "
+                    f"remove it, or use --provider {owner}"
+                )
+        return chosen.options(**wanted, **self.given)
 
 
 def with_provider_options(command: Callable[..., Returned]) -> Callable[..., Returned]:

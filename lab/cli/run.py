@@ -6,8 +6,6 @@ import inspect
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, fields, replace
-from datetime import datetime
-from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Literal, get_type_hints
 
@@ -16,17 +14,30 @@ import typer
 from lab.cli import console
 from lab.cli.provider_options import NodeWords, with_provider_options
 from lab.cli.results import FolderArgument, JunitOption, ResultsOption, upgrade_text, verdicts_of, write_summary
-from lab.cli.setup import Distro, cache_folder, make_cells, make_lab, room_for_nodes
-from lab.model import EXIT_OK, UsageError, exit_code_of, heaviest_code
+from lab.cli.setup import (
+    Distro,
+    VerboseOption,
+    cache_folder,
+    is_verbose,
+    make_cells,
+    make_lab,
+    room_for_nodes,
+    set_verbose,
+)
+from lab.model import EXIT_OK, ResultsError, UsageError, exit_code_of, heaviest_code
 from lab.signals import interrupt_on_signal
 
 if TYPE_CHECKING:
-    from lab.claims.language import Claim
     from lab.manifests import Experiment
+    from lab.plan import Estimate
     from lab.reading import Reading
+    from lab.report.finding import Finding
     from lab.run import Lab, Plan
+    from lab.store import Attempt
 
-CPUS, MEMORY_MIB = 2, 4096
+MaxCostOption = Annotated[
+    float | None, typer.Option("--max-cost", help="Start nothing that is expected to cost more US dollars.")
+]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -42,7 +53,7 @@ class Flags:
         list[str] | None, typer.Option("--stages", "--stage", help="class,kernel,quota,cpu,eviction … (default: all).")
     ] = None
     gate: Annotated[
-        list[str] | None, typer.Option("--gate", help="NAME=false or NAME=false@kubelet, for every version.")
+        list[str] | None, typer.Option("--gate", help="NAME=false or NAME=false@kubelet, for every version and leg.")
     ] = None
     gate_leg: Annotated[
         list[str] | None,
@@ -69,9 +80,7 @@ class Flags:
     distro: Annotated[
         Distro | None, typer.Option("--distro", help="Upstream Kubernetes (local nodes only), or k3s.")
     ] = None
-    max_cost: Annotated[
-        float | None, typer.Option("--max-cost", help="Start nothing that is expected to cost more US dollars.")
-    ] = None
+    max_cost: MaxCostOption = None
     dask: Annotated[
         str | None, typer.Option("--dask", metavar="ADDRESS", help="Measure on the workers of a Dask cluster.")
     ] = None
@@ -93,6 +102,7 @@ class Flags:
         False
     )
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Print results and errors only.")] = False
+    verbose: VerboseOption = False
     as_json: console.JsonOption = False
 
 
@@ -129,54 +139,42 @@ def plan(flags: Flags, nodes: NodeWords) -> int:
 
 
 def _execute(flags: Flags, nodes: NodeWords) -> int:
-    console.be_quiet(flags.quiet)
-    plan, lab = make_plan(flags, nodes)
-    if flags.dry_run and flags.missing:
-        from lab.run import to_measure
+    from lab.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
 
-        cells = tuple(cell for cell in plan.cells if to_measure(cell, plan, lab))
-        if not cells:
-            nothing = Estimate(minutes=0, dollars=0.0, hourly_price=Decimal(0))
-            if flags.as_json:
-                console.show_json({**_plan_as_json(plan, lab, nothing), "cells": [], "nodes": 0})
-            else:
-                console.show("Nothing is missing.")
-            return EXIT_OK
-        plan = replace(plan, cells=cells)
+    console.be_quiet(flags.quiet)
+    set_verbose(flags.verbose or is_verbose())
+    requested, lab = make_plan(flags, nodes)
+    validate(requested, lab)
+    reused = find_reusable(requested, lab)
+    plan = drop_measured(requested, reused)
     cost = estimate(plan, lab)
     # A plan is what somebody asked for; before a run it is progress.
     say = console.show if flags.dry_run and not flags.as_json else console.say
-    if cost.hourly_price and nodes.provider is None:
-        say(f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `--provider local` is free.")
-    for line in describe(plan, lab, cost):
+    for line in [*describe_rental(cost, nodes), *describe(plan, lab, cost)]:
         say(line)
-    if flags.max_cost is not None and cost.dollars > flags.max_cost:
-        raise UsageError(
-            f"--max-cost {flags.max_cost:g}: this is expected to cost ${cost.dollars:.2f}; nothing was started"
-        )
-    check_names(plan, lab)
+    check_cost(cost, flags.max_cost)
     if flags.github:
         from lab import machines
 
-        typer.echo(machines.workflow(plan, flags.folder or Path()))
+        if plan.cells:
+            typer.echo(machines.workflow(plan, flags.folder or Path()))
         return EXIT_OK
-    undated = "" if flags.quick or flags.counted_elsewhere else _undated(lab)
+    uncommitted = "" if flags.counted_elsewhere else explain_uncommitted(plan, lab)
     if flags.dry_run:
-        if undated:
-            say(f"It will not start yet: {undated}")
+        if uncommitted:
+            say(f"It will not start yet: {uncommitted}")
         if flags.as_json:
-            console.show_json(_plan_as_json(plan, lab, cost))
+            console.show_json(_plan_as_json(plan, lab, cost, requested.cells[0].distro))
         return EXIT_OK
-    if undated:
-        raise UsageError(undated)
-    return start(plan, lab, flags)
-
-
-def _undated(lab: Lab) -> str:
-    """Why results could not count, and what to do; empty when they can."""
-    if lab.claims.state == "clean":
-        return ""
-    return f"{lab.claims.path} is not committed, so nobody could date its claims: commit it, or use --quick"
+    if uncommitted:
+        raise UsageError(uncommitted)
+    code = measure(plan, lab, flags.dask)
+    try:
+        return heaviest_code([code, _report(read_results(plan, lab, reused), plan, lab, flags)])
+    except ResultsError as error:
+        # Damaged results must not hide the exit code of a node that was left behind.
+        console.complain(str(error))
+        return heaviest_code([code, error.exit_code])
 
 
 def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
@@ -184,10 +182,13 @@ def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
     from lab import stages as all_stages
     from lab.manifests import Experiment
     from lab.nodes import provider_named
+    from lab.plan import CPUS, MEMORY_MIB
     from lab.run import Plan, new_run_id
 
     experiment = Experiment.find(flags.folder)
     preset = experiment.preset(flags.preset) if flags.preset else {}
+    if flags.dask and flags.github:
+        raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.dask or flags.github:
         _refuse_local_flags(flags, nodes)
     # Other machines measure on local nodes of their own.
@@ -267,36 +268,30 @@ def _along(
     return upgrade.upgrade_steps(experiment, stops), stops[:1], gates
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Estimate:
-    """What a plan is expected to take. ``hourly_price`` is that of one node in US dollars, 0 where nothing is paid."""
-
-    minutes: int
-    dollars: float
-    hourly_price: Decimal
+def describe_rental(cost: Estimate, nodes: NodeWords) -> list[str]:
+    """Return a notice if nodes cost money only because a token is set."""
+    if not cost.hourly_price or nodes.provider is not None:
+        return []
+    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `--provider local` is free."]
 
 
-def estimate(plan: Plan, lab: Lab) -> Estimate:
-    """Minutes and cost of a plan. Each node costs a cent at least."""
-    from lab import run as lifecycle
-
-    seconds = lifecycle.expected_seconds(plan, lab).values()
-    price = Decimal(lab.provider.hourly_price())
-    dollars = sum(max(Decimal("0.01"), price * Decimal(each) / 3600) for each in seconds) if price else 0
-    minutes = max(1, round(sum(seconds) / min(plan.parallel, len(plan.cells)) / 60))
-    return Estimate(minutes=minutes, dollars=float(dollars), hourly_price=price)
+def describe_cost(plan: Plan, lab: Lab, cost: Estimate) -> str:
+    """Return the number of nodes, the duration and the cost."""
+    count = f"{len(plan.cells)} node{'' if len(plan.cells) == 1 else 's'}"
+    price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
+    return f"{count} ({lab.provider.name}), roughly {cost.minutes} min{price}"
 
 
 def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
     """A plan for people."""
-    count = f"{len(plan.cells)} node{'' if len(plan.cells) == 1 else 's'}"
-    price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
+    if not plan.cells:
+        return ["Nothing is missing."]
     lines = [
         f"{', '.join(cell.label for cell in plan.cells)}: {', '.join(stage.name for stage in plan.stages)}",
-        f"{count} ({lab.provider.name}), roughly {cost.minutes} min{price}",
+        describe_cost(plan, lab, cost),
     ]
     if lab.experiment.is_borrowed:
-        lines = [*_borrowed(lab), *lines]
+        lines.insert(0, f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
     running = [stage.name for stage in plan.stages]
     if left := [claim for claim in lab.claims.claims if claim.stage not in running]:
         stages = ", ".join(dict.fromkeys(claim.stage for claim in left))
@@ -304,26 +299,10 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
     return lines
 
 
-def _borrowed(lab: Lab) -> list[str]:
-    """Where results of the experiment that the lab brings go, and whether they count."""
-    from lab.claims import history
-
-    if since := history.installed_at(lab.claims.path):
-        counted = f"They count: its claims are unchanged since they were installed ({datetime.fromtimestamp(since)})."
-    elif lab.claims.state == "clean":
-        counted = "They count: git knows the age of its claims."
-    else:
-        counted = f"They do not count: {lab.claims.path} was changed."
-    return [
-        f"No experiment here: taking the article's, which comes with the lab. Results: {lab.store.root}/",
-        counted,
-    ]
-
-
-def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate) -> dict[str, Any]:
+def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str, Any]:
     return {
         "provider": lab.provider.name,
-        "distro": plan.cells[0].distro,
+        "distro": distro,
         "cells": [cell.label for cell in plan.cells],
         "stages": [stage.name for stage in plan.stages],
         "nodes": len(plan.cells),
@@ -332,112 +311,74 @@ def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate) -> dict[str, Any]:
     }
 
 
-def check_names(plan: Plan, lab: Lab) -> None:
-    """UsageError for steps and claims that name what is not there: it would only show after minutes on a node."""
-    from lab.claims.language import names_in
-    from lab.manifests import HELPERS, NODE, POD
-    from lab.manifests.cases import containers_of
-    from lab.stages import by_name, cpu_check, eviction_check, steps_verbs
-
-    steps_verbs.check(lab.experiment, plan.cells[0].distro)
-    if by_name["cpu"] in plan.stages and lab.provider.name == "local":
-        cpu_check.check(lab.experiment, lab.experiment.node.get("cpus", CPUS))
-    if by_name["eviction"] in plan.stages:
-        claims = [claim for claim in lab.claims.claims if claim.stage == "eviction"]
-        asked = [text for claim in claims for text in (claim.predict, claim.falsify)]
-        memory_mib = lab.experiment.node.get("memory_mib", MEMORY_MIB) if lab.provider.name == "local" else None
-        eviction_check.check(lab.experiment, plan.cells, asked, memory_mib)
-    # Those of the experiment, and those that an upgrade adds to it. The API server shows a pod that the kubelet reads
-    # from a file under its own name and the node's.
-    own = {name: case for name, case in lab.experiment.cases.items() if name not in HELPERS and case["template"] == POD}
-    pods = [f"{name}-{NODE}" if case["static"] else name for name, case in own.items()]
-    containers = dict.fromkeys(name for case in own.values() for name in containers_of(case))
-    known = {"step": [step["name"] for step in lab.experiment.steps], "pod": pods, "container": [*containers]}
-    for claim in lab.claims.claims:
-        if claim.stage not in by_name:
-            raise UsageError(f"claim {claim.id}: there is no stage {claim.stage}; there are {', '.join(by_name)}")
-        for kind, there in known.items():
-            if wrong := sorted(names_in(claim, f"{kind}s") - set(there)):
-                names = f"there are {', '.join(there)}" if there else "there are none; an upgrade takes --path"
-                raise UsageError(f"claim {claim.id}: there is no {kind} {', '.join(wrong)}; {names}")
-        _check_attributes(claim, lab.experiment)
-
-
-def _check_attributes(claim: Claim, experiment: Experiment) -> None:
-    """UsageError for a value of pods and containers that the stages which look at their cgroups do not have."""
-    from lab.claims.language import attributes_in
-    from lab.stages.seen import CONTAINER_NAMES, POD_NAMES
-    from lab.stages.steps_seen import CONTAINER_OVER_TIME, POD_OVER_TIME
-
-    if claim.stage not in ("kernel", "steps"):
-        return
-    over_time = claim.stage == "steps"
-    files = [name.replace(".", "_") for name in experiment.stages.get(claim.stage, {}).get("files", ())]
-    known = {
-        "pods": {*POD_NAMES, *(POD_OVER_TIME if over_time else ())},
-        "containers": {*CONTAINER_NAMES, *files, *(CONTAINER_OVER_TIME if over_time else ())},
-    }
-    for record, there in known.items():
-        if wrong := sorted(attributes_in(claim, record) - there):
-            raise UsageError(
-                f"claim {claim.id}: {record} have no {', '.join(wrong)}; they have {', '.join(sorted(there))}"
-            )
-
-
-def start(plan: Plan, lab: Lab, flags: Flags) -> int:
-    """Run a plan, write the summary, and say the result in a sentence."""
+def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
+    """Run a plan; the exit code covers the nodes, not the verdicts."""
     from lab import run as lifecycle
-    from lab.reading import read_all
-    from lab.report.finding import summary_sentence
-    from lab.report.terminal import effects_table, finding_of, stage_tables
 
-    if not flags.dask:
+    if not plan.cells:
+        return EXIT_OK
+    if not dask:
         lab.provider.check()
     with interrupt_on_signal():
-        if flags.dask:
+        if dask:
             from lab import machines
 
-            code = machines.on_dask(flags.dask, plan, lab)
-        else:
-            code = lifecycle.run(plan, lab)
-    stored = lab.store.attempts(quick=flags.quick)
-    found = read_all((each for each in stored if each.run_id == plan.run_id), lab.claims)
-    finding = finding_of(found, lab.claims.claims, lab.experiment)
-    if flags.as_json:
-        console.show_json(verdicts_of(found))
-    else:
-        for stage, versions, seen in stage_tables(found, lab.experiment) if flags.quick else ():
-            console.show_table([stage, *versions], seen)
-        _show_verdicts(found, lab.claims.claims)
-        head, rows = effects_table(finding)
-        if rows:
-            console.show_table(head, rows)
-        typer.echo(upgrade_text(found, lab.experiment), nl=False)
+            return machines.on_dask(dask, plan, lab)
+        return lifecycle.run(plan, lab)
+
+
+def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:
+    """Judge the attempts that a run stored, and those that it reused."""
+    from lab.reading import read_all
+
+    stored = lab.store.attempts(quick=plan.options["quick"])
+    return read_all([*reused, *(attempt for attempt in stored if attempt.run_id == plan.run_id)], lab.claims)
+
+
+def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> int:
+    """Print the results and write the summary; return the exit code of the verdicts."""
+    from lab.report.terminal import findings_of
+
     say = console.say if flags.as_json else console.show
-    if not flags.quick:
-        say(write_summary(lab.experiment, lab.store, flags.junit))
-    else:
-        say(summary_sentence(finding) if found else "Nothing was measured.")
-        say(f"A quick run, which does not count. Its raw texts: {lab.store.root / '_smoke'}")
+    if flags.as_json:
+        console.show_json(verdicts_of(readings))
+    claims = [claim for claim in lab.claims.claims if any(claim.stage == stage.name for stage in plan.stages)]
+    for finding in findings_of(readings, claims, lab.experiment):
+        if flags.as_json:
+            say(f"{finding.count()}.")
+        else:
+            _show_finding(finding, lab, quick=flags.quick)
+    if not readings:
+        say("Nothing was measured.")
+    if flags.quick:
+        say(f"A quick run does not count. Raw output: {lab.store.root / '_smoke'}")
         if flags.junit:
             say(f"{flags.junit} was not written: it holds results that count")
-    return heaviest_code([code, *map(exit_code_of, lifecycle.outcomes(found))])
+    else:
+        for reason in dict.fromkeys(reason for reading in readings for reason in reading.uncountable_reasons):
+            say(f"Not counted: {reason}.")
+        write_summary(lab.experiment, lab.store, flags.junit)
+        say(f"Summary: {lab.store.root / 'summary.md'}")
+    return heaviest_code(exit_code_of(verdict.outcome) for reading in readings for verdict in reading.verdicts)
 
 
-def _show_verdicts(attempts: Sequence[Reading], claims: Sequence[Claim]) -> None:
-    """Each claim with the versions that it was judged on; what did not come as predicted comes first, with why.
+def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
+    """Print the results of a run. Those of the article fit on one screen, unless ``--verbose`` is given."""
+    from lab.manifests import ARTICLE
+    from lab.report.finding import summary_sentence
+    from lab.report.terminal import effects_table, stage_tables, verdicts_table
+    from lab.texts import read_text
 
-    A quick try also says what it found, as no summary does.
-    """
-    where: dict[tuple[str, str], list[str]] = {}
-    for attempt in attempts:
-        for verdict in attempt.verdicts:
-            why = "" if verdict.outcome == "HELD" and not attempt.quick else f": {verdict.reason}"
-            where.setdefault((verdict.outcome.value, verdict.claim), []).append(f"{attempt.cell.label}{why}")
-    titles = {claim.id: claim.title for claim in claims}
-    rows = [
-        [outcome, "\n  ".join([titles[claim], *dict.fromkeys(labels)])]
-        for (outcome, claim), labels in sorted(where.items(), key=lambda each: each[0][0] == "HELD")
-    ]
-    if rows:
-        console.show_table(["verdict", "claim, and where it was judged"], rows)
+    is_brief = not is_verbose() and lab.claims.text == read_text(ARTICLE / "CLAIM.md")
+    # No summary has the values of a quick run.
+    with_values = is_verbose() or (quick and not is_brief)
+    for header, rows in (
+        *(stage_tables(finding) if with_values else ()),
+        effects_table(finding),
+        verdicts_table(finding, with_held=not is_brief, with_values=with_values),
+    ):
+        if rows:
+            console.show_table(header, rows)
+            console.show("")
+    typer.echo(upgrade_text(finding.group.attempts, lab.experiment), nl=False)
+    console.show(f"{finding.count()}." if is_brief else summary_sentence(finding))

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Annotated, Literal
+
+import typer
 
 from lab.cli import console
-from lab.model import Cell, Gate, UsageError
+from lab.model import GATED, Cell, Gate, UsageError
 
 if TYPE_CHECKING:
     from lab.manifests import Experiment
@@ -16,6 +20,18 @@ if TYPE_CHECKING:
     from lab.run import Lab
 
 Distro = Literal["upstream", "k3s"]
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every command; show all values after a run.")]
+
+
+def set_verbose(verbose: bool) -> None:
+    """Apply ``--verbose``, which may stand before or after the subcommand."""
+    logging.basicConfig(level=logging.ERROR, format="%(asctime)s %(message)s")
+    logging.getLogger("lab").setLevel(logging.DEBUG if verbose else logging.ERROR)
+
+
+def is_verbose() -> bool:
+    """Whether ``--verbose`` was given."""
+    return logging.getLogger("lab").isEnabledFor(logging.DEBUG)
 
 
 def cache_folder() -> Path:
@@ -54,6 +70,7 @@ def make_lab(
         store=Store(results or experiment.results),
         logs=cache / "logs",
         say=console.say,
+        display=console.progress_display,
     )
 
 
@@ -64,10 +81,11 @@ def make_cells(distro: str, versions: str, gates: Sequence[str], legs: Sequence[
 
     known = releases.Releases(cache=cache_folder(), artifacts=None, progress=console.say)
 
-    def one(version: str, words: Sequence[str]) -> Cell:
-        return Cell(distro=distro, version=known.version(version, distro), gates=tuple(map(Gate.parse, words)))
+    def one(version: str, overrides: Sequence[str] = ()) -> Cell:
+        merged = _merge_gates([*map(Gate.parse, gates)], [*map(Gate.parse, overrides)])
+        return Cell(distro=distro, version=known.version(version, distro), gates=merged)
 
-    cells = [one(version, gates) for version in versions.replace(",", " ").split()]
+    cells = [one(version) for version in versions.replace(",", " ").split()]
     for leg in legs:
         version, _, words = leg.partition(":")
         if not words:
@@ -77,4 +95,17 @@ def make_cells(distro: str, versions: str, gates: Sequence[str], legs: Sequence[
         raise UsageError(f"no version given; for example: --versions {','.join(releases.KNOWN['upstream'][-2:])}")
     for cell in cells:
         distro_named(cell.distro).check_gates(cell)
-    return tuple(dict.fromkeys(cells))
+    return tuple({cell.name: cell for cell in cells}.values())
+
+
+def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
+    """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
+    merged = []
+    for gate in common:
+        overridden = {other.component for other in overrides if other.name == gate.name}
+        if not overridden:
+            merged.append(gate)
+        elif None not in overridden:
+            components = [gate.component] if gate.component else GATED
+            merged += [replace(gate, component=name) for name in components if name not in overridden]
+    return (*merged, *overrides)

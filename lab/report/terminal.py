@@ -3,24 +3,27 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import product
 
 from lab.claims.language import Claim
 from lab.manifests import Experiment
+from lab.model import Outcome
 from lab.reading import Reading
-from lab.report.finding import SIGNS, Finding
-from lab.report.selection import Comparison, Group, cell_order, facts_of
+from lab.report.finding import SIGNS, WEIGHT, Finding
+from lab.report.frames import summarize_stage, to_table
+from lab.report.selection import Comparison, Facts, Group, cell_order, facts_of
 from lab.stages import by_name
 
 
-def finding_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment: Experiment) -> Finding:
-    """What the attempts of one run say together: it has the same inputs and the same kind of node throughout."""
-    by_stage: dict[str, list[Reading]] = {}
-    for attempt in attempts:
-        by_stage.setdefault(attempt.stage, []).append(attempt)
-    comparisons = {stage: Comparison(attempts=tuple(found)) for stage, found in by_stage.items()}
-    facts = dict(facts_of(found[0])) if (found := next(iter(by_stage.values()), [])) else {}
-    group = Group(facts=facts, comparisons=comparisons)
-    return Finding(group=group, claims=claims, stages=by_name, labels=experiment.labels)
+def findings_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment: Experiment) -> Iterator[Finding]:
+    """Yield a finding per environment. There are several only if a run reuses results from another kind of node."""
+    environments: dict[Facts, dict[str, list[Reading]]] = {}
+    for attempt in sorted(attempts, key=lambda attempt: cell_order(attempt.cell)):
+        environments.setdefault(facts_of(attempt), {}).setdefault(attempt.stage, []).append(attempt)
+    for facts, stages in environments.items():
+        comparisons = {name: Comparison(attempts=tuple(stages[name])) for name in by_name if name in stages}
+        group = Group(facts=dict(facts), comparisons=comparisons)
+        yield Finding(group=group, claims=claims, stages=by_name, labels=experiment.labels)
 
 
 def effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
@@ -33,19 +36,24 @@ def effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
     return ["what happens", *(cell.label for cell in cells)], rows
 
 
-def stage_tables(
-    attempts: Iterable[Reading], experiment: Experiment
-) -> Iterator[tuple[str, list[str], list[list[str]]]]:
-    """What each stage saw: its name, the cells, and a row for each pod or step. A quick run is in no summary."""
-    by_stage: dict[str, list[Reading]] = {}
-    for attempt in attempts:
-        if attempt.observation is not None:
-            by_stage.setdefault(attempt.stage, []).append(attempt)
-    for stage, found in by_stage.items():
-        columns = [by_name[stage].row(attempt.observation, experiment.labels) for attempt in found]
-        rows = dict.fromkeys(row for column in columns for row in column)
-        yield (
-            stage,
-            [attempt.cell.label for attempt in found],
-            [[row, *(column.get(row, "-") for column in columns)] for row in rows],
-        )
+def stage_tables(finding: Finding) -> Iterator[tuple[list[str], list[list[str]]]]:
+    """Yield header and rows for every stage: a column per version, a row per pod or step."""
+    for name, comparison in finding.group.comparisons.items():
+        yield to_table(summarize_stage(finding.stages[name], comparison.attempts, finding.labels).T, name)
+
+
+def verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> tuple[list[str], list[list[str]]]:
+    """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line."""
+    labels = {cell.name: cell.label for cell in finding.group.cells}
+    verdicts = finding.verdicts()
+    rows = []
+    for outcome, claim in product(WEIGHT, finding.claims):
+        is_held = outcome is Outcome.HELD
+        versions: dict[str, list[str]] = {}
+        for cell, verdict in verdicts.get(claim.id, {}).items():
+            if verdict.outcome is outcome and (with_held or not is_held):
+                reason = f": {verdict.reason}" if with_values or not is_held else ""
+                versions.setdefault(reason, []).append(labels[cell])
+        if lines := [", ".join(names) + reason for reason, names in versions.items()]:
+            rows.append([outcome.value, "\n  ".join([claim.title, *lines])])
+    return ["verdict", "claim"], rows

@@ -24,6 +24,7 @@ from lab.nodes.host import LocalHost
 from tests.conftest import ROOT
 
 TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/captures/v1.37.1/class").iterdir()}
+UNFIXED_TEXTS = {path.name: path.read_text() for path in (ROOT / "tests/captures/v1.34.12/class").iterdir()}
 BY_STAGE = ("pods.json", "cgroups.jsonl")
 
 POD = """\
@@ -89,12 +90,15 @@ class StandIn:
     """Provider and Kubernetes in one. A test changes ``texts``, ``price`` or ``fails`` before it runs the lab."""
 
     name = "local"
+    is_local = True
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         self.texts = dict(TEXTS)
         self.price = Decimal(0)
         self.fails: Exception | None = None
+        self.fails_on_removal: Exception | None = None
+        self.texts_by_version: dict[str, dict[str, str]] = {}
         self.made = folder / "made"
 
     def check(self):
@@ -111,10 +115,16 @@ class StandIn:
 
     @contextmanager
     def node(self, name, *, expires_s, files, keep):
-        self.made.touch()
+        with self.made.open("a") as file:
+            print(name, file=file)
         if self.fails:
             raise self.fails
         yield Node(id=name, provider=self.name, host=None, folder=self.folder, facts={})
+        if self.fails_on_removal:
+            raise self.fails_on_removal
+
+    def count_nodes(self):
+        return len(self.made.read_text().splitlines()) if self.made.exists() else 0
 
     def prepare(self, cell, provider):
         return {}
@@ -123,7 +133,7 @@ class StandIn:
         return Cluster(
             node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
             environment=Environment(must_agree={"provider": self.name, "engine": "none"}), swap=None,
-            texts={name: text for name, text in self.texts.items() if name not in BY_STAGE},
+            texts={name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE},
         )  # fmt: skip
 
     def save_logs(self, node, cluster, folder):
@@ -136,9 +146,10 @@ def node(tmp_path, monkeypatch):
     found = StandIn(tmp_path)
 
     def collect(ctx):
+        texts = found.texts_by_version.get(ctx.cluster.cell.version, found.texts)
         for name in BY_STAGE:
-            if name in found.texts:
-                ctx.save(name, found.texts[name])
+            if name in texts:
+                ctx.save(name, texts[name])
 
     known = [replace(stage, collect=collect) if stage.name == "class" else stage for stage in stages.STAGES]
     monkeypatch.setattr(stages, "STAGES", tuple(known))

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
+import sys
 
 import pytest
 
-from lab.cli.main import main
+from lab.cli.main import COMMANDS, main
 from lab.model import EXIT_OK, EXIT_USAGE
 from tests.conftest import ROOT
 
@@ -37,6 +39,10 @@ def repository(monkeypatch):
         (["run", "--preset", "none"], "none"),
         (["run", "nowhere", *VERSIONS], "nowhere"),
         (["try", "nowhere.yaml", *VERSIONS], "nowhere.yaml"),
+        (["try", "nowhere.yaml", "--context", "prod"], "--context"),
+        (["try", "nowhere.yaml", "--live", *VERSIONS, "--cpu"], "--versions, --cpu"),
+        (["try", "nowhere.yaml", "--live", "--artifacts", "binaries"], "--artifacts"),
+        (["new", "README.md"], "README.md"),
         (["down", "none"], "none"),
         (["ssh", "none"], "none"),
         (["diff", "1.36", "1.99", "--results", "none"], "1.36"),
@@ -80,3 +86,48 @@ def test_json_is_all_that_programs_read(capfd, results, words, keys):
     main([*words, "--json", *(["--results", str(results)] if words[0] in ("plan", "summary", "diff") else [])])
     data = json.loads(capfd.readouterr().out)
     assert keys <= (data[0] if isinstance(data, list) else data).keys()
+
+
+@pytest.mark.parametrize(("name", "code"), [(".gitattributes", 0), ("CLAIM.md", 2), ("manifests/web.yaml", 2)])
+def test_new_overwrites_nothing(tmp_path, name, code):
+    (tmp_path / name).parent.mkdir(exist_ok=True)
+    (tmp_path / name).write_text("mine")
+    before = set(tmp_path.rglob("*"))
+    assert main(["new", str(tmp_path)]) == code
+    assert (tmp_path / name).read_text() == "mine"
+    assert (set(tmp_path.rglob("*")) == before) == (code == EXIT_USAGE)
+
+
+def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
+    shutil.copy(ROOT / "tests/charts.yaml", tmp_path)
+    (tmp_path / "a-link.yaml").symlink_to("nowhere")
+    (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
+    (tmp_path / "deep.json").write_text('{"a":' * 300 + "1" + "}" * 300)
+    (tmp_path / "limits.yaml").write_text("apiVersion: v1\nkind: LimitRange\nmetadata: null\nspec: {limits: []}")
+    assert main(["why", str(tmp_path)]) == EXIT_USAGE
+    out, err = capfd.readouterr()
+    assert "CronJob backup" in out
+    assert all(name in err for name in ("a-link.yaml", "binary.yaml", "deep.json")), err
+
+
+def run_fresh(*argv):
+    """Return the output of a command in a new process, and the modules that it imported."""
+    script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
+    done = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60)
+    return done.stdout, set(done.stderr.split())
+
+
+@pytest.mark.parametrize("command", ["scan", "why"])
+def test_scan_and_why_load_no_table_library(command):
+    out, modules = run_fresh(command, "tests/charts.yaml")
+    assert out
+    assert not modules & {"pandas", "tabulate"}
+
+
+def test_help_lists_all_subcommands_and_imports_none():
+    out, modules = run_fresh("--help")
+    assert "Binary-search" in out
+    for commands in COMMANDS.values():
+        for name, place in commands.items():
+            assert f" {name} " in out
+            assert f"lab.cli.{place.partition(':')[0]}" not in modules

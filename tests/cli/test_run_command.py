@@ -8,8 +8,19 @@ from decimal import Decimal
 import pytest
 
 from lab.cli.main import main
-from lab.model import EXIT_FALSIFIED, EXIT_FAULT, EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, EXIT_USAGE, NodeError
-from tests.cli.conftest import CLAIM
+from lab.model import (
+    EXIT_FALSIFIED,
+    EXIT_FAULT,
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_UNKNOWN,
+    EXIT_USAGE,
+    LeftBehind,
+    NodeError,
+)
+from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
+from tests.conftest import ROOT
 
 RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
 
@@ -91,6 +102,10 @@ def test_an_experiment_that_needs_swap_takes_local_nodes(experiment, node, capfd
     "words",
     [
         ["--host", "me@203.0.113.7", "--parallel", "2"],
+        ["--size", "s-8vcpu-16gb"],
+        ["--identity", "key"],
+        ["--provider", "local", "--allow-from", "127.0.0.1"],
+        ["--github", "--dask", "address"],
         ["--github", "--parallel", "2"],
         ["--github", "--keep", "always"],
         ["--github", "--size", "s-8vcpu-16gb"],
@@ -114,3 +129,47 @@ def test_quiet_leaves_out_progress_alone(experiment, node, capfd):
     out, err = capfd.readouterr()
     assert "HELD" in out
     assert err == ""
+
+
+def test_reused_results_decide_the_exit_code(experiment, node, capfd):
+    node.texts_by_version["v1.37.1"] = UNFIXED_TEXTS
+    assert [main([*RUN, "--missing"]) for _ in range(2)] == [EXIT_FALSIFIED] * 2
+    assert node.count_nodes() == 1
+    capfd.readouterr()
+    assert main([*RUN, "--versions", "v1.37.2", "--missing", "--json"]) == EXIT_FALSIFIED
+    outcomes = {row["cell"]: row["outcome"] for row in json.loads(capfd.readouterr().out)}
+    assert outcomes == {"v1.37.1": "FALSIFIED", "v1.37.2": "HELD"}
+    node.price = Decimal(6)
+    assert main(["run", "--versions", "v1.37.2", "--stages", "class", "--missing", "--max-cost", "0"]) == EXIT_OK
+
+
+def test_damaged_results_do_not_hide_a_leaked_node(experiment, node, capfd):
+    assert main(RUN) == EXIT_OK
+    next(experiment.folder.rglob("pods.json")).write_text("damaged")
+    node.fails_on_removal = LeftBehind("droplet 7")
+    assert main(["run", "--versions", "v1.37.2", "--stages", "class"]) == EXIT_LEFT_BEHIND
+    assert "pods.json" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("leg", "gates"),
+    [("B=true", "A=false B=true"), ("A=true", "A=true"), ("A=true@kubelet", "A=false@apiserver A=true@kubelet")],
+)
+def test_a_gate_applies_to_a_leg_unless_the_leg_overrides_it(experiment, node, capfd, leg, gates):
+    assert main(["plan", *RUN[1:], "--gate", "A=false", "--gate-leg", f"v1.37.1:{leg}", "--json"]) == EXIT_OK
+    assert json.loads(capfd.readouterr().out)["cells"] == ["v1.37.1 A=false", f"v1.37.1 {gates}"]
+
+
+def test_a_quick_run_of_a_users_experiment_shows_its_values(experiment, node, capfd):
+    assert main([*RUN, "--quick"]) == EXIT_OK
+    assert "status_class='Burstable'" in capfd.readouterr().out
+
+
+@pytest.mark.parametrize("argv", [["-v", *RUN], [*RUN, "-v"], RUN], ids=" ".join)
+def test_the_article_shows_claims_that_held_only_with_verbose(node, capfd, tmp_path, argv):
+    node.texts_by_version["v1.37.1"] = UNFIXED_TEXTS
+    assert main([*argv, str(ROOT), "--quick", "--results", str(tmp_path / "results")]) == EXIT_FALSIFIED
+    out = capfd.readouterr().out
+    assert "what happens" in out
+    assert "FALSIFIED" in out
+    assert ("HELD" in out) == ("no requests" in out) == ("-v" in argv)

@@ -14,6 +14,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
+from markdown_it import MarkdownIt
 
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
@@ -24,7 +25,7 @@ from lab.report.finding import Finding, minors, summary_sentence
 from lab.report.selection import Comparison, select
 from lab.stages import by_name
 from lab.store import Attempt
-from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
+from tests.captures_helper import CAPTURES, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}
 
@@ -249,7 +250,7 @@ def test_words_of_a_node_are_text_on_the_page():
     ],
 )
 def test_what_counts_as_changed(a, b, said):
-    assert diff.change(a, b) == said
+    assert diff.change(a, b, ("cpu", "web", "CPU")) == diff.change(a, b, ("kernel", "web", "oom_score")) == said
 
 
 def test_a_diff_says_first_whether_it_matters():
@@ -322,9 +323,9 @@ def test_cells_with_changed_gates_have_a_table_of_their_own():
 
 
 def test_a_quick_run_shows_what_each_stage_saw():
-    [(stage, versions, rows)] = terminal.stage_tables([attempt("v1.37.1", "class")], EXPERIMENT)
+    [(header, rows)] = terminal.stage_tables(found(attempt("v1.37.1", "class")))
 
-    assert (stage, versions) == ("class", ["v1.37.1"])
+    assert header == ["class", "v1.37.1"]
     assert ["no requests", "BestEffort"] in rows
 
 
@@ -380,3 +381,40 @@ def test_seconds_are_compared_with_the_number_of_nodes_side_by_side(tmp_path):
     sides = [diff.side("1.34", tmp_path, lambda _, made=made: [found(made)]) for made in (alone, shared)]
 
     assert diff.compare(*sides).inputs() == ["eviction: nodes side by side (1 / 2)"]
+
+
+def test_a_diff_lists_every_changed_setting():
+    findings = [found(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
+    rows = diff.compare(*(diff.side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER))).rows
+    assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
+
+
+def test_a_stage_without_an_observation_shows_its_problem():
+    failed = attempt(BEFORE, "class", observation=None, view=None, problem="timed out")
+    finding, selection = found(failed), select([failed])
+    assert "timed out" in summary.render([finding], selection)
+    assert page.values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
+    assert export.frame(selection, by_name).empty
+    assert diff.side(BEFORE, Path("results"), lambda _: [finding]).cells[0].points == {}
+
+
+@pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
+def test_names_stay_text_in_markdown_and_html(name):
+    made = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.UNKNOWN, name)
+    text = summary.render([dataclasses.replace(found(made), labels={"be": name})], select([made]))
+    assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
+    html = page.render([found(made)], select([made]))
+    assert not Links(html).tags & {"b", "img"}
+    assert "\x1b" not in text + html
+
+
+@pytest.mark.parametrize(
+    ("name", "written"), [("=1+1", "'=1+1"), ("-1+1", "'-1+1"), (" @a", "' @a"), ("\t=a\x1b", "'\\t=a\\x1b")]
+)
+def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
+    made = attempt(AFTER, "kernel")
+    pods = {**made.observation.pods, name: made.observation.pods["be"]}
+    made = dataclasses.replace(made, observation=dataclasses.replace(made.observation, pods=pods))
+    rows = list(csv.DictReader(io.StringIO(export.frame(select([made]), by_name).to_csv(index=False))))
+    assert written in {row["pod"] for row in rows}
+    assert "-997" in {row["value"] for row in rows}
