@@ -19,8 +19,11 @@ from lab.model import ResultsError
 from lab.store import SUMS, Attempt, hash_file, json_text
 
 SIDECAR = "claims.json"
-_LATE = "after the measurement"
-"""In the reason of a format 1 verdict that `lab judge` stored for a claim that was newer than the attempt."""
+_LATE = (
+    "the claim was not committed before this attempt started",
+    "the claim was written in this form after the measurement",
+)
+"""Reasons in format 1 verdicts that `lab judge` stored for claims newer than the attempt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,6 +32,10 @@ class PriorClaims:
 
     digests: frozenset[str]
     assumed: bool = False
+
+
+_UNDETERMINED = PriorClaims(frozenset(), assumed=True)
+"""Never stored."""
 
 
 def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
@@ -46,7 +53,7 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     revisions = history.list_revisions(file.path)
     before = next((revision for revision in revisions if revision.committed_unix <= attempt.started_unix), None)
     if before:
-        proven |= history.select_digests(before.claims, attempt.stage, attempt.cell)
+        proven |= before.select_digests(attempt.stage)
     if proven or before or released:
         return PriorClaims(proven)
     if stored:
@@ -58,8 +65,8 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     # arrived together with the attempt, as in a copy or a squash merge.
     folder, first = file.path.parent, revisions[-1]
     if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, attempt.path / "stamp.json"):
-        return PriorClaims(history.select_digests(first.claims, attempt.stage, attempt.cell), assumed=True)
-    return PriorClaims(frozenset(), assumed=True)
+        return PriorClaims(first.select_digests(attempt.stage), assumed=True)
+    return _UNDETERMINED
 
 
 def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
@@ -72,7 +79,7 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
     """Write the attempt's entry in the sidecar, unless it needs none or nothing is known."""
-    if attempt.claim_digests is not None or (prior.assumed and not prior.digests):
+    if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return
     path = attempt.path.with_name(SIDECAR)
     entries = _read_sidecar(path)
@@ -106,4 +113,5 @@ def _read_verdicts(attempt: Attempt) -> PriorClaims | None:
     if "verdict.json" not in attempt.files:
         return None
     verdicts = json.loads((attempt.path / "verdict.json").read_bytes())["verdicts"]
-    return PriorClaims(frozenset(verdict["claim_digest"] for verdict in verdicts if _LATE not in verdict["reason"]))
+    prior = [verdict for verdict in verdicts if not any(reason in verdict["reason"] for reason in _LATE)]
+    return PriorClaims(frozenset(verdict["claim_digest"] for verdict in prior))

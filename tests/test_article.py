@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-import hashlib
-from base64 import urlsafe_b64encode
+import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from lab.claims import history
 from lab.manifests import ARTICLE, Experiment
+from lab.migration import PriorClaims, find_prior_claims
 from lab.model import UsageError
+from lab.store import Store
+from tests.conftest import ROOT
 
 CLAIM = (ARTICLE / "CLAIM.md").read_text()
 
@@ -27,31 +30,36 @@ def test_a_folder_that_is_no_experiment_borrows_the_articles(tmp_path, monkeypat
         Experiment.find(tmp_path)
 
 
-@pytest.fixture
-def installed(tmp_path, monkeypatch) -> Path:
-    """CLAIM.md as an installer leaves it: with its hash in the package's list."""
-    path = tmp_path / "lab" / "article" / "CLAIM.md"
-    path.parent.mkdir(parents=True)
-    path.write_text(CLAIM)
-    about = tmp_path / "node_lab-9.dist-info"
-    about.mkdir()
-    (about / "METADATA").write_text("Metadata-Version: 2.1\nName: node-lab\nVersion: 9\n")
-    digest = urlsafe_b64encode(hashlib.sha256(CLAIM.encode()).digest()).decode().rstrip("=")
-    size = len(CLAIM.encode())
-    (about / "RECORD").write_text(f"lab/article/CLAIM.md,sha256={digest},{size}\nnode_lab-9.dist-info/RECORD,,\n")
-    monkeypatch.syspath_prepend(tmp_path)
-    return path
+def test_the_released_claims_are_those_of_the_bundled_file():
+    """After changing a claim, put its digest and the current time into lab/article/claims.toml."""
+    path = ARTICLE / "CLAIM.md"
+    assert set(history.read_released(path)) == {claim.digest for claim in history.read(path).claims}
 
 
-def test_claims_that_were_installed_count_from_then_on(installed):
-    claims = history.read(installed)
-    since = history.installed_at(installed)
-    assert since
-    assert claims.state == "clean"
-    assert {claims.since(claim.digest) for claim in claims.claims} == {since}
+@pytest.fixture(params=["wheel", "source archive"])
+def bundled(request, tmp_path, monkeypatch) -> Path:
+    """The bundled CLAIM.md outside git."""
+    folder = tmp_path / "lab" / "article"
+    shutil.copytree(ARTICLE, folder, symlinks=request.param == "source archive")
+    (tmp_path / "CLAIM.md").write_text(CLAIM)
+    monkeypatch.setattr(history, "BUNDLED", folder)
+    return (folder / "CLAIM.md").resolve()
 
 
-def test_claims_that_were_changed_after_the_installation_do_not_count(installed):
-    installed.write_text(CLAIM.replace("0.10", "0.20"))
-    assert history.installed_at(installed) is None
-    assert history.read(installed).state == "no-git"
+def test_bundled_claims_count_without_git_until_they_are_edited(bundled):
+    assert history.read(bundled).state == "clean"
+    bundled.write_text(CLAIM.replace("0.10", "0.20"))
+    assert history.read(bundled).state == "no-git"
+
+
+def test_a_copy_of_the_bundled_claims_needs_git(tmp_path):
+    (tmp_path / "CLAIM.md").write_text(CLAIM)
+    assert history.read(tmp_path / "CLAIM.md").state == "no-git"
+
+
+def test_legacy_attempts_of_the_bundled_experiment_survive_a_reinstall(bundled):
+    stored = Store(ROOT / "tests/released/e38f15d/results").attempts(stage="cpu")[0]
+    attempt = replace(stored, files=())  # Like format 2, it has no verdict.json.
+    file = history.read(bundled)
+    assert find_prior_claims(attempt, file) == PriorClaims(file.select_digests("cpu", attempt.cell))
+    assert not find_prior_claims(replace(attempt, started="2020-01-01T00:00:00+00:00"), file).digests

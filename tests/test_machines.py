@@ -7,6 +7,7 @@ from dataclasses import replace
 import yaml
 
 from lab import machines
+from lab.claims.history import ClaimFile
 from lab.cli.main import main
 from lab.model import Cell, Environment, Gate, Stamp
 from lab.run import Plan
@@ -21,7 +22,7 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
     def measured(root, uncountable):
         attempt = Store(root).begin(
             cell=CELL, stage="class", stamp=Stamp(inputs={"a": 1}), environment=Environment(), run_id="there",
-            quick=False, uncountable=uncountable, extra={},
+            quick=False, uncountable=uncountable, extra={}, claim_digests=[claim.digest for claim in claims()],
         )  # fmt: skip
         attempt.save("pods.json", "{}")
         return attempt.seal()
@@ -29,7 +30,7 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
     here = Store(tmp_path / "here")
     measured(here.root, ())
     there = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
-    file = claims_file({each.digest: 0 for each in claims()})
+    file = ClaimFile(path=None, text="", claims=claims(), state="clean")
 
     assert machines.import_results(tmp_path / "there", here, file, "run") == 1
     _, taken = here.attempts()
@@ -38,15 +39,11 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
     machines.import_results(tmp_path / "there", here, file)
     assert len(here.attempts()) == 2, "it is here already"
 
-    undated = Store(tmp_path / "undated")
-    machines.import_results(tmp_path / "there", undated, claims_file({}))
-    assert not undated.attempts()[0].countable
-
-
-def claims_file(first_seen):
-    from lab.claims.history import ClaimFile
-
-    return ClaimFile(path=None, text="", claims=claims(), state="clean", first_seen=first_seen)
+    edited = replace(file, claims=tuple(replace(claim, predict="True") for claim in claims()))
+    for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():
+        machines.import_results(tmp_path / "there", Store(tmp_path / name), other)
+        (imported,) = Store(tmp_path / name).attempts()
+        assert (imported.countable, imported.claim_digests) == (False, there.claim_digests)
 
 
 def test_a_workflow_has_the_words_of_every_cell(tmp_path, capsys):

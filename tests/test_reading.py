@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from lab.claims.history import ClaimFile
@@ -15,25 +17,23 @@ from tests.captures_helper import ROOT, cell_of, claims, load
 def attempt(tmp_path):
     writer = Store(tmp_path).begin(
         cell=cell_of("v1.34.12"), stage="class", stamp=Stamp(inputs={"stage": "class"}), run_id="run", quick=False,
-        extra={}, environment=Environment(), started="2026-12-17T10:00:00+00:00",
+        extra={}, environment=Environment(), claim_digests=[claim.digest for claim in claims()],
     )  # fmt: skip
     for name, text in load("v1.34.12", "class").items():
         writer.save(name, text)
     return writer.seal()
 
 
-def file(committed):
-    return ClaimFile(
-        path=ROOT / "CLAIM.md", text="", claims=claims(), state="clean",
-        first_seen={claim.digest: committed(claim) for claim in claims()},
-    )  # fmt: skip
+@pytest.mark.parametrize("state", ["clean", "dirty", "untracked", "no-git"])
+def test_only_an_edited_claim_is_unknown_whatever_git_says(attempt, state):
+    edited = tuple(
+        replace(claim, predict="True") if claim.id == "class-empty-block" else replace(claim, title="New title")
+        for claim in claims()
+    )
+    file = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=edited, state=state)
 
+    outcomes = {verdict.claim: verdict.outcome for verdict in read(attempt, file).verdicts}
 
-def test_a_claim_written_after_the_measurement_is_unknown_and_the_others_are_judged(attempt):
-    late = file(lambda claim: attempt.started_unix + 1 if claim.id == "class-empty-block" else 0)
-
-    found = {verdict.claim: verdict.outcome for verdict in read(attempt, late).verdicts}
-
-    assert found.pop("class-empty-block") == "UNKNOWN"
-    assert set(found.values()) == {"HELD"}
-    assert {verdict.outcome for verdict in read(attempt, file(lambda claim: 0)).verdicts} == {"HELD"}
+    assert outcomes.pop("class-empty-block") == "UNKNOWN"
+    assert set(outcomes.values()) == {"HELD"}
+    assert {verdict.outcome for verdict in read(replace(attempt, quick=True), file).verdicts} == {"HELD"}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
@@ -11,9 +12,11 @@ from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import names_in
 from lab.cli.main import main
+from lab.migration import find_prior_claims
 from lab.reading import read
 from lab.stages import by_name
 from lab.store import Attempt, Store
+from tests.claims.conftest import Repository
 from tests.conftest import ROOT
 
 EXPERIMENTS = [
@@ -47,8 +50,24 @@ def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, att
     assert problems == []
 
 
-def test_the_summary_is_what_they_give(experiment, capfd):
-    assert main(["summary", "--check", str(experiment)]) == 0, capfd.readouterr()
+def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
+    copy = tmp_path / experiment.name
+    for name in ("manifests", "results") if experiment == ROOT else (".",):
+        shutil.copytree(experiment / name, copy / name, ignore=shutil.ignore_patterns("_smoke"))
+    shutil.copy(experiment / "CLAIM.md", copy)
+    Repository(copy).squash(4_000_000_000)
+
+    assert main(["summary", "--check", str(copy)]) == 0, capfd.readouterr()
+    assert "cannot verify" not in capfd.readouterr().err
+
+
+def test_no_attempt_needs_git(experiment, attempts, tmp_path):
+    here = history.read(experiment / "CLAIM.md")
+    outside = history.read(Path(shutil.copy(here.path, tmp_path)))
+    for attempt in attempts:
+        prior = find_prior_claims(attempt, outside)
+        assert not prior.assumed, attempt.place
+        assert prior == find_prior_claims(attempt, here), attempt.place
 
 
 STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/*/steps"))]

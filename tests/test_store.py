@@ -19,10 +19,10 @@ def store(tmp_path):
     return Store(tmp_path)
 
 
-def begin(store, *, quick=False, shown=()):
+def begin(store, *, quick=False, shown=(), scratch=None):
     writer = store.begin(
         cell=CELL, stage="class", stamp=Stamp(inputs={"stage": "class"}), run_id="run", quick=quick, extra={},
-        environment=Environment(must_agree={"provider": "local"}, shown=dict(shown)),
+        environment=Environment(must_agree={"provider": "local"}, shown=dict(shown)), scratch=scratch,
     )  # fmt: skip
     for name, text in RAW.items():
         writer.save(name, text)
@@ -38,14 +38,49 @@ def test_an_attempt_comes_back_as_it_was_and_sha256sum_agrees(store):
     subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=found.path, check=True)
 
 
-def test_what_was_not_sealed_is_no_attempt_and_keeps_its_number_and_texts(store):
-    left = begin(store)
+def test_an_interrupted_attempt_leaves_nothing(store):
+    with pytest.raises(KeyboardInterrupt), begin(store):
+        raise KeyboardInterrupt
+    assert list((store.root / CELL.name / "class").iterdir()) == []
 
-    assert store.attempts() == []
-    assert begin(store).seal().number == 2
-    assert left.raw() == RAW
+
+def test_raw_output_stays_in_the_scratch_folder_until_it_is_sealed(store, tmp_path_factory):
+    """Without any cleanup, as after SIGKILL."""
+    scratch = tmp_path_factory.mktemp("logs")
+    writer = begin(store, scratch=scratch)
+    assert list((store.root / CELL.name / "class").iterdir()) == []
+    assert {file.name for file in scratch.glob("*/raw/*")} == RAW.keys()
     with pytest.raises(FileExistsError):
-        left.save("pods.json", "another text")
+        writer.save("pods.json", "another text")
+
+    assert writer.seal().raw() == RAW
+    assert list(scratch.iterdir()) == []
+
+
+def test_concurrent_attempts_get_different_numbers(store, monkeypatch):
+    first, second = begin(store), begin(store)
+
+    def overtake():
+        monkeypatch.undo()
+        return second.seal().finished
+
+    monkeypatch.setattr("lab.store.now", overtake)
+    assert first.seal().number == 2
+    assert [attempt.number for attempt in store.attempts()] == [1, 2]
+
+
+def test_stray_files_are_never_read(store):
+    path = begin(store).seal().path
+    (store.root / "_runs/run").mkdir(parents=True)
+    for name in (".DS_Store", "raw/problem.txt", "../0001.zip", "../._0001", "../../../_runs/run/._cell.json"):
+        (path / name).write_bytes(b"\xff")
+    (path / "raw/link").symlink_to("missing")
+
+    (attempt,) = store.attempts()
+    assert attempt.raw() == RAW
+    assert attempt.stray_files == (".DS_Store", "raw/link", "raw/problem.txt")
+    assert store.records() == []
+    assert begin(store).seal().number == 2
 
 
 def test_quick_tries_and_stand_ins_never_count(store):
@@ -63,9 +98,9 @@ def test_quick_tries_and_stand_ins_never_count(store):
         ("raw/pods.json", lambda file: file.write_text("{} \n")),
         ("raw/pods.json", lambda file: file.unlink()),
         ("stamp.json", lambda file: file.write_text(file.read_text().replace("1", "2"))),
-        ("raw/more.txt", lambda file: file.write_text("")),
+        ("stamp.json", lambda file: file.with_name("SHA256SUMS").write_text("")),
     ],
-    ids=["changed", "removed", "stamp", "added"],
+    ids=["changed", "removed", "stamp", "unlisted"],
 )
 def test_a_changed_file_is_named(store, name, change):
     change(begin(store).seal().path / name)

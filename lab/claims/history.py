@@ -7,6 +7,7 @@ the revisions.
 from __future__ import annotations
 
 import functools
+import os
 import subprocess
 import tomllib
 from collections.abc import Mapping
@@ -50,7 +51,9 @@ class ClaimFile:
 
     def select_digests(self, stage: str, cell: Cell) -> frozenset[str]:
         """The digests of the claims about this stage and cell."""
-        return select_digests(self.claims, stage, cell)
+        return frozenset(
+            claim.digest for claim in self.claims if claim.stage == stage and language.applies(claim, cell)
+        )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,10 +64,9 @@ class Revision:
     committed_unix: int
     claims: tuple[language.Claim, ...]
 
-
-def select_digests(claims: tuple[language.Claim, ...], stage: str, cell: Cell) -> frozenset[str]:
-    """The digests of the claims about this stage and cell."""
-    return frozenset(claim.digest for claim in claims if claim.stage == stage and language.applies(claim, cell))
+    def select_digests(self, stage: str) -> frozenset[str]:
+        """The digests of the claims about this stage. An old ``when`` may fail, so it is not evaluated."""
+        return frozenset(claim.digest for claim in self.claims if claim.stage == stage)
 
 
 def read(path: Path) -> ClaimFile:
@@ -111,7 +113,7 @@ def _git(folder: Path, *arguments: str) -> str | None:
         done = subprocess.run(argv, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     except FileNotFoundError:
         return None
-    return decoded(done.stdout, f"git {arguments[0]}") if done.returncode == 0 else None
+    return os.fsdecode(done.stdout) if done.returncode == 0 else None
 
 
 def _state(path: Path) -> State:
@@ -143,7 +145,8 @@ def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
 
 @functools.cache
 def _read_claims(root: Path, commit: str, name: str) -> tuple[language.Claim, ...]:
+    content = os.fsencode(_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
     try:
-        return language.parse_claims(_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
+        return language.parse_claims(decoded(content, name))
     except UsageError:
         return ()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -10,14 +11,16 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 import typer
 
 from lab.cli import console, earlier
+from lab.cli.progress import sanitize, write_stderr
 from lab.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 
 if TYPE_CHECKING:
+    from lab.claims.history import ClaimFile
     from lab.manifests import Experiment
     from lab.reading import Reading
     from lab.report.finding import Finding
     from lab.report.selection import Group, Selection
-    from lab.store import Store
+    from lab.store import Attempt, Store
 
 ResultsOption = Annotated[Path | None, typer.Option("--results", help="Folder of results (default: the experiment's).")]
 JunitOption = Annotated[
@@ -29,16 +32,48 @@ FolderOption = Annotated[
 ]
 
 
-def _read(experiment: Experiment, store: Store) -> tuple[list[Finding], Selection]:
-    """What the stored results say, by environment."""
+def _read_attempts(experiment: Experiment, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
+    """Judge all stored attempts. Only ``migrate`` writes anything."""
+    from lab import migration
     from lab.claims import history
     from lab.reading import read_all
+
+    file = history.read(experiment.folder / "CLAIM.md")
+    attempts = store.attempts()
+    _report_stray_files(attempts)
+    if migrate:
+        # A folder named by --results may belong to another experiment.
+        migration.migrate(attempts, file, store_assumed=store.root.resolve() == experiment.results.resolve())
+    readings = read_all(attempts, file)
+    if count := sum(reading.claims_assumed for reading in readings):
+        _warn(
+            f"{store.root}: cannot verify that the claims predate {count} attempt{'s' * (count > 1)} of an older lab. "
+            "Run `lab summary` once with the original git history and keep its claims.json files"
+        )
+    return file, readings
+
+
+def _report_stray_files(attempts: Sequence[Attempt]) -> None:
+    for attempt in attempts:
+        for name in attempt.stray_files:
+            _warn(f"ignoring {attempt.path / name}: it is not listed in SHA256SUMS")
+
+
+def _warn(text: str) -> None:
+    write_stderr(f"warning: {sanitize(text)}\n")
+
+
+def _read(experiment: Experiment, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
+    """The findings of the stored results, by environment."""
+    return _select(experiment, *_read_attempts(experiment, store, migrate=migrate))
+
+
+def _select(experiment: Experiment, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Finding], Selection]:
     from lab.report.finding import Finding
     from lab.report.selection import select
     from lab.stages import by_name
 
-    file = history.read(experiment.folder / "CLAIM.md")
-    selection = select(read_all(store.attempts(), file))
+    selection = select(readings)
     findings = [
         Finding(
             group=group,
@@ -77,10 +112,15 @@ def _open(folder: Path | None, results: Path | None) -> tuple[Experiment, Store]
 
 def write_summary(experiment: Experiment, store: Store, junit: Path | None = None) -> str:
     """Write ``summary.md``, and its claims as tests if somebody wants them; the result in a sentence."""
+    return _write_reports(experiment, store, *_read(experiment, store, migrate=True), junit)
+
+
+def _write_reports(
+    experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection, junit: Path | None = None
+) -> str:
     from lab.report import ci, summary
     from lab.report.finding import summary_sentence
 
-    findings, selection = _read(experiment, store)
     store.root.mkdir(parents=True, exist_ok=True)
     if upgrade := upgrade_text(selection.attempts, experiment):
         (store.root / "upgrade.md").write_text(upgrade, encoding="utf-8")
@@ -149,16 +189,18 @@ def summary(
     from lab.report import page, pictures
     from lab.report import summary as document
 
-    if check and (html or plots or junit):
-        raise UsageError("--check writes nothing: leave out --html, --plots and --junit")
+    if check and (add or html or plots or junit):
+        raise UsageError("--check writes nothing: leave out --add, --html, --plots and --junit")
     experiment, store = _open(folder, results)
     for other in add or ():
         from lab import machines
         from lab.claims import history
+        from lab.store import Store
 
+        _report_stray_files(Store(other).attempts())
         if not machines.import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
             raise UsageError(f"--add {other}: there are no results")
-    findings, selection = _read(experiment, store)
+    findings, selection = _read(experiment, store, migrate=not check)
     if check:
         path = store.root / "summary.md"
         is_current = path.exists() and path.read_text() == document.render(findings, selection, _notes(store))
@@ -172,7 +214,7 @@ def summary(
         plots.mkdir(parents=True, exist_ok=True)
         for name, data in pictures.files(findings[0]).items():
             (plots / name).write_bytes(data)
-    result = write_summary(experiment, store, junit)
+    result = _write_reports(experiment, store, findings, selection, junit)
     if as_json:
         console.show_json(verdicts_of(selection.attempts))
     else:
@@ -204,6 +246,7 @@ def diff(
 
     experiment, store = _open(folder, results)
 
+    @functools.cache
     def read(place: Path) -> Sequence[Finding]:
         return _read(experiment, Store(place))[0]
 
@@ -249,11 +292,8 @@ def judge(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Write nothing, not even the summary.")] = False,
 ) -> int:
     """Judge all stored results by today's claims. Exit code 4 if a stored file was changed."""
-    from lab.claims import history
-    from lab.reading import read_all
-
     experiment, store = _open(folder, results)
-    readings = read_all(store.attempts(), history.read(experiment.folder / "CLAIM.md"))
+    file, readings = _read_attempts(experiment, store, migrate=not dry_run)
     rows = [
         [verdict.outcome.value, each.place, f"{verdict.claim}: {verdict.reason}"]
         for each in readings
@@ -261,5 +301,8 @@ def judge(
     ]
     if rows:
         console.show_table(["verdict", "attempt", "claim"], rows)
-    console.show(f"{len(readings)} attempts are whole." if dry_run else write_summary(experiment, store))
+    if dry_run:
+        console.show(f"{len(readings)} attempts are intact.")
+    else:
+        console.show(_write_reports(experiment, store, *_select(experiment, file, readings)))
     return EXIT_OK

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 
 from lab.cli.main import main
 from lab.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
@@ -64,3 +65,30 @@ def test_check_writes_nothing_whatever_else_is_asked(experiment, node):
     for words in (["--html", "--check"], ["--check", "--html", "page.html"], ["--check", "--junit", "claims.xml"]):
         assert main(["summary", *words]) == EXIT_USAGE
     assert sorted(experiment.folder.rglob("*")) == before
+
+
+def test_check_refuses_to_add_results(experiment, node, tmp_path):
+    assert main([*RUN, "--results", str(tmp_path / "other")]) == EXIT_OK
+    assert main(["summary", "--check", "--add", str(tmp_path / "other")]) == EXIT_USAGE
+    assert not (experiment.folder / "results").exists()
+    assert main(["summary", "--add", str(tmp_path / "other")]) == EXIT_OK
+    assert "1 held" in (experiment.folder / "results" / "summary.md").read_text()
+
+
+def test_outside_git_verdicts_stay_and_an_edited_claim_is_unknown(experiment, node, capfd):
+    assert main(RUN) == EXIT_OK
+    shutil.rmtree(experiment.folder / ".git")
+    assert main(["summary", "--check"]) == EXIT_OK
+    experiment.write(CLAIM.replace("== 'Burstable'", "!= 'BestEffort'"), commit=False)
+    capfd.readouterr()
+    assert main(["summary", "--json"]) == EXIT_OK
+    assert [verdict["outcome"] for verdict in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
+
+
+def test_a_stray_file_is_named_once(experiment, node, capfd):
+    assert main(RUN) == EXIT_OK
+    (next(experiment.folder.glob("results/upstream-*/class/0001")) / ".DS_Store").touch()
+    for argv in (["summary", "--check"], ["summary"], ["judge"]):
+        capfd.readouterr()
+        assert main(argv) == EXIT_OK
+        assert capfd.readouterr().err.count("0001/.DS_Store") == 1

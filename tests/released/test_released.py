@@ -1,6 +1,7 @@
 """What earlier releases stored opens again: an experiment folder of each, with the same verdicts and values.
 
-``views.json`` is what the release itself made of its attempts, in the names that claims use.
+``views.json`` is what the release itself made of its attempts, in the names that claims use. ``verdicts.json`` has its
+verdicts, if the attempts do not. The folders stay unmigrated.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/views.js
 
 @pytest.fixture(params=RELEASES, ids=lambda folder: folder.name)
 def folder(request, tmp_path) -> Path:
-    """The folder outside this repository, whose git would date its claims by the day on which it was copied here."""
+    """A copy outside git."""
     return Path(shutil.copytree(request.param, tmp_path / "experiment"))
 
 
@@ -41,17 +42,24 @@ def lost(before: Any, now: Any, place: str) -> Iterator[str]:
         yield f"{place}: was {before!r}, is {now!r}"
 
 
-def test_every_attempt_has_the_same_verdicts_and_values(folder):
+def load_verdicts(folder: Path, place: str) -> dict[str, str]:
+    if (folder / "verdicts.json").exists():
+        return json.loads((folder / "verdicts.json").read_text())[place]
+    stored = json.loads((folder / "results" / place / "verdict.json").read_text())["verdicts"]
+    return {entry["claim"]: entry["outcome"] for entry in stored}
+
+
+@pytest.mark.parametrize("migrated", [False, True])
+def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
+    if migrated:
+        assert main(["summary", str(folder)]) == 0
     found = readings(folder)
     views = json.loads((folder / "views.json").read_text())
 
     assert found.keys() == views.keys()
     for place, reading in found.items():
-        stored = json.loads((folder / "results" / place / "verdict.json").read_text())["verdicts"]
-        assert {verdict.claim: verdict.outcome.value for verdict in reading.verdicts} == {
-            entry["claim"]: entry["outcome"] for entry in stored
-        }
-        assert list(lost(views[place], reading.view, place)) == []
+        assert {verdict.claim: verdict.outcome.value for verdict in reading.verdicts} == load_verdicts(folder, place)
+        assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 
 
 def test_the_experiment_opens(folder, capfd):
