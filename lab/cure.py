@@ -108,12 +108,19 @@ spec:
 """
 
 _RUNNER = """\
-# For GitLab Runner 18.10 to 19.4 on Kubernetes 1.34 to 1.36. It removes the empty `resources` that the runner writes
-# into every job pod, so that a job gets the QoS class of its containers. Nothing else of a job changes.
+# For GitLab Runner 18.10 to 19.4 on Kubernetes 1.34 to 1.36. This patch deletes the pod-level `resources` of every new
+# job pod, empty or not, so that the pod gets the QoS class of its containers.
 #
-# Add it at the end of each [[runners]] in config.toml, or in `runners.config` of the Helm chart. If that has a table
-# [runners.feature_flags] already, add only the line with the flag to it. Jobs that run keep their class.
-# To remove it, delete these lines; GitLab Runner 19.5 does not need them.
+# Run `lab scan config.toml` first. Do NOT use the patch if the runner has:
+#   - pod-level requests or limits, which it deletes: pod_cpu_* or pod_memory_* settings, KUBERNETES_POD_CPU_* or
+#     KUBERNETES_POD_MEMORY_* variables of the runner or of a job, or a pod_spec patch that sets them
+#   - pod_spec patches that are inactive today: the feature flag enables all of them
+# Instead, upgrade GitLab Runner to 19.5, or on Kubernetes 1.36 apply the admission policy that `lab cure` prints.
+#
+# Add these six lines at the end of each [[runners]] in config.toml, or in `runners.config` of the Helm chart. If the
+# runner already has a [runners.feature_flags] table, put the flag into that table AND add the last four lines.
+# Job logs will show the warning "Advanced Pod Spec configuration enabled". Running jobs keep their QoS class.
+# To undo it, delete these lines; GitLab Runner 19.5 does not need them.
   [runners.feature_flags]
     {flag} = true
   [[runners.kubernetes.pod_spec]]

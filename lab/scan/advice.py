@@ -5,16 +5,19 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from lab.rules.cgroups import GUARANTEED
-from lab.scan.producers import RUNNER, Producer
+from lab.scan.producers import POD_KEYS, RUNNER, Producer
 
 ROLLED = ("Deployment", "StatefulSet", "DaemonSet")
 """Owners that replace their pods when their template changes, and on ``kubectl rollout restart``."""
 
 RECREATE = "recreate the pods: they keep the class that they were created with"
+RUNNER_UPGRADE = "upgrade GitLab Runner to 19.5.0 or later (Helm chart 0.94.0)"
 RUNNER_FIXES = (
-    "add what `lab cure --for runner` prints to the runner's configuration",
-    "or upgrade GitLab Runner to 19.5.0 or later (Helm chart 0.94.0)",
+    "add what `lab cure --for runner` prints to the runner's configuration, unless the runner or its jobs set "
+    "pod-level resources (it deletes them) or it has inactive pod_spec patches (it enables them)",
+    f"or {RUNNER_UPGRADE}",
 )
+RUNNER_FIXES_WITHOUT_PATCH = (RUNNER_UPGRADE, "or, on Kubernetes 1.36, apply the admission policy of `lab cure`")
 
 _PASSED_OVER = (
     "the static CPU and memory managers ignore every pod with pod-level values (gate PodLevelResourceManagers, off by "
@@ -57,7 +60,10 @@ def fixes(case: Case) -> tuple[str, ...]:
     if case.refused:
         return ("remove `resources` next to `containers`, or all in it but cpu, memory and huge pages",)
     if case.producer is not None and case.producer.name == RUNNER:
-        return RUNNER_FIXES
+        if case.completed:
+            return (f"set all of {', '.join(POD_KEYS)} in the runner's configuration",)
+        if case.empty:
+            return RUNNER_FIXES
     found = []
     if case.completed:
         # 1.37 completes requests alone, so they would be affected again.
@@ -82,9 +88,16 @@ def fixes(case: Case) -> tuple[str, ...]:
     return tuple(found)
 
 
+def runner_fixes(cure_risk: str, *alternatives: str) -> tuple[str, ...]:
+    """Return the fixes for a runner's configuration. ``cure_risk`` is the harm that the patch would do there."""
+    if not cure_risk:
+        return (*RUNNER_FIXES, *alternatives)
+    return (*RUNNER_FIXES_WITHOUT_PATCH, *alternatives, f"do not use `lab cure --for runner`: it would {cure_risk}")
+
+
 def nearest(fixes: tuple[str, ...]) -> tuple[str, ...]:
     """What to do first; for a runner also what else helps, as not everybody can upgrade it or change its pods."""
-    return fixes if fixes[:1] == RUNNER_FIXES[:1] else fixes[:1]
+    return fixes if fixes and fixes[0] in (RUNNER_FIXES[0], RUNNER_UPGRADE) else fixes[:1]
 
 
 def no_help(case: Case) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from lab.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import behaviour_of
-from lab.scan.advice import RECREATE, ROLLED
+from lab.scan.advice import RECREATE, ROLLED, RUNNER_UPGRADE
 from lab.scan.diagnosis import EMPTY_BLOCK, RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.producers import RUNNER
 from lab.scan.read import Problem
@@ -52,7 +52,10 @@ class Cause:
 
     @property
     def fixes(self) -> tuple[str, ...]:
-        """The fixes of a running pod, if there is one: they cover its template too."""
+        """The fixes that suit all: of a runner that must not be patched, else of a running pod, if there is one."""
+        for diagnosis in self.diagnoses:
+            if diagnosis.reason == RUNNER_CONFIG and RUNNER_UPGRADE in diagnosis.fixes:
+                return diagnosis.fixes
         return max(self.diagnoses, key=lambda diagnosis: diagnosis.stored is not None).fixes
 
     @property
@@ -117,6 +120,11 @@ class Report:
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.after_upgrade]
 
     @property
+    def warnings(self) -> list[Diagnosis]:
+        """The diagnoses that have a warning."""
+        return [diagnosis for diagnosis in self.diagnoses if diagnosis.warning]
+
+    @property
     def is_incomplete(self) -> bool:
         """Whether something that could not be read may be affected."""
         return any(not problem.harmless for problem in self.problems)
@@ -169,6 +177,11 @@ class Report:
                 f"Not affected on Kubernetes 1.{self.minor}. After an upgrade to 1.34, 1.35 or 1.36 new pods {verb} "
                 f"{_fate(later)} ({self._share_of(later)}).", "possible",
             )  # fmt: skip
+        if self.warnings:
+            return (
+                f"WARNING: a patch deletes the pod-level resources of jobs ({self._share_of(self.warnings)}).",
+                "possible",
+            )
         if not self.objects:
             return f"Nothing to judge: no Kubernetes object in {place}.", "plain"
         if not seen:

@@ -168,7 +168,8 @@ class Diagnosis:
     not affected on the version that runs, and affected on 1.34 to 1.36; ``depends``: only if what ``note`` says holds.
     ``classes`` has a class per behaviour label, empty where there is no pod spec. ``stored`` is the class of a live
     pod, None for anything else. ``owners`` leads from the nearest owner to the top. ``inside`` is the object in whose
-    text it stands, such as ``ConfigMap runner``. ``fixes`` has the nearest first.
+    text it stands, such as ``ConfigMap runner``. ``fixes`` has the nearest first. ``warning`` describes harm that does
+    not depend on the Kubernetes version.
     """
 
     file: str
@@ -183,6 +184,7 @@ class Diagnosis:
     depends: bool = False
     reason: str
     note: str = ""
+    warning: str = ""
     classes: Mapping[str, str]
     stored: str | None = None
     owners: tuple[str, ...] = ()
@@ -233,6 +235,7 @@ class Diagnosis:
             "after_upgrade": self.after_upgrade,
             "reason": self.reason,
             "note": self.note,
+            "warning": self.warning,
             "classes": dict(self.classes),
             "stored": self.stored,
             "owners": list(self.owners),

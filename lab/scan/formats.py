@@ -33,6 +33,8 @@ def markdown(report: Report) -> str:
         has = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
         cells = [*map(_escaped, (cause.place, cause.title, has, first.right or "")), _outside_code(fix)]
         rows.append(f"| {' | '.join(cells)} |")
+    for diagnosis in report.warnings:
+        rows += ["", _escaped(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
     if cure := report.cure():
         rows += ["", cure[0], "", f"    {cure[1]}"]
     rows += [f"\nCould not be read: {_escaped(printable(str(problem)))}" for problem in report.problems]
@@ -49,7 +51,7 @@ def sarif(report: Report, version: str) -> JSON:
             "locations": [_location(diagnosis)],
             "partialFingerprints": {"podSpec/v1": fingerprint},
         }
-        for diagnosis, fingerprint in _with_fingerprints(report.hits)
+        for diagnosis, fingerprint in _with_fingerprints(_select_findings(report))
     ]
     notes = [
         {
@@ -59,7 +61,7 @@ def sarif(report: Report, version: str) -> JSON:
         }
         for problem in report.problems
     ]
-    rules = {_rule(diagnosis): diagnosis.reason for diagnosis in report.hits}
+    rules = {_rule(diagnosis): diagnosis.reason for diagnosis in _select_findings(report)}
     driver = {
         "name": "node lab scan",
         "version": version,
@@ -83,8 +85,12 @@ def codequality(report: Report) -> list[JSON]:
             "severity": "major" if diagnosis.affected else "minor",
             "location": {"path": _path(diagnosis.file), "lines": {"begin": diagnosis.line or 1}},
         }
-        for diagnosis, fingerprint in _with_fingerprints(report.hits)
+        for diagnosis, fingerprint in _with_fingerprints(_select_findings(report))
     ]
+
+
+def _select_findings(report: Report) -> list[Diagnosis]:
+    return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
 
 
 def _escaped(text: str) -> str:
@@ -108,6 +114,8 @@ def _rule(diagnosis: Diagnosis) -> str:
 
 
 def _message(diagnosis: Diagnosis) -> str:
+    if diagnosis.warning:
+        return f"{title(diagnosis)}: {diagnosis.warning}"
     becomes = (
         f"{diagnosis.wrong} on Kubernetes 1.34-1.36 instead of {diagnosis.right}" if diagnosis.right else diagnosis.note
     )

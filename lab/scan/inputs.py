@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any
 
 from lab.model import ParseError, UsageError
+from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.amounts import fill_placeholders, wrong_amount
 from lab.scan.answer import Report
-from lab.scan.diagnosis import Diagnosis, diagnose, dotted, on_version, title_of
+from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, diagnose, dotted, on_version, title_of
 from lab.scan.live import ClusterReader, Refused
 from lab.scan.podspecs import PodSpec, in_namespace, mapping_in, search
 from lab.scan.read import PARTS, TERRAFORM, Item, KeyPath, Problem, Text, files_in, read
@@ -131,6 +132,11 @@ class Scan:
             known = runner.version or self._versions.get((runner.file, runner.namespace))
             version = known or (None if self.report.live else version_next_to(runner.file))
             self._add(diagnose_runner(runner, version))
+        if any(RUNNER_UPGRADE in diagnosis.fixes for diagnosis in self.report.diagnoses):
+            # The patch is unsafe for a runner, and any job pod may come from that one.
+            for index, diagnosis in enumerate(self.report.diagnoses):
+                if diagnosis.reason != RUNNER_CONFIG and diagnosis.fixes == RUNNER_FIXES:
+                    self.report.diagnoses[index] = replace(diagnosis, fixes=RUNNER_FIXES_WITHOUT_PATCH)
         self.report.runners = len(self._runners)
         return self.report
 

@@ -9,16 +9,14 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-import yaml
-
-from lab.cure import PATCH_FLAG
 from lab.model import ParseError
 from lab.rules.quantities import parse_quantity
-from lab.scan.advice import RUNNER_FIXES
+from lab.scan.advice import runner_fixes
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, title_of
 from lab.scan.podspecs import mapping_in
 from lab.scan.producers import POD_KEYS, RUNNER, RUNNER_FIRST, RUNNER_FIXED, Producer
 from lab.scan.read import Problem, Text, unreadable
+from lab.scan.runner_patches import Patches, read_patches
 from lab.scan.runner_version import version_around
 from lab.scan.toml_templates import RENDERED, read_toml
 from lab.texts import printable
@@ -53,8 +51,7 @@ class Runner:
     name: str
     settings: Mapping[str, Any]
     version: str | None
-    patched: bool = False
-    """Whether the runner patches the pod so that it has no empty block."""
+    patches: Patches
     inside: str = ""
     """The object in which the configuration stands, such as ``ConfigMap runner``."""
 
@@ -93,8 +90,8 @@ def runners_in(
         if isinstance(settings, dict) and _KUBERNETES.match(str(runner.get("executor", "kubernetes"))):
             first = text.first + line * text.exact
             name = runner.get("name") or mapping_in(around or {}, "metadata").get("name") or ""
-            patched, inside = _is_patched(runner), title_of(around)
-            yield Runner(file, first or None, namespace, str(name), settings, version, patched, inside)
+            patches, inside = read_patches(runner), title_of(around)
+            yield Runner(file, first or None, namespace, str(name), settings, version, patches, inside)
 
 
 def _with_small_names(value: Any) -> Any:
@@ -134,17 +131,19 @@ def diagnose_runner(runner: Runner, version: str | None) -> Diagnosis:
         affected=affected,
         reason=RUNNER_CONFIG,
         note=note,
+        warning=runner.patches.warning,
         classes={},
         inside=runner.inside,
         producer=Producer(RUNNER, version or ""),
-        fixes=() if affected is False else (*RUNNER_FIXES, *_values_to_paste(runner.settings)),
+        fixes=() if affected is False else runner_fixes(runner.patches.cure_risk, *_values_to_paste(runner.settings)),
     )
 
 
 def _answer(runner: Runner, version: str | None) -> tuple[bool | None, str]:
     """Whether job pods get a wrong class on 1.34-1.36, None for possibly, and why."""
-    if runner.patched:
-        return False, "a patch in pod_spec decides about the block"
+    if runner.patches.avoid_empty_block:
+        others = runner.patches.others and f"; the feature flag enables {runner.patches.others}"
+        return False, f"a patch in pod_spec decides about the block{others}"
     own = [key for key in POD_KEYS if runner.settings.get(key)]
     asked = [key for key in _CONTAINER_KEYS if runner.settings.get(key)]
     if own:
@@ -161,30 +160,6 @@ def _answer(runner: Runner, version: str | None) -> tuple[bool | None, str]:
     if RUNNER_FIRST <= tuple(map(int, version.split("."))) < RUNNER_FIXED:
         return True, ""
     return False, "this version sends no empty block"
-
-
-def _is_patched(runner: Mapping[str, Any]) -> bool:
-    """Whether a runner's own patches of the pod remove the block, as that of ``lab cure`` does, or fill it."""
-    flags, variables = mapping_in(runner, "feature_flags"), runner.get("environment")
-    switched_on = flags.get(PATCH_FLAG) is True or any(
-        str(each).lower() in (f"{PATCH_FLAG}={word}".lower() for word in ("true", "1", "on"))
-        for each in (variables if isinstance(variables, list) else ())
-    )
-    patches = mapping_in(runner, "kubernetes").get("pod_spec")
-    patches = patches if switched_on and isinstance(patches, list) else []
-    return any(isinstance(each, dict) and _replaces_block(str(each.get("patch"))) for each in patches)
-
-
-def _replaces_block(patch: str) -> bool:
-    """Whether a patch of a pod spec, of any of the three types, leaves no empty ``resources``."""
-    try:
-        value = yaml.safe_load(patch)
-    except (yaml.YAMLError, RecursionError, ValueError):
-        return False
-    if isinstance(value, list):
-        found = [each for each in value if isinstance(each, dict) and each.get("path") == "/resources"]
-        return bool(found) and (found[-1].get("op") == "remove" or bool(found[-1].get("value")))
-    return isinstance(value, dict) and "resources" in value and value["resources"] != {}
 
 
 def _values_to_paste(settings: Mapping[str, Any]) -> Iterator[str]:

@@ -27,6 +27,9 @@ def lines(report: Report, width: int, *, details: bool) -> Iterator[Line]:
         return
     headline, style = report.headline()
     yield from _wrapped(headline, width, style=style)
+    for diagnosis in report.warnings:
+        warning = f"warning: {diagnosis.where}  {title(diagnosis)}: {diagnosis.warning}"
+        yield from _wrapped(warning, width, "  ", style="possible", hang=4)
     if not report.hits and not report.later_hits:
         yield from _runners(report, width)
     by_fix: dict[tuple[str, ...], list[Cause]] = {}
@@ -70,7 +73,9 @@ def _rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
 
 def _runners(report: Report, width: int) -> Iterator[Line]:
     """Why configurations of GitLab Runner are fine: it depends on settings that somebody may have just made."""
-    runners = [diagnosis for diagnosis in report.diagnoses if diagnosis.reason == RUNNER_CONFIG]
+    runners = [
+        diagnosis for diagnosis in report.diagnoses if diagnosis.reason == RUNNER_CONFIG and not diagnosis.warning
+    ]
     for diagnosis in runners[:MAX_ROWS]:
         yield from _wrapped(f"{diagnosis.where}  {title(diagnosis)}: {diagnosis.note}", width, "  ", hang=4)
 
