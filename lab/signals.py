@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from types import FrameType
 
 from lab.model import Interrupted
@@ -35,3 +35,21 @@ def ignore_signals() -> None:
     """From now on no signal stops this process: Ctrl-C in the middle of a removal would leave half of it behind."""
     for each in SIGNALS:
         signal.signal(each, lambda *_: None)
+
+
+@contextmanager
+def uninterrupted(progress: Callable[[str], None]) -> Iterator[None]:
+    """Protect a cleanup: SIGINT, SIGTERM and SIGHUP only print a notice, and a failure to print it is ignored."""
+
+    def notify(number: int, frame: FrameType | None) -> None:
+        del frame
+        # An exception here would be raised inside the cleanup. rich turns a broken pipe into SystemExit.
+        with suppress(BaseException):
+            progress(f"{signal.Signals(number).name}: still removing what would be left behind")
+
+    previous = {number: signal.signal(number, notify) for number in SIGNALS}
+    try:
+        yield
+    finally:
+        for number, handler in previous.items():
+            signal.signal(number, handler)

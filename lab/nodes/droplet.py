@@ -22,9 +22,10 @@ from typing import TYPE_CHECKING, Annotated, Any
 from lab.model import JSON, LabError, LeftBehind, NodeError, UsageError, WaitTimeout, keep_secret
 from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord, Provider
-from lab.nodes.host import Command, Deadline, uninterrupted, wait_until
+from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
+from lab.signals import uninterrupted
 
 if TYPE_CHECKING:
     from lab.nodes.digitalocean_api import Client
@@ -123,14 +124,13 @@ class DropletProvider(Provider):
         client = self._first_client()
         count = len(client.all("droplets", "droplets"))
         try:
-            found = client.find("account")
+            account = client.find("account", "account")
         except ApiError as error:
             if not error.is_about_the_token:
                 raise
-            found = None
-        if found is None:
+            account = None
+        if account is None:
             return f"{count} droplets (without the scope account:read their limit is unknown)"
-        account = found["account"]
         if account["status"] == "locked":
             raise UsageError(f"the account at DigitalOcean is locked: {account.get('status_message')}")
         if count >= account["droplet_limit"]:
@@ -168,12 +168,12 @@ class DropletProvider(Provider):
                 node.host.put(files, mode=0o755, timeout_s=UPLOAD_S)
                 yield node
             finally:
-                if node is not None:
-                    node.host.close()
-                if node is not None and keep():
-                    folders.keep(folder, expires_s)
-                else:
-                    with uninterrupted(self._progress):
+                with uninterrupted(self._progress):
+                    if node is not None:
+                        node.host.close()
+                    if node is not None and keep():
+                        folders.keep(folder, expires_s)
+                    else:
                         self._remove(mark)
 
     def _resources(self, mark: CloudName) -> Resources:
@@ -207,7 +207,7 @@ class DropletProvider(Provider):
         )  # fmt: skip
 
         def probe() -> tuple[str | None, str]:
-            found = (mine.client.find(f"droplets/{droplet}") or {}).get("droplet", {})
+            found = mine.client.find(f"droplets/{droplet}", "droplet") or {}
             networks = found.get("networks", {}).get("v4", [])
             public = [network["ip_address"] for network in networks if network["type"] == "public"]
             # The firewall itself is ready before there is a droplet.

@@ -18,8 +18,7 @@ import socket
 import subprocess
 import tarfile
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Protocol, TypeVar
@@ -113,22 +112,6 @@ def wait_until(
         if deadline.remaining_s() <= 0:
             raise WaitTimeout(f"gave up waiting for {what}; last seen: {state or 'nothing'}")
         time.sleep(min(interval_s, deadline.remaining_s()))
-
-
-@contextmanager
-def uninterrupted(say: Callable[[str], None]) -> Iterator[None]:
-    """No signal but SIGKILL ends the block: half a removal leaves the other half behind."""
-
-    def stay(number: int, frame: object) -> None:
-        del frame
-        say(f"{signal.Signals(number).name}: still removing what would be left behind")
-
-    before = {number: signal.signal(number, stay) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
-    try:
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
 
 
 def failure_text(host: str, command: Command, completed: Completed) -> str:

@@ -16,6 +16,7 @@ from lab.nodes import folders
 from lab.nodes.contract import Node, NodeOptions, NodeRecord, Provider
 from lab.nodes.host import Command
 from lab.nodes.ssh import UPLOAD_S, Address, SshHost
+from lab.signals import uninterrupted
 
 KUBERNETES = (
     "/etc/kubernetes", "/var/lib/kubelet", "/etc/rancher", "/var/lib/rancher", "/var/lib/k0s", "/var/snap/microk8s",
@@ -82,11 +83,12 @@ class OwnHostProvider(Provider):
                 host.put(files, mode=0o755, timeout_s=UPLOAD_S)
                 yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=_facts(host))
             finally:
-                host.close()
-                if keep():
-                    folders.keep(folder, expires_s)
-                else:
-                    _remove(folder)
+                with uninterrupted(self._progress):
+                    host.close()
+                    if keep():
+                        folders.keep(folder, expires_s)
+                    else:
+                        _remove(folder)
 
     def records(self) -> list[NodeRecord]:
         """See :class:`lab.nodes.contract.Provider`."""

@@ -69,7 +69,7 @@ class Resources:
         self.asked[kind.path] = (None, time.time())
         self._save()
         try:
-            made = self.client.create(kind.path, name=self.name, **settings)[kind.entry]
+            made = self.client.create(kind.path, kind.entry, name=self.name, **settings)
         except ApiError as error:
             if error.is_refusal:
                 del self.asked[kind.path]

@@ -65,6 +65,8 @@ class Cloud:
         """What is made at these paths is made, but nobody hears of it."""
         self.interrupts = ""
         """When something is made at this path, the user presses Ctrl-C before the answer is there."""
+        self.page: bytes | None = None
+        """A proxy answers every request with status 200 and this body."""
         self._ids = count(101)
 
     def answer(self, method: str, path: str, query: dict[str, str], body: dict[str, Any]) -> tuple[int, Any]:
@@ -123,7 +125,7 @@ class Cloud:
                     del things[str(thing["id"])]
                 return 204, None
         page, per_page = int(query.get("page", 1)), int(query.get("per_page", 20))
-        after = {"pages": {"next": "https://elsewhere.example/?page=2"}} if len(found) > page * per_page else {}
+        after = {"pages": {"next": "unreachable://elsewhere/?page=2"}} if len(found) > page * per_page else {}
         shown = found[(page - 1) * per_page : page * per_page]
         return 200, {f"{kind}s": shown, "links": after, "meta": {"total": len(found)}}
 
@@ -178,6 +180,8 @@ def serving(cloud: Cloud) -> Iterator[str]:
             answer = b"" if data is None else json.dumps(data).encode()
             if DESCRIPTION.exists():
                 cloud.against_description += faults(self.command, url.path, query, text, status, answer)
+            if cloud.page is not None:
+                status, answer = 200, cloud.page
             self.send_response(status)
             if status == 429:
                 self.send_header("Retry-After", "0")

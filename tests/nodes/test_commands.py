@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import sys
 import time
 
 import pytest
 
+from lab.cli import console
 from lab.cli.main import main
 from lab.model import EXIT_LEFT_BEHIND, EXIT_OK, LeftBehind
 from lab.nodes import folders
@@ -54,3 +56,13 @@ def test_a_node_in_use_goes_when_it_is_named(nodes, capsys):
     assert [entry["id"] for entry in json.loads(capsys.readouterr().out)] == ["kept", "left", "used"]
     assert main(["down", "kept", "used"]) == EXIT_OK
     assert nodes() == ["left"]
+
+
+@pytest.mark.parametrize(("argv", "remaining"), [(["gc"], ["kept", "used"]), (["down", "kept", "x", "left"], ["used"])])
+def test_a_closed_pipe_does_not_stop_deletions(nodes, monkeypatch, argv, remaining):
+    monkeypatch.setenv("LAB_DIGITALOCEAN_API", "invalid")
+    monkeypatch.setenv("DIGITALOCEAN_TOKEN", "token-of-the-test")
+    for name in ("show", "complain"):
+        monkeypatch.setattr(console, name, lambda _: sys.exit(1))
+    main(argv)
+    assert nodes() == remaining

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import errno
 import signal
+import socket
 import time
 
 import pytest
 import yaml
 
+from lab.cli.main import main
 from lab.model import LabError, LeftBehind, NodeError, UsageError, WaitTimeout
 from lab.nodes import digitalocean_api, droplet, names, resources
 from lab.nodes.droplet import DropletOptions, DropletProvider
 from lab.nodes.host import Completed
+from lab.signals import SIGNALS, interrupt_on_signal
 from tests.nodes.cloud import TOKEN, Cloud, serving
 
 SAID = {"systemd-detect-virt": "kvm\n"}
@@ -306,3 +310,60 @@ def test_names_that_are_not_exactly_ours_are_nobodys():
         "nlab--x0790000000",
     ):
         assert names.parse(text) is None
+
+
+@pytest.mark.parametrize("failure", [SystemExit(1), BrokenPipeError(), OSError(errno.EIO, "hangup")], ids=repr)
+def test_signals_with_broken_output_do_not_stop_the_deletion(tmp_path, cloud, monkeypatch, failure):
+    delete = digitalocean_api.Client.delete
+
+    def progress(text):
+        if text.startswith("SIG"):
+            raise failure
+
+    def delete_after_signals(client, path):
+        for number in SIGNALS:
+            signal.raise_signal(number)
+        return delete(client, path)
+
+    provider = DropletProvider(tmp_path, None, DropletOptions(allow_from="198.51.100.4"), progress)
+    with interrupt_on_signal(), borrowed(provider):
+        monkeypatch.setattr(digitalocean_api.Client, "delete", delete_after_signals)
+    assert is_empty(cloud)
+
+
+@pytest.mark.parametrize("page", [b"<html>Sign in</html>", b"", b"[]", b"{}"])
+def test_an_unexpected_response_is_not_an_empty_account(tmp_path, cloud, monkeypatch, capsys, page):
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path))
+    cloud.page = page
+    for argv in (["nodes"], ["gc"], ["down", "web"]):
+        assert main(argv) == NodeError.exit_code
+        out, err = capsys.readouterr()
+        assert out == ""
+        assert "GET tags: expected" in err
+    with pytest.raises(NodeError, match="POST tags: expected"):
+        digitalocean_api.Client(TOKEN).create("tags", "tag", name="web")
+
+
+def test_all_pages_come_from_the_configured_endpoint(cloud):
+    tags = [f"tag-{number}" for number in range(450)]
+    for tag in tags:
+        cloud.answer("POST", "tags", {}, {"name": tag})
+    assert [tag["name"] for tag in digitalocean_api.Client(TOKEN).all("tags", "tags")] == tags
+
+
+def test_netrc_does_not_replace_the_token(tmp_path, cloud, monkeypatch):
+    (tmp_path / "netrc").write_text("default login me password other\n")
+    monkeypatch.setenv("NETRC", str(tmp_path / "netrc"))
+    client = digitalocean_api.Client(TOKEN)
+    assert client.create("tags", "tag", name="web") == client.find("tags/web", "tag")
+
+
+def test_requests_time_out(monkeypatch):
+    monkeypatch.setattr(digitalocean_api, "CREATE_S", 0.02)
+    with socket.create_server(("127.0.0.1", 0)) as silent:
+        monkeypatch.setenv("LAB_DIGITALOCEAN_API", f"http://127.0.0.1:{silent.getsockname()[1]}/v2/")
+        client = digitalocean_api.Client(TOKEN, timeout_s=0.01, retries=0)
+        with pytest.raises(NodeError, match=r"timeout=0\.01"):
+            client.all("tags", "tags")
+        with pytest.raises(NodeError, match=r"timeout=0\.02"):
+            client.create("tags", "tag", name="web")

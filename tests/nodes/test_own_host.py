@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import shutil
+import signal
 import socket
 import time
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from lab.model import NodeError, UsageError
+from lab.nodes import own_host
 from lab.nodes.host import Command, put_texts
 from lab.nodes.own_host import HostOptions, OwnHostProvider
+from lab.signals import interrupt_on_signal
 
 
 @pytest.fixture
@@ -69,3 +73,15 @@ def test_an_alias_of_ssh_is_no_address(tmp_path, monkeypatch):
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), print)
     with pytest.raises(UsageError, match=r"--host lab: .*give its address"), borrowed(provider):
         pytest.fail("there is no node")
+
+
+def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeypatch):
+    host, progress = Mock(), Mock()
+    host.run.return_value.stdout = ""
+    monkeypatch.setattr(own_host, "_connect", lambda _: host)
+    monkeypatch.setattr(own_host, "_facts", lambda _: {})
+    provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), progress)
+    with interrupt_on_signal(), borrowed(provider):
+        progress.side_effect = SystemExit(1)
+        host.run.side_effect = lambda _: signal.raise_signal(signal.SIGTERM)
+    assert provider.records() == []
