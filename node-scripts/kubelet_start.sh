@@ -1,6 +1,8 @@
 #!/bin/sh
-# Start the kubelet FILE in place of the one that runs, the first time with containerd and the pods' image. Prints when.
+# kubelet_start.sh FILE [FLAG...]: start or replace the kubelet, and print its start time.
+# The first call also starts containerd and imports the pods' image.
 file=$1
+shift
 unit=lab-kubelet
 image=/run/lab-image
 failed() {
@@ -18,6 +20,6 @@ mkdir -p /opt/lab/bin
 ln -sfn "$file" /opt/lab/bin/kubelet
 date -u +%Y-%m-%dT%H:%M:%SZ
 systemd-run --quiet --unit="$unit" --service-type=notify --property=OOMScoreAdjust=-999 /opt/lab/bin/kubelet \
-    --config=/etc/lab/kubelet.json --kubeconfig=/etc/lab/kubelet.kubeconfig --hostname-override=node || failed
+    --config=/etc/lab/kubelet.json --kubeconfig=/etc/lab/kubelet.kubeconfig --hostname-override=node "$@" || failed
 wait
 grep -q '"ok": true' "$image" || { cat "$image" >&2; exit 1; }

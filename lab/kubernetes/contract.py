@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -45,8 +45,11 @@ class Cluster:
     ``plane_cpu_s`` gives the CPU seconds that each part of a control plane on this machine has used so far.
 
     ``swap("apiserver" | "kubelet", change, settings)`` starts that side anew while the pods live on, and gives the
-    cluster as it is then. ``change`` is a version or a gate (:meth:`lab.model.Cell.at`), empty for none; ``settings``
-    go over those that the kubelet has. "apiserver" is the whole control plane; its data stay.
+    cluster as it is then. ``change`` is a version or a gate (:meth:`lab.model.Cell.with_change`), empty for none;
+    ``settings`` go over those that the kubelet has. "apiserver" is the whole control plane; its data stay.
+
+    ``restart_kubelet(flags)`` restarts the kubelet with extra flags. It does nothing where the kubelet is not a
+    separate process. ``restore_kubelet()`` removes those flags, if there are any.
     """
 
     node: Node
@@ -58,6 +61,8 @@ class Cluster:
     texts: Mapping[str, str]
     swap: Callable[[str, str, Mapping[str, Any]], Cluster]
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
+    restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
+    restore_kubelet: Callable[[], None] = lambda: None
 
 
 class Distro(ABC):

@@ -80,20 +80,27 @@ class Kubectl:
         wait_until("the node to be Ready", probe, deadline, interval_s=0.3)
 
     def delete(self, namespace: str, names: Sequence[str], *, deadline: Deadline) -> None:
-        """Delete pods and wait until the API has forgotten them, after the kubelet has ended their containers."""
-        if not names:
-            return
+        """Delete pods and wait until the API server no longer lists them."""
+        if names:
+            self.request_deletion(namespace, names)
+            self.wait_deleted(namespace, names, deadline)
+
+    def request_deletion(self, namespace: str, names: Sequence[str]) -> None:
+        """Delete pods gracefully, so that they stay listed until the kubelet has stopped their containers."""
         pods = [f"pod/{name}" for name in names]
         words = ("-n", namespace, "--ignore-not-found", "--grace-period=1", "--wait=false")
         # Those that are gone are passed over, so a second time does no harm.
         self.call("delete", *pods, *words, repeatable=True)
+
+    def wait_deleted(self, namespace: str, names: Sequence[str], deadline: Deadline) -> None:
+        """Wait until the API server no longer lists these pods."""
 
         def gone() -> tuple[bool | None, str]:
             left = [item["metadata"]["name"] for item in self.get("pods", "-n", namespace)["items"]]
             still = sorted(set(left) & set(names))
             return (None if still else True), f"still there: {', '.join(still)}"
 
-        wait_until(f"pods to go: {', '.join(names)}", gone, deadline, interval_s=0.5)
+        wait_until(f"pods to go: {', '.join(names)}", gone, deadline, interval_s=0.2)
 
     def wait_running(self, namespace: str, names: Sequence[str], deadline: Deadline) -> dict[str, Any]:
         """Wait until every pod runs with all its containers ready; returns the pod list as read."""
@@ -110,7 +117,7 @@ class Kubectl:
             late = [name for name, state in states.items() if state != "Running"]
             return None, ", ".join(f"{name} {states[name]}{_no_node(pods.get(name))}" for name in late)
 
-        return wait_until(f"pods to run: {', '.join(names)}", probe, deadline, interval_s=0.5)
+        return wait_until(f"pods to run: {', '.join(names)}", probe, deadline, interval_s=0.2)
 
 
 def as_object(text: str) -> dict[str, Any]:

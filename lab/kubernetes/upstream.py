@@ -8,7 +8,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
@@ -108,6 +108,7 @@ class Running:
         self._folder = node.folder / "control-plane"
         self._folder.mkdir(mode=0o700)
         self._since = ""
+        self._kubelet_flags: Sequence[str] = ()
         assert node.controller_address is not None
         self._keys = Pki.make(node.controller_address)
         (self._port,) = free_ports(1)
@@ -204,7 +205,13 @@ class Running:
         """Start the kubelet, in place of the one that runs. ``texts``: other files that the node needs for it."""
         put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._config()), 0o600)})
         argv = ("sh", f"{PROJECT_FOLDER}/node-scripts/kubelet_start.sh", kubelet_on_node(self.cells["kubelet"]))
-        self._since = self.node.host.run(Command(argv=argv, timeout_s=START_S)).stdout.strip()
+        self._since = self.node.host.run(Command(argv=(*argv, *self._kubelet_flags), timeout_s=START_S)).stdout.strip()
+
+    def restart_kubelet(self, kubectl: Kubectl, flags: Sequence[str]) -> None:
+        """See :class:`lab.kubernetes.contract.Cluster`."""
+        self._kubelet_flags = flags
+        self.start_kubelet()
+        kubectl.wait_ready(self._since, Deadline.after(START_S))
 
     def _config(self) -> dict[str, Any]:
         return kubelet_config(self.cells["kubelet"], KUBELET, self._settings)
@@ -257,6 +264,8 @@ class Running:
             texts=texts,
             swap=self.swap,
             plane_cpu_s=self.cpu_s,
+            restart_kubelet=lambda flags: self.restart_kubelet(kubectl, flags),
+            restore_kubelet=lambda: self.restart_kubelet(kubectl, ()) if self._kubelet_flags else None,
         )
 
     def check_alive(self) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.kubernetes.kubectl import Kubectl, as_object, pod_state
+from lab.kubernetes.kubectl import Kubectl, pod_state
 from lab.manifests import NAMESPACE, NODE, Experiment
 from lab.model import NodeError
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
@@ -29,6 +29,16 @@ exit $status
 """
 """Run a program in a slice of its own; what it says crosses the network only when it has ended."""
 
+KILL_PODS = """\
+cd /sys/fs/cgroup/kubepods.slice || exit
+for uid; do
+    for file in ./*-pod"$uid".slice/cgroup.kill ./*/*-pod"$uid".slice/cgroup.kill; do
+        [ ! -e "$file" ] || echo 1 >"$file"
+    done
+done
+"""
+"""The lab's containers ignore SIGTERM, and the kubelet waits at least two seconds before it sends SIGKILL."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Started:
@@ -44,7 +54,8 @@ class StageContext:
     """One attempt of one stage on one cluster.
 
     ``save(name, text)`` stores a raw text at once. ``params`` are the stage's sampling parameters (part of its stamp),
-    ``seed`` decides random orders (recorded, not part of the stamp).
+    ``seed`` decides random orders (recorded, not part of the stamp). ``progress(text)`` prints a line that stays;
+    ``status(text, done)`` reports the current activity and the fraction of the stage that is done.
     """
 
     cluster: Cluster
@@ -53,6 +64,7 @@ class StageContext:
     params: Mapping[str, Any]
     seed: int
     progress: Callable[[str], None]
+    status: Callable[[str, float], None] = lambda text, done: None
 
     @property
     def host(self) -> Host:
@@ -117,19 +129,32 @@ class StageContext:
 
     def delete_pods(self, names: Sequence[str]) -> None:
         """Delete pods of the lab's namespace and wait until they are gone."""
-        self.kubectl.delete(NAMESPACE, names, deadline=Deadline.after(POD_STOP_S))
+        if names:
+            self.kill_pods(names)
+            self.wait_deleted(names)
+
+    def kill_pods(self, names: Sequence[str]) -> None:
+        """Start the deletion of pods that are no longer measured, without waiting for it."""
+        pods = [item["metadata"] for item in self.kubectl.get("pods", "-n", NAMESPACE)["items"]]
+        uids = [pod["uid"].replace("-", "_") for pod in pods if pod["name"] in names]
+        self.kubectl.request_deletion(NAMESPACE, names)
+        self.host.run(Command(argv=("sh", "-c", KILL_PODS, "sh", *uids), check=False, repeatable=True))
+
+    def wait_deleted(self, names: Sequence[str]) -> None:
+        """Wait until these pods of the lab's namespace are gone."""
+        self.kubectl.wait_deleted(NAMESPACE, names, Deadline.after(POD_STOP_S))
 
     def ensure_calm(self) -> None:
         """Wait until the node is Ready without memory pressure, by condition and by taint."""
 
         def calm() -> tuple[bool | None, str]:
-            node = as_object(self.node_object())
+            node = self.kubectl.get("nodes", "-A")["items"][0]
             state = {entry["type"]: entry["status"] for entry in node["status"]["conditions"]}
             taints = [taint["key"] for taint in node["spec"].get("taints", [])]
             good = state.get("MemoryPressure") == "False" and state.get("Ready") == "True" and not taints
             return (True if good else None), f"{state}, taints {taints}"
 
-        wait_until("the node to be without pressure", calm, Deadline.after(180), interval_s=1.0)
+        wait_until("the node to be without pressure", calm, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self) -> None:
         """The stand-in for CoreDNS: a system-cluster-critical pod with 100m, in kube-system, on a calm node."""

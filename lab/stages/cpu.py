@@ -74,11 +74,13 @@ def collect(ctx: StageContext) -> None:
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.save("node.json", ctx.node_object())
     ctx.script("pod_signal.py", "STOP", neighbour.uid)
-    for pair, name in ((pair, name) for pair, turn in enumerate(orders, start=1) for name in turn):
+    slots = [(pair, name) for pair, turn in enumerate(orders, start=1) for name in turn]
+    for index, (pair, name) in enumerate(slots):
         target = ctx.add_pod(name, busy=1)
         ctx.save(f"pods-{pair}-{name}.json", ctx.kubectl.get_text("pods", "-A"))
         for attempt in range(1, int(ctx.params["tries"]) + 1):
-            ctx.progress(f"cpu pair {pair} of {len(orders)}: {name}" + (f", try {attempt}" if attempt > 1 else ""))
+            retry = f", try {attempt}" if attempt > 1 else ""
+            ctx.status(f"repetition {pair} of {len(orders)}, {name}{retry}", index / len(slots))
             reasons = _window(ctx, f"{pair}-{name}-{attempt}", target, neighbour)
             if not reasons:
                 break
@@ -397,7 +399,7 @@ def params(options: Mapping[str, Any]) -> dict[str, Any]:
 def seconds(options: Mapping[str, Any]) -> float:
     """Windows, and some seconds for each pod to start and go."""
     plan = params(options)
-    return 10.0 + 2 * int(plan["pairs"]) * (float(plan["warmup_s"]) + float(plan["window_s"]) + 10.0)
+    return 4.0 + 2 * int(plan["pairs"]) * (float(plan["warmup_s"]) + float(plan["window_s"]) + 4.0)
 
 
 STAGE = Stage(

@@ -23,6 +23,10 @@ from lab.stages.repetition import LEAST_DISTANCE_MIB, MIB, Repetition, parse_rep
 
 OVERHEAD_MIB = 1
 """What a pod holds besides its allocation (shell, sleep, page tables)."""
+FAST_STATISTICS = ("--housekeeping-interval=3s",)
+"""The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
+
+The eviction manager keeps its own interval, and reads the node's memory on demand."""
 
 
 # --- collecting -------------------------------------------------------------------------------------------------------
@@ -51,11 +55,10 @@ def collector(names: Callable[[Experiment], tuple[str, ...]], stage: str) -> Cal
         cases = names(ctx.experiment)
         count = int(ctx.params["repetitions"])
         ctx.save("plan.json", json.dumps({"repetitions": count, "cases": cases, "params": dict(ctx.params)}) + "\n")
-        ctx.ensure_critical()
         ctx.apply_objects(stage)
         for number in range(1, count + 1):
-            ctx.progress(f"eviction repetition {number} of {count}")
-            _prove_recovered(ctx, number)
+            _report(ctx, number, "resetting the node", 0.0)
+            _reset_node(ctx, number)
             if number == 1:
                 _compare_memory(ctx, cases)
             _repetition(ctx, cases, number)
@@ -63,8 +66,13 @@ def collector(names: Callable[[Experiment], tuple[str, ...]], stage: str) -> Cal
     return collect
 
 
+def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
+    count = int(ctx.params["repetitions"])
+    ctx.status(f"repetition {number} of {count}, {activity}", (number - 1 + done) / count)
+
+
 def _compare_memory(ctx: StageContext, cases: Sequence[str]) -> None:
-    """Say how much memory is free before the pods start; NodeError when they alone would bring evictions about."""
+    """Record the free memory; raise NodeError if the pods alone would trigger evictions."""
     text = ctx.host.run(Command(argv=("cat", "/proc/meminfo"), repeatable=True)).stdout
     ctx.save("meminfo.txt", text)
     free = int(text.partition("MemAvailable:")[2].split()[0]) // 1024
@@ -73,12 +81,17 @@ def _compare_memory(ctx: StageContext, cases: Sequence[str]) -> None:
     said = f"{free} MiB of memory are free, the pods will hold {held}, and the kubelet evicts below {threshold}"
     if free - held <= threshold:
         raise NodeError(f"{said}: it would evict them before the test begins; take a node with more memory")
-    ctx.progress(said)
 
 
 def _repetition(ctx: StageContext, cases: Sequence[str], number: int) -> None:
-    started = ctx.ensure_pods(cases)
+    _report(ctx, number, "starting pods", 0.1)
+    # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
+    started = ctx.ensure_pods(["probe", *cases])
+    ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
+    ctx.kill_pods([started.pop("probe").name])
     _wait_working_sets(ctx, started, number)
+    ctx.wait_deleted(["probe"])
+    _report(ctx, number, "memory pressure", 0.35)
     ctx.save(f"{number}-pods-before.json", ctx.kubectl.get_text("pods", "-A"))
     ctx.save(f"{number}-node-before.json", ctx.node_object())
     cursor = ctx.journal_cursor()
@@ -123,17 +136,15 @@ def _wait_working_sets(ctx: StageContext, started: Mapping[str, Started], number
         raise WaitTimeout(f"repetition {number}: pods do not hold their memory after {limit:g} s; {problem}")
 
 
-def _prove_recovered(ctx: StageContext, number: int) -> None:
-    """Nothing of an earlier repetition is left: old pods gone, no pressure, and a new pod can start."""
+def _reset_node(ctx: StageContext, number: int) -> None:
+    """Remove the pods and the memory pressure of an earlier repetition.
+
+    A restarted kubelet does not wait for ``evictionPressureTransitionPeriod``.
+    """
     ctx.delete_pods([item["metadata"]["name"] for item in ctx.kubectl.get("pods", "-n", NAMESPACE)["items"]])
+    ctx.cluster.restart_kubelet(FAST_STATISTICS)
     ctx.ensure_calm()
     ctx.save(f"{number}-node-recovered.json", ctx.node_object())
-    try:
-        ctx.add_pod("probe", timeout_s=120)
-    except NodeError as error:
-        raise NodeError(f"before repetition {number} no new pod could start: {error}") from error
-    ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
-    ctx.delete_pods(["probe"])
     ctx.ensure_critical()
 
 
@@ -304,7 +315,7 @@ STAGE = Stage(
     pods=pods,
     manifests=manifests(pods, "eviction"),
     params=params,
-    seconds=lambda options: 130.0 * float(params(options)["repetitions"]),
+    seconds=lambda options: 70.0 * float(params(options)["repetitions"]),
     collect=collector(pods, "eviction"),
     parse=parse,
     view=view,
@@ -321,6 +332,6 @@ PRIORITY_STAGE = dataclasses.replace(
     pods=priority_pods,
     manifests=manifests(priority_pods, "eviction-priority"),
     params=lambda options: {**params(options), "repetitions": 1},
-    seconds=lambda options: 130.0,
+    seconds=lambda options: 70.0,
     collect=collector(priority_pods, "eviction-priority"),
 )

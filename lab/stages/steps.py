@@ -38,9 +38,10 @@ def collect(ctx: StageContext) -> None:
     ctx.kubectl.apply(ctx.experiment.render("namespace"))
     # What an earlier stage left running would be in the way of the first step.
     ctx.delete_pods([item["metadata"]["name"] for item in ctx.kubectl.get("pods", "-n", NAMESPACE)["items"]])
+    ctx.cluster.restore_kubelet()
     ctx.apply_objects("steps")
     for number, step in enumerate(steps, start=1):
-        ctx.progress(f"step {number} of {len(steps)}: {step['name']}")
+        ctx.status(f"{number} of {len(steps)}, {step['name']}", (number - 1) / len(steps))
         ctx = _take(ctx, number, step)
 
 

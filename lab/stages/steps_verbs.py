@@ -16,7 +16,7 @@ from lab.manifests.files import problem_with_amounts
 from lab.model import LabError, UsageError
 from lab.nodes.host import Command, Completed, Deadline, put_texts, wait_until
 from lab.rules.quantities import memory_bytes
-from lab.stages.context import StageContext
+from lab.stages.context import POD_STOP_S, StageContext
 from lab.stages.steps_waits import problem_with
 
 PRESS = "lab-press.service"
@@ -105,7 +105,7 @@ def _apply(ctx: StageContext, names: Any) -> tuple[Answer, StageContext]:
 
 def _delete(ctx: StageContext, names: Any) -> tuple[Answer, StageContext]:
     pods = [name for name in as_list(names) if name in ctx.experiment.pods]
-    ctx.delete_pods(pods)
+    ctx.kubectl.delete(NAMESPACE, pods, deadline=Deadline.after(POD_STOP_S))
     objects = [name for name in as_list(names) if name not in pods]
     words = ("delete", "--ignore-not-found", "-f", "-")
     completed = [ctx.kubectl.call(*words, stdin=ctx.experiment.render(name), check=False) for name in objects]
