@@ -70,7 +70,7 @@ def explain_uncommitted(plan: Plan, lab: Lab) -> str:
     """Return why the claims keep the plan from starting, or an empty string."""
     if plan.options["quick"] or lab.claims.state == "clean":
         return ""
-    return f"{lab.claims.path} is not committed, so the results would not count: commit it, or use --quick"
+    return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"
 
 
 def validate(plan: Plan, lab: Lab) -> None:

@@ -10,7 +10,7 @@ import secrets
 import time
 import traceback
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from multiprocessing import connection, get_context
 from multiprocessing.context import ForkProcess
 from pathlib import Path
@@ -36,18 +36,19 @@ from lab.model import (
     heaviest_code,
 )
 from lab.nodes.contract import Node, Provider
+from lab.progress import Display
 from lab.provisions import build_missing
 from lab.reading import Reading, read
 from lab.signals import ignore_signals, interrupt_on_signal
 from lab.stages import steps, upgrade
 from lab.stages.context import StageContext
 from lab.stages.contract import Stage
-from lab.store import Store, json_text
+from lab.store import Store
 
 SPARE_S = 3600.0
 """How much longer than expected a node may live before `lab gc` takes it for left behind."""
 KEPT_S = 8 * 3600.0
-NODE_S = 60.0
+LOCAL_NODE_S, NODE_S = 15.0, 60.0
 """What a node and Kubernetes on it take, roughly."""
 
 
@@ -68,6 +69,12 @@ class Plan:
     keep: str = "never"
     only_missing: bool = False
     parallel: int = 1
+    nodes_per_cell: int = 1
+    node_number: int = 1
+
+    def row(self, cell: Cell) -> str:
+        """Return the name of a cell's progress row."""
+        return cell.label if self.node_number == 1 else f"{cell.label}, node {self.node_number}"
 
     def seconds(self) -> float:
         """Expected time of one cell."""
@@ -86,15 +93,17 @@ class Lab:
     store: Store
     logs: Path
     say: Callable[[str], None]
+    display: Display = field(default_factory=Display)
 
 
 def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     """One cell on a node of its own, which is gone afterwards."""
     stages = to_measure(cell, plan, lab)
     if not stages:
-        lab.say(f"{cell.label}: nothing is missing")
+        lab.say(f"{plan.row(cell)}: nothing is missing")
         return
-    progress = CellRun(cell, plan)
+    progress = CellRun(cell, plan, lab.display, expected_phases(cell, plan, lab))
+    progress.report("install", "starting the node")
     cells = [cell, *(upgrade.upgrade_targets(lab.experiment, cell) if steps.STAGE in stages else ())]
     files = {path: file for each in cells for path, file in lab.kubernetes.prepare(each, lab.provider.name).items()}
     if lab.experiment.program:
@@ -121,7 +130,7 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
         progress.end("install")
         lab.say(f"{cell.label}: Kubernetes is ready on {node.id}")
         for stage in stages:
-            problem = collect(stage, cluster, plan, lab).problem
+            problem = collect(stage, cluster, progress, lab).problem
             progress.end(stage.name)
             progress.has_failed = progress.has_failed or bool(problem)
     except Exception:
@@ -129,7 +138,7 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
         raise
     finally:
         if progress.has_failed:
-            logs = lab.logs / plan.run_id / cell.name
+            logs = lab.logs / plan.run_id / f"{cell.name}.{stages[0].name}"
             lab.kubernetes.save_logs(node, cluster, logs)
             lab.say(f"{cell.label}: logs are in {logs}")
         if cluster and progress.keeps_node():
@@ -139,21 +148,25 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
         ignore_signals()
 
 
-def collect(stage: Stage, cluster: Cluster, plan: Plan, lab: Lab) -> Reading:
+def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Reading:
     """One attempt: what the node says is stored, then read, then judged."""
-    cell, quick = cluster.cell, bool(plan.options["quick"])
-    lab.say(f"{cell.label}: {stage.title}")
+    cell, plan = cluster.cell, progress.plan
+    progress.report(stage.name, stage.name)
     attempt = lab.store.begin(
         cell=cell,
         stage=stage.name,
         stamp=stamp(stage, cell, plan, lab),
         environment=cluster.environment,
         run_id=plan.run_id,
-        quick=quick,
+        quick=bool(plan.options["quick"]),
         claim_digests=lab.claims.select_digests(stage.name, cell),
         uncountable=lab.claims.uncountable_reasons,
         scratch=lab.logs,
-        extra={"seed": plan.seed, "node": cluster.node.id, "side_by_side": min(plan.parallel, len(plan.cells))},
+        extra={
+            "seed": plan.seed,
+            "node": cluster.node.id,
+            "side_by_side": min(plan.parallel, plan.nodes_per_cell * len(plan.cells)),
+        },
     )
     context = StageContext(
         cluster=cluster,
@@ -162,6 +175,7 @@ def collect(stage: Stage, cluster: Cluster, plan: Plan, lab: Lab) -> Reading:
         params=stage.params(plan.options),
         seed=plan.seed,
         progress=lambda text: lab.say(f"{cell.label}: {text}"),
+        status=lambda text, done: progress.report(stage.name, f"{stage.name}: {text}", done),
     )
     with attempt:
         for name, text in cluster.texts.items():
@@ -200,25 +214,40 @@ def is_measured(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> bool:
 
 
 def run(plan: Plan, lab: Lab) -> int:
-    """All cells; the exit code of the heaviest problem.
-
-    Stages that tolerate neighbours run in parallel first; stages that need this machine to themselves then run one at a
-    time.
-    """
-    build_missing(plan.cells, lab.kubernetes, lab.provider, lab.say)
-    if lab.experiment.program:
-        # Here, so that a mistake in it is said once, and not by every cell.
-        lab.kubernetes.prepare_program(lab.experiment.program)
-    quiet = tuple(stage for stage in plan.stages if stage.quiet)
-    shared = tuple(stage for stage in plan.stages if not stage.quiet)
-    alone = replace(plan, parallel=1)
-    if plan.parallel == 1 or len(plan.cells) == 1:
-        return side_by_side(alone, lab)
-    if not lab.provider.is_local:
-        return side_by_side(plan, lab)
-    codes = [side_by_side(replace(plan, stages=shared), lab)] if shared else []
-    codes += [side_by_side(replace(alone, stages=quiet), lab)] if quiet else []
+    """Measure all cells and return the most severe exit code."""
+    with lab.display.live():
+        build_missing(plan.cells, lab.kubernetes, lab.provider, lab.say, lab.display)
+        if lab.experiment.program:
+            # Built here, so that a compile error is reported once and not by every cell.
+            lab.kubernetes.prepare_program(lab.experiment.program)
+        batches, codes = split_into_batches(plan, lab), []
+        for index, batch in enumerate(batches):
+            remaining = sum(expected_duration(later, lab) for later in batches[index:])
+            lab.display.update("run", ", ".join(stage.name for stage in batch.stages), remaining)
+            codes.append(side_by_side(batch, lab))
     return heaviest_code(codes)
+
+
+def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
+    """Split a plan: first the stages that can run in parallel, then those that need this machine to themselves."""
+    if plan.parallel == 1 or len(plan.cells) == 1:
+        return [replace(plan, parallel=1)]
+    if not lab.provider.is_local:
+        return [plan]
+    shared = replace(plan, stages=tuple(stage for stage in plan.stages if not stage.quiet))
+    exclusive = replace(plan, stages=tuple(stage for stage in plan.stages if stage.quiet), parallel=1)
+    return [batch for batch in (shared, exclusive) if batch.stages]
+
+
+def split_into_jobs(batch: Plan, lab: Lab) -> list[tuple[Cell, Plan]]:
+    """Return what each node measures. If two local nodes per cell fit, the longest stage gets its own."""
+    longest, *others = sorted(batch.stages, key=lambda stage: -stage.seconds(batch.options))
+    has_room = lab.provider.is_local and batch.keep == "never" and batch.parallel >= 2 * len(batch.cells)
+    if not has_room or sum(stage.seconds(batch.options) for stage in others) < 4 * LOCAL_NODE_S:
+        return [(cell, batch) for cell in batch.cells]
+    first = replace(batch, nodes_per_cell=2, stages=(longest,))
+    second = replace(first, node_number=2, stages=tuple(stage for stage in batch.stages if stage is not longest))
+    return [(cell, part) for cell in batch.cells for part in (first, second)]
 
 
 def side_by_side(plan: Plan, lab: Lab) -> int:
@@ -226,12 +255,14 @@ def side_by_side(plan: Plan, lab: Lab) -> int:
 
     A signal to this process reaches them, and they clean up.
     """
-    waiting, codes = list(plan.cells), []
+    waiting, codes = split_into_jobs(plan, lab), []
     running: list[ForkProcess] = []
+    for cell, part in waiting:
+        lab.display.pause(part.row(cell), "waiting")
     try:
         while waiting or running:
             while waiting and len(running) < plan.parallel:
-                process = get_context("fork").Process(target=_measure_alone, args=(waiting.pop(0), plan, lab))
+                process = get_context("fork").Process(target=_measure_alone, args=(*waiting.pop(0), lab))
                 process.start()
                 running.append(process)
             connection.wait([process.sentinel for process in running])
@@ -252,22 +283,27 @@ def side_by_side(plan: Plan, lab: Lab) -> int:
 
 def _measure_alone(cell: Cell, plan: Plan, lab: Lab) -> None:
     """:func:`measure` as a process: an error ends it with its exit code."""
+    status = "stopped"
     with interrupt_on_signal():
         try:
             measure(cell, plan, lab)
+            status = "done"
         except (LabError, Interrupted) as error:
             lab.say(f"{cell.label}: {error}")
             raise SystemExit(error.exit_code) from None
         except Exception:
             lab.say(f"{cell.label}: {traceback.format_exc()}")
             raise SystemExit(EXIT_FAULT) from None
+        finally:
+            lab.display.pause(plan.row(cell), status)
 
 
 class CellRun:
     """How the run of one cell goes: whether something failed, and where the time went."""
 
-    def __init__(self, cell: Cell, plan: Plan) -> None:
+    def __init__(self, cell: Cell, plan: Plan, display: Display, expected: Mapping[str, float]) -> None:
         self.cell, self.plan = cell, plan
+        self._display, self._expected = display, expected
         self.has_failed = False
         self._seconds: dict[str, float] = {}
         self._since = time.monotonic()
@@ -275,6 +311,11 @@ class CellRun:
     def keeps_node(self) -> bool:
         """Whether the node stays afterwards."""
         return self.plan.keep == "always" or (self.plan.keep == "failed" and self.has_failed)
+
+    def report(self, phase: str, status: str, done: float = 0.0) -> None:
+        """Show the current activity; ``done`` is the completed fraction of the phase."""
+        remaining = sum(seconds for name, seconds in self._expected.items() if name not in self._seconds)
+        self._display.update(self.plan.row(self.cell), status, remaining - done * self._expected[phase])
 
     def end(self, phase: str) -> None:
         """All time since the last phase was this one's."""
@@ -290,19 +331,34 @@ class CellRun:
         }  # fmt: skip
 
 
-def expected_seconds(plan: Plan, lab: Lab) -> Mapping[Cell, float]:
-    """What each cell will take: what it took the last time with the same options, else a rough guess."""
-    known: dict[str, dict[str, float]] = {}
+def expected_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
+    """Estimate the seconds of each phase of a cell: as in the last run with the same options, else a default."""
+    stages = to_measure(cell, plan, lab)
+    if not stages:
+        return {}
+    previous: dict[str, float] = {}
     for record in lab.store.records():
-        if record["options"] == dict(plan.options):
-            known.setdefault(json_text(record["cell"]), {}).update(record["seconds"])
+        if record["options"] == dict(plan.options) and record["cell"] == cell.as_json():
+            previous |= record["seconds"]
+    defaults = {"boot": 0.0, "install": LOCAL_NODE_S if lab.provider.is_local else NODE_S}
+    defaults |= {stage.name: stage.seconds(plan.options) for stage in stages}
+    return {phase: previous.get(phase, seconds) for phase, seconds in defaults.items()}
 
-    def one(cell: Cell) -> float:
-        before = known.get(json_text(cell.as_json()), {})
-        stages = sum(before.get(stage.name, stage.seconds(plan.options)) for stage in plan.stages)
-        return before.get("boot", 0) + before.get("install", NODE_S) + stages
 
-    return {cell: one(cell) for cell in plan.cells}
+def expected_seconds(plan: Plan, lab: Lab) -> Mapping[Cell, float]:
+    """Estimate how long each cell needs a node."""
+    return {cell: sum(expected_phases(cell, plan, lab).values()) for cell in plan.cells}
+
+
+def expected_duration(plan: Plan, lab: Lab) -> float:
+    """Estimate the wall-clock seconds of a plan."""
+    total = 0.0
+    for batch in split_into_batches(plan, lab):
+        lanes = [0.0] * batch.parallel
+        for cell, part in split_into_jobs(batch, lab):
+            lanes[lanes.index(min(lanes))] += sum(expected_phases(cell, part, lab).values())
+        total += max(lanes)
+    return total
 
 
 def outcomes(attempts: Sequence[Reading]) -> list[Outcome]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import signal
+import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
@@ -47,7 +48,9 @@ def uninterrupted(progress: Callable[[str], None]) -> Iterator[None]:
         with suppress(BaseException):
             progress(f"{signal.Signals(number).name}: still removing what would be left behind")
 
-    previous = {number: signal.signal(number, notify) for number in SIGNALS}
+    # Signals interrupt only the main thread, and only it may set handlers.
+    signals = SIGNALS if threading.current_thread() is threading.main_thread() else ()
+    previous = {number: signal.signal(number, notify) for number in signals}
     try:
         yield
     finally:

@@ -235,6 +235,18 @@ def test_results_do_not_count_when_nobody_can_date_their_claims(lab):
     assert [each.countable for each in lab.store.attempts()] == [False]
 
 
+def test_the_longest_stage_gets_its_own_node_where_there_is_room(lab, notes):
+    def together():
+        notes.add("measuring")
+        notes.wait_for("measuring", 4)
+
+    stages = [replaying(name, together, seconds=lambda options: 100) for name in ("class", "kernel")]
+
+    assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=4), lab) == EXIT_OK
+    assert [attempt.extra["side_by_side"] for attempt in lab.store.attempts()] == [4] * 4
+    assert len(lifecycle.split_into_jobs(plan(*stages, cells=(OLD, NEW), parallel=3), lab)) == 2
+
+
 def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
     def together():
         notes.add("shared")

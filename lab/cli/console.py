@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Sequence
 from typing import Annotated, Any
 
 import typer
 from rich.console import Console
+from rich.style import Style
 from rich.table import Table
 from rich.text import Text
 
+from lab.cli.progress import TerminalDisplay, sanitize, write_stderr
 from lab.model import masked
 
 PIPED_COLUMNS = 100
@@ -22,25 +23,21 @@ STYLES = {
 }  # fmt: skip
 """Colours of words that stand alone in a cell; those of the page."""
 
-_errors = Console(stderr=True, highlight=False, soft_wrap=True)
-_progress = Console(stderr=True, highlight=False, soft_wrap=True)
-_begin_s = time.monotonic()
+progress_display = TerminalDisplay()
+say = progress_display.say
 
 
 def be_quiet(is_quiet: bool) -> None:
-    """Leave out progress from now on, or show it again."""
-    _progress.quiet = is_quiet
-
-
-def say(text: str) -> None:
-    """One line of progress, with the time since the program began."""
-    minutes, seconds = divmod(int(time.monotonic() - _begin_s), 60)
-    _progress.print(f"[{minutes:3d}:{seconds:02d}] {masked(text)}", markup=False)
+    """Switch progress output off or on."""
+    progress_display.quiet = is_quiet
 
 
 def complain(text: str) -> None:
-    """An error."""
-    _errors.print(f"error: {masked(text)}", markup=False, style="red")
+    """Print an error. Never raises."""
+    console = Console(stderr=True)
+    line = f"error: {sanitize(text)}"
+    is_coloured = console.color_system and not (console.no_color or console.legacy_windows)
+    write_stderr(f"{Style(color='red').render(line) if is_coloured else line}\n")
 
 
 def output() -> Console:
@@ -51,12 +48,12 @@ def output() -> Console:
 
 def show(text: str, style: str = "") -> None:
     """A paragraph of data."""
-    output().print(Text(masked(text), style))
+    output().print(Text(sanitize(text), style))
 
 
 def show_line(text: str) -> None:
     """Data with a command in it, on one line however long, so that it can be pasted."""
-    output().print(Text(masked(text)), soft_wrap=True)
+    output().print(Text(sanitize(text)), soft_wrap=True)
 
 
 def show_json(value: Any) -> None:
@@ -68,7 +65,7 @@ def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     """Data as a table, folded to the width of its reader."""
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
     for column in columns:
-        table.add_column(column, overflow="fold")
+        table.add_column(Text(sanitize(column)), overflow="fold")
     for row in rows:
-        table.add_row(*(Text(masked(text), STYLES.get(text, "")) for text in row))
+        table.add_row(*(Text(sanitize(text), STYLES.get(text, "")) for text in row))
     output().print(table)

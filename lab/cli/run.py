@@ -227,7 +227,7 @@ def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
         only_missing=flags.missing,
-        parallel=flags.parallel or (room_for_nodes(memory_mib) if provider.is_local else 1),
+        parallel=flags.parallel or (room_for_nodes(memory_mib, len(cells)) if provider.is_local else 1),
     )
     return plan, lab
 

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from lab.nodes.contract import NodeOptions
     from lab.run import Lab
 
+CONTROL_PLANE_MIB = 1000
 Distro = Literal["upstream", "k3s"]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every command; show all values after a run.")]
 
@@ -41,10 +42,11 @@ def cache_folder() -> Path:
     return Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 
 
-def room_for_nodes(memory_mib: int) -> int:
-    """How many local nodes fit side by side: one a core, each with its memory and that of its control plane."""
+def room_for_nodes(memory_mib: int, cells: int) -> int:
+    """Return how many local nodes fit in parallel: one cell per core, with two nodes each if memory allows."""
     available = next(line for line in Path("/proc/meminfo").read_text().splitlines() if line.startswith("MemAvailable"))
-    return max(1, min(int(available.split()[1]) // 1024 // (memory_mib + 1500), os.cpu_count() or 1))
+    by_memory, cores = int(available.split()[1]) // 1024 // (memory_mib + CONTROL_PLANE_MIB), os.cpu_count() or 1
+    return 2 * cells if cells <= cores and 2 * cells <= by_memory else max(1, min(by_memory, cores))
 
 
 def make_lab(

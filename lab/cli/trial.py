@@ -132,7 +132,7 @@ def _measure(
         stages=(stage_of(trials), *([by_name["cpu"]] if cpu else [])),
         options={"quick": True, "reps": 1, "order": "alternate"},
         seed=0,
-        parallel=room_for_nodes(USED_MIB),
+        parallel=room_for_nodes(USED_MIB, len(cells)),
     )
     with interrupt_on_signal():
         code = lifecycle.run(plan, lab)

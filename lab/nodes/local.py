@@ -17,6 +17,7 @@ from lab.nodes.contract import Node, NodeOptions, NodeRecord, Provider
 from lab.nodes.host import Command, Deadline, free_ports, pack, wait_until
 from lab.nodes.image import Image
 from lab.nodes.ssh import KeyPair, SshHost, known_address
+from lab.signals import uninterrupted
 
 KVM, USER_MODE = "kvm", "user-mode"
 TOOLS = {
@@ -87,12 +88,13 @@ class LocalProvider(Provider):
                 node = self._boot(folder, disk, files)
                 yield node
             finally:
-                if node is not None:
-                    node.host.close()
-                if node is not None and keep():
-                    folders.keep(folder, expires_s)
-                else:
-                    _remove(folder)
+                with uninterrupted(self._progress):
+                    if node is not None:
+                        node.host.close()
+                    if node is not None and keep():
+                        folders.keep(folder, expires_s)
+                    else:
+                        _remove(folder)
 
     def _boot(self, folder: Path, disk: Image, files: Mapping[str, Path]) -> Node:
         engine, options = choose_engine(self._cache), self._options

@@ -70,7 +70,7 @@ def test_an_installation_that_pip_does_not_know_is_no_fault(monkeypatch):
 
 def test_a_shell_can_ask_how_a_word_goes_on(capfd, monkeypatch):
     monkeypatch.setattr("sys.argv", ["lab"])
-    for name, value in {"_LAB_COMPLETE": "complete_bash", "COMP_WORDS": "lab plan --ver", "COMP_CWORD": "2"}.items():
+    for name, value in {"_LAB_COMPLETE": "complete_bash", "COMP_WORDS": "lab plan --vers", "COMP_CWORD": "2"}.items():
         monkeypatch.setenv(name, value)
     assert main(["plan"]) == 0
     assert capfd.readouterr().out.strip() == "--versions"

@@ -1,0 +1,168 @@
+"""Progress on standard error: live rows on a terminal, plain lines in a pipe.
+
+Cells and builds run in forked processes. They send datagrams to one process that owns the terminal, so no lock or
+thread is shared across a fork. It redraws once a second, far below the load that invalidates a CPU window.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+
+from rich.console import Console
+from rich.table import Table
+from rich.text import Text
+
+from lab.model import masked
+from lab.progress import Display
+from lab.texts import printable
+
+REDRAW_S = 1.0
+MAX_DATAGRAM = 1 << 18
+
+
+def sanitize(text: str) -> str:
+    """Mask secrets and escape control characters other than line breaks."""
+    return "\n".join(map(printable, masked(text).expandtabs().split("\n")))
+
+
+def write_stderr(text: str) -> None:
+    """Write to standard error and never raise: a closed pipe or terminal must not abort a cleanup."""
+    try:
+        sys.stderr.write(text)
+        sys.stderr.flush()
+    except (OSError, ValueError):
+        # Otherwise the final flush fails too, and Python replaces the exit code with 120.
+        with suppress(OSError, ValueError):
+            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stderr.fileno())
+
+
+@dataclass(slots=True)
+class Row:
+    """A build or a cell. ``due`` is when it should finish, on the monotonic clock; None while it is not running."""
+
+    status: str = ""
+    due: float | None = None
+
+
+class TerminalDisplay(Display):
+    """The progress of this command."""
+
+    def __init__(self) -> None:
+        self.quiet = False
+        self._started = time.monotonic()
+        self._channel: socket.socket | None = None
+        self._build_row = ""
+
+    def say(self, text: str) -> None:
+        """Print a line that stays on the screen, with the elapsed time."""
+        if self.quiet or (self._build_row and self._send("update", self._build_row, text)):
+            return
+        line = f"[{_clock(time.monotonic() - self._started):>6}] {text}"
+        if not self._send("line", "", line):
+            write_stderr(f"{sanitize(line)}\n")
+
+    def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
+        """See :class:`lab.progress.Display`."""
+        if not self._send("update", row, status, seconds_left):
+            self.say(f"{row}: {status}")
+
+    def pause(self, row: str, status: str) -> None:
+        """See :class:`lab.progress.Display`."""
+        self._send("pause", row, status)
+
+    @contextmanager
+    def build(self, row: str, seconds: float) -> Iterator[None]:
+        """See :class:`lab.progress.Display`."""
+        self._send("update", row, "starting", seconds)
+        self._build_row, status = row, "stopped"
+        try:
+            yield
+            status = "built"
+        finally:
+            self._build_row = ""
+            self.pause(row, status)
+
+    @contextmanager
+    def live(self) -> Iterator[None]:
+        """See :class:`lab.progress.Display`."""
+        import logging
+        from multiprocessing import get_context
+
+        is_logging = logging.getLogger("lab").isEnabledFor(logging.DEBUG)
+        if self.quiet or is_logging or not sys.stderr.isatty() or not Console(stderr=True).is_interactive:
+            yield
+            return
+        sender, receiver = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
+        painter = get_context("fork").Process(target=_paint, args=(receiver, os.getpid(), self._started))
+        with receiver:
+            painter.start()
+        with sender:
+            self._channel = sender
+            try:
+                yield
+            finally:
+                self._send("end", "", "")
+                self._channel = None
+                painter.join()
+
+    def _send(self, kind: str, row: str, text: str, seconds_left: float | None = None) -> bool:
+        """Pass a message to the live display; False if there is none, or it has exited."""
+        if self._channel is None:
+            return False
+        try:
+            self._channel.send(json.dumps([kind, row, sanitize(text), seconds_left]).encode())
+        except OSError:
+            return False
+        return True
+
+
+def _paint(receiver: socket.socket, parent: int, started: float) -> None:
+    """Draw the rows until the parent ends the display or dies. Survives Ctrl-C, to show the cleanup."""
+    from rich.live import Live
+
+    from lab.signals import ignore_signals
+
+    ignore_signals()
+    receiver.settimeout(REDRAW_S)
+    rows: dict[str, Row] = {}
+    console = Console(stderr=True, highlight=False)
+    with suppress(OSError), Live(console=console, auto_refresh=False, transient=True) as live:
+        while os.getppid() == parent:
+            live.update(render_rows(rows, started, time.monotonic()), refresh=True)
+            try:
+                kind, name, text, seconds_left = json.loads(receiver.recv(MAX_DATAGRAM))
+            except TimeoutError:
+                continue
+            if kind == "end":
+                return
+            if kind == "line":
+                console.print(Text(text), soft_wrap=True)
+            elif kind == "pause":
+                rows[name] = Row(text)
+            else:
+                due = rows.get(name, Row()).due if seconds_left is None else time.monotonic() + seconds_left
+                rows[name] = Row(text, due)
+
+
+def render_rows(rows: dict[str, Row], started: float, now: float) -> Table:
+    """Lay out the rows: name, status and estimated time left."""
+    table = Table.grid(padding=(0, 2))
+    table.add_column(style="bold", overflow="fold")
+    table.add_column()
+    table.add_column(style="cyan", no_wrap=True)
+    for name, row in rows.items():
+        left = "" if row.due is None else f"{_clock(row.due - now)} left" if row.due > now else "taking longer"
+        table.add_row(Text(name), Text(row.status), left, style="dim" if row.due is None else "")
+    table.add_row("elapsed", _clock(now - started), style="dim")
+    return table
+
+
+def _clock(seconds: float) -> str:
+    return f"{int(seconds) // 60}:{int(seconds) % 60:02d}"

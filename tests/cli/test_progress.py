@@ -1,0 +1,66 @@
+"""Progress on a terminal, in a pipe, and when nobody reads it."""
+
+import os
+import pty
+import subprocess
+import sys
+from contextlib import suppress
+
+from tests.conftest import ROOT
+
+PROGRAM = """
+import multiprocessing, sys
+from lab.cli import console
+
+display = console.progress_display
+
+def cell():
+    display.update("v1.37.1", "eviction: repetition 2 of 3", 3599)
+    console.say("a warning \\x1b[2J")
+
+with display.live():
+    with display.build("Kubernetes", 60):
+        console.say("building: 40 %")
+    process = multiprocessing.get_context("fork").Process(target=cell)
+    process.start()
+    process.join()
+console.complain("left behind")
+sys.exit(6 + process.exitcode)
+"""
+
+
+def start(stderr):
+    return subprocess.Popen([sys.executable, "-c", PROGRAM], cwd=ROOT, stderr=stderr, env={"TERM": "xterm"})
+
+
+def test_a_pipe_gets_plain_lines():
+    lines = start(subprocess.PIPE).communicate()[1].decode().splitlines()
+    assert [line.partition("] ")[2] or line for line in lines] == [
+        "building: 40 %",
+        "v1.37.1: eviction: repetition 2 of 3",
+        "a warning \\x1b[2J",
+        "error: left behind",
+    ]
+
+
+def test_a_terminal_gets_rows_from_forked_processes():
+    reader, terminal = pty.openpty()
+    process, output = start(terminal), b""
+    os.close(terminal)
+    with suppress(OSError):
+        while chunk := os.read(reader, 4096):
+            output += chunk
+    os.close(reader)
+    assert process.wait() == 6
+    lines = output.decode().splitlines()
+    assert any("repetition 2 of 3" in line and " left" in line for line in lines)
+    assert any("Kubernetes" in line and "40 %" in line for line in lines)
+    assert output.count(b"a warning") == 1
+
+
+def test_a_closed_pipe_changes_no_exit_code():
+    reader, writer = os.pipe()
+    os.close(reader)
+    process = start(writer)
+    os.close(writer)
+    assert process.wait() == 6
