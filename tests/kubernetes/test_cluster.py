@@ -11,6 +11,7 @@ from lab.kubernetes.contract import KUBELET_URL
 from lab.manifests.program import Program
 from lab.model import Cell, Gate, NodeError, UsageError
 from lab.nodes.host import Command, Deadline
+from tests.conftest import require_version
 
 OLD, NEW = "v1.36.5", "v1.37.1"
 FIX = "PodLevelResourcesFixKubeletQOSClass"
@@ -40,6 +41,7 @@ def classes(cluster, *names):
 
 
 def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_path):
+    require_version(OLD)
     old, new = cell(OLD), cell(NEW)
     files = {**kubernetes.prepare(old, "local"), **kubernetes.prepare(new, "local")}
     (tmp_path / "driver.sh").write_text('#!/bin/sh\necho "no device for $NODE_NAME"\n')
@@ -71,6 +73,12 @@ def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_p
         assert {**settings, "maxPods": 50}.items() <= config.items(), "an upgrade keeps the settings"
         assert classes(cluster, "before", "between") == expected
 
+        command_line = Command(argv=("ps", "-C", "kubelet", "-o", "args="))
+        cluster.restart_kubelet(["--housekeeping-interval=3s"])
+        assert "--housekeeping-interval=3s" in node.host.run(command_line).stdout
+        cluster.restore_kubelet()
+        assert "housekeeping" not in node.host.run(command_line).stdout
+
         # The stages' programs read the kubelet's figures with these credentials.
         program = (
             "import sys; sys.path.insert(0, '/opt/lab/node-scripts'); from labnode import Summary; "
@@ -101,7 +109,7 @@ def test_two_cells_side_by_side_and_a_gate_for_one_component(kubernetes, node_wi
 
 
 def test_a_kubelet_that_refuses_its_settings_is_quoted(kubernetes, node_with):
-    one = cell(OLD)
+    one = cell(NEW)
     with node_with(kubernetes.prepare(one, "local")) as node, pytest.raises(NodeError, match="reserv"):
         kubernetes.install(node, one, {"cpuManagerPolicy": "static"})
 

@@ -28,6 +28,7 @@ from lab.rules import qos
 from lab.rules.reasons import refusals
 from lab.rules.written import miswritten
 from tests import pod_shapes
+from tests.conftest import NEWEST, has_version, require_version
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 
 SHARE, ALL = 200, 500
@@ -128,13 +129,14 @@ def make_namespaces(server: Server) -> None:
 @pytest.fixture(
     scope="module",
     params=[
-        pytest.param((SHARE, "v1.36.5"), id="share"),
+        pytest.param((SHARE, "v1.36.5" if has_version("v1.36.5") else NEWEST), id="share"),
         *(pytest.param((ALL, *cell), id="+".join(cell), marks=pytest.mark.e2e) for cell in CELLS),
     ],
 )
 def server(request, cache, artifacts, tmp_path_factory):
     """A control plane without a node."""
     number, version, *gates = request.param
+    require_version(version)
     cell = Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
     folder = tmp_path_factory.mktemp("server")
     try:
