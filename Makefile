@@ -4,7 +4,7 @@
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
-STAGES ?= class,kernel,quota,cpu
+STAGES ?= class,kernel,quota,cpu,eviction
 GATE_LEG ?= v1.37.1:PodLevelResourcesFixKubeletQOSClass=false
 # Folder of results; more words for `lab run` and for pytest.
 RESULTS ?= results
@@ -48,7 +48,7 @@ packages:
 run: packages .venv/.installed ## the finding in minutes: v1.37.1 with the fix and without it, each stage once; counts for no summary
 	$(BIN)/lab run --quick --stages $(STAGES) --versions $(VERSIONS) --gate-leg $(GATE_LEG) \
 		--results $(RESULTS) $(RUN_FLAGS)
-	@echo 'Next: `make article` measures all versions, with evictions, into $(RESULTS)/. Your own pod: $(BIN)/lab try POD.yaml'
+	@echo 'Next: `make article` measures all versions, three times each, into $(RESULTS)/. Your own pod: $(BIN)/lab try POD.yaml'
 
 article: packages .venv/.installed ## the whole measurement: all versions, three times each, into results/; 20 to 40 minutes
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
