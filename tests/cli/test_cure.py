@@ -81,3 +81,17 @@ def test_without_kubectl_the_version_is_asked_for(capsys, monkeypatch):
 
     assert main(["cure"]) == 2
     assert "--cluster-version" in capsys.readouterr().err
+
+
+def test_the_version_comes_from_the_cluster_that_the_flags_select(capsys, tmp_path, monkeypatch):
+    kubectl = tmp_path / "kubectl"
+    kubectl.write_text('#!/bin/sh\necho "$@" >"$0.args"\necho \'{"gitVersion": "v1.36.5"}\'\n')
+    kubectl.chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    (tmp_path / "config").touch()
+
+    assert main(["cure", "--context", "staging", "--kubeconfig", f"{tmp_path}/config"]) == 0
+    assert {"--context=staging", f"--kubeconfig={tmp_path}/config"} <= {
+        *(tmp_path / "kubectl.args").read_text().split()
+    }
+    assert "kind: MutatingAdmissionPolicy\n" in capsys.readouterr().out

@@ -291,7 +291,7 @@ def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeyp
         cluster=SimpleNamespace(node=SimpleNamespace(facts={"vcpus": "2"})),
         ensure_pods=lambda names, **changes: dict.fromkeys(names, pod), add_pod=lambda name, **changes: pod,
         **{name: lambda *words: None for name in (
-            "ensure_critical", "apply_objects", "save", "script", "progress", "delete_pods")},
+            "ensure_critical", "apply_objects", "save", "script", "progress", "status", "delete_pods")},
     )  # fmt: skip
     cpu.collect(context)  # type: ignore[arg-type]
 
