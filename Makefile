@@ -62,14 +62,15 @@ test: setup ## everything but the long runs, on real nodes too
 e2e: setup ## the long runs: all stages on a node, a killed run, machines with a stand-in for k3s, QEMU, API servers
 	$(BIN)/pytest -m e2e $(PYTEST_FLAGS)
 
-lint: setup ## ruff, mypy and shellcheck
+lint: setup ## ruff, mypy, the import order and shellcheck
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
-	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh scripts/*.sh .ci/run
+	$(BIN)/lint-imports --no-cache
+	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run
 
 confirm-k3s: setup ## on a droplet (HOST=user@addr: there): what docs/k3s.md takes from k3s's sources; costs money
-	LAB=$(CURDIR)/$(BIN)/lab sh scripts/confirm_k3s.sh
+	LAB=$(CURDIR)/$(BIN)/lab sh tests/e2e/confirm_k3s.sh
 
 clean: ## remove .venv and the tools' caches
 	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .ci/cache *.egg-info build

@@ -18,8 +18,8 @@ import pytest
 
 from lab.claims.judge import Judged, judge
 from lab.claims.language import Claim, applies, parse_claims
-from lab.manifests import Experiment
-from lab.model import GATED, Cell, Gate
+from lab.core.model import GATED, Cell, Gate
+from lab.experiment import Experiment
 from lab.stages import by_name
 
 ROOT = Path(__file__).resolve().parent.parent

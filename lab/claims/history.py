@@ -1,6 +1,6 @@
 """CLAIM.md on disk and in git: whether it is committed, and its earlier revisions.
 
-Runs ``git`` in the folder of CLAIM.md. The state decides whether a new attempt counts. Only :mod:`lab.migration` needs
+Runs ``git`` in the folder of CLAIM.md. The state decides whether a new attempt counts. Only :mod:`lab.results.migration` needs
 the revisions.
 """
 
@@ -17,10 +17,9 @@ from pathlib import Path
 from typing import Literal
 
 from lab.claims import language
-from lab.model import Cell, UsageError
-from lab.texts import decoded, read_text
-
-BUNDLED = Path(__file__).parent.parent / "article"
+from lab.core.bundled import BUNDLED
+from lab.core.model import Cell, UsageError
+from lab.core.texts import decoded, read_text
 
 State = Literal["clean", "dirty", "untracked", "no-git"]
 
@@ -83,7 +82,7 @@ def read_released(path: Path) -> dict[str, datetime]:
     """For the bundled CLAIM.md, the commit time of every released claim by digest; empty for any other file."""
     if path.resolve() != (BUNDLED / "CLAIM.md").resolve():
         return {}
-    return tomllib.loads(read_text(BUNDLED / "claims.toml"))
+    return tomllib.loads(read_text(Path(__file__).with_name("released.toml")))
 
 
 def list_revisions(path: Path) -> tuple[Revision, ...]:

@@ -9,12 +9,12 @@ from typing import Any
 
 from lab.claims import language as claim_rules
 from lab.claims.language import Claim
+from lab.core.model import GATED, Cell, LabError, Missing, Verdict
+from lab.core.version import Version
 from lab.kubernetes import distro
 from lab.kubernetes.node_facts import feature_gates, kubelet_version, told_gate
-from lab.model import GATED, Cell, LabError, Missing, Verdict
 from lab.rules import qos
 from lab.stages.contract import Stage
-from lab.version import Version
 
 PROBLEM = "problem.txt"
 """Raw text that says why a collection ended early."""

@@ -21,7 +21,7 @@ from typing import Any
 import simpleeval
 import yaml
 
-from lab.model import GATED, Cell, Missing, Outcome, UsageError, Verdict, sha256_json
+from lab.core.model import GATED, Cell, Missing, Outcome, UsageError, Verdict, sha256_json
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
 _KEYS = (*_REQUIRED, "source", "headline", "effect")

@@ -13,11 +13,11 @@ from lab.cli import console
 from lab.cli.provider_options import NodeWords, with_provider_options
 from lab.cli.results import ResultsOption, write_summary
 from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan, measure, read_results
-from lab.model import EXIT_OK, Cell, Outcome, UsageError
+from lab.core.model import EXIT_OK, Cell, Outcome, UsageError
 
 if TYPE_CHECKING:
     from lab.claims.language import Claim
-    from lab.run import Lab, Plan
+    from lab.runner.run import Lab, Plan
 
 
 @with_provider_options
@@ -42,10 +42,10 @@ def bisect(
 
     Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
     """
-    from lab.bisect import links, releases_between, search
     from lab.claims import history
     from lab.cli.setup import make_cells
-    from lab.manifests import Experiment
+    from lab.experiment import Experiment
+    from lab.runner.bisect import links, releases_between, search
 
     experiment = Experiment.find(folder)
     chosen = _claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
@@ -88,10 +88,10 @@ def _claim(claims: tuple[Claim, ...], wanted: str | None) -> Claim:
 
 def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: float | None) -> Callable[[Cell], Outcome]:
     """Validate the search and print its estimate; return the function that judges the claim on one release."""
-    from lab.bisect import count_steps
     from lab.claims.language import applies
-    from lab.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
-    from lab.run import new_run_id
+    from lab.runner.bisect import count_steps
+    from lab.runner.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
+    from lab.runner.run import new_run_id
 
     validate(plan, lab)
     for cell in plan.cells:

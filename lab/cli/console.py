@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from lab.cli.progress import TerminalDisplay, sanitize, write_stderr
-from lab.model import masked
+from lab.core.model import masked
 
 PIPED_COLUMNS = 100
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON, for programs.")]

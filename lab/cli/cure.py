@@ -6,7 +6,7 @@ from typing import Annotated, Literal
 
 import typer
 
-from lab.model import UsageError
+from lab.core.model import UsageError
 
 
 def cure(
@@ -30,7 +30,7 @@ def cure(
 
     It changes nothing itself: lab cure | kubectl apply -f -
     """
-    from lab import cure as cures
+    from lab.scan import cure as cures
     from lab.scan.inputs import minor_version
     from lab.scan.live import ClusterReader, Refused
 

@@ -11,7 +11,7 @@ import typer
 
 from lab.cli import console, installed
 from lab.cli.setup import Distro, cache_folder, make_cells
-from lab.model import EXIT_OK, NodeError
+from lab.core.model import EXIT_OK, NodeError
 
 if TYPE_CHECKING:
     from lab.nodes.contract import Provider
@@ -69,9 +69,9 @@ def fetch(
 ) -> None:
     """Download the programs and the image of local nodes, so that later runs need no network."""
     from lab.kubernetes import Kubernetes
-    from lab.nodes import local
     from lab.nodes.contract import NodeOptions
-    from lab.provisions import build_missing
+    from lab.nodes.local import provider as local
+    from lab.runner.prebuild import build_missing
 
     cells = make_cells(distro, versions, (), ())
     kubernetes = Kubernetes(cache=cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)

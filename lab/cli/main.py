@@ -20,14 +20,15 @@ import typer
 from typer.exceptions import TyperException
 
 from lab import __version__
-from lab.cli import console, earlier
+from lab.cli import console
+from lab.cli import legacy as earlier
 from lab.cli.setup import VerboseOption, set_verbose
-from lab.model import EXIT_FAULT, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
+from lab.core.model import EXIT_FAULT, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
 
 COMMANDS = {
     "Am I affected?": {"scan": "scan:scan", "cure": "cure:cure"},
-    "What do my pods get?": {"why": "why:why", "try": "trial:try_pod"},
-    "Measure": {"run": "run:run", "plan": "run:plan", "bisect": "bisect:bisect", "new": "trial:new"},
+    "What do my pods get?": {"why": "why:why", "try": "try_pods:try_pod"},
+    "Measure": {"run": "run:run", "plan": "run:plan", "bisect": "bisect:bisect", "new": "try_pods:new"},
     "Read results": {
         "summary": "results:summary", "diff": "results:diff", "export": "results:export", "judge": "results:judge",
     },

@@ -11,7 +11,7 @@ import typer
 
 from lab.cli import console
 from lab.cli.setup import cache_folder
-from lab.model import EXIT_OK, LabError, UsageError, heaviest_code
+from lab.core.model import EXIT_OK, LabError, UsageError, heaviest_code
 from lab.nodes import PROVIDERS, provider_named
 
 if TYPE_CHECKING:

@@ -19,9 +19,9 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from lab.model import masked
-from lab.progress import Display
-from lab.texts import printable
+from lab.core.model import masked
+from lab.core.progress import Display
+from lab.core.texts import printable
 
 REDRAW_S = 1.0
 MAX_DATAGRAM = 1 << 18
@@ -69,17 +69,17 @@ class TerminalDisplay(Display):
             write_stderr(f"{sanitize(line)}\n")
 
     def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
-        """See :class:`lab.progress.Display`."""
+        """See :class:`lab.core.progress.Display`."""
         if not self._send("update", row, status, seconds_left):
             self.say(f"{row}: {status}")
 
     def pause(self, row: str, status: str) -> None:
-        """See :class:`lab.progress.Display`."""
+        """See :class:`lab.core.progress.Display`."""
         self._send("pause", row, status)
 
     @contextmanager
     def build(self, row: str, seconds: float) -> Iterator[None]:
-        """See :class:`lab.progress.Display`."""
+        """See :class:`lab.core.progress.Display`."""
         self._send("update", row, "starting", seconds)
         self._build_row, status = row, "stopped"
         try:
@@ -91,7 +91,7 @@ class TerminalDisplay(Display):
 
     @contextmanager
     def live(self) -> Iterator[None]:
-        """See :class:`lab.progress.Display`."""
+        """See :class:`lab.core.progress.Display`."""
         import logging
         from multiprocessing import get_context
 
@@ -127,7 +127,7 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
     """Draw the rows until the parent ends the display or dies. Survives Ctrl-C, to show the cleanup."""
     from rich.live import Live
 
-    from lab.signals import ignore_signals
+    from lab.core.signals import ignore_signals
 
     ignore_signals()
     receiver.settimeout(REDRAW_S)

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin, get_t
 
 import typer
 
-from lab.model import UsageError
+from lab.core.model import UsageError
 from lab.nodes import PROVIDERS, provider_named
 from lab.nodes.contract import NodeOptions, Provider
 

@@ -10,17 +10,18 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from lab.cli import console, earlier
+from lab.cli import console
+from lab.cli import legacy as earlier
 from lab.cli.progress import sanitize, write_stderr
-from lab.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 
 if TYPE_CHECKING:
     from lab.claims.history import ClaimFile
-    from lab.manifests import Experiment
-    from lab.reading import Reading
+    from lab.experiment import Experiment
     from lab.report.finding import Finding
     from lab.report.selection import Group, Selection
-    from lab.store import Attempt, Store
+    from lab.results.reading import Reading
+    from lab.results.store import Attempt, Store
 
 ResultsOption = Annotated[Path | None, typer.Option("--results", help="Folder of results (default: the experiment's).")]
 JunitOption = Annotated[
@@ -34,9 +35,9 @@ FolderOption = Annotated[
 
 def _read_attempts(experiment: Experiment, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
     """Judge all stored attempts. Only ``migrate`` writes anything."""
-    from lab import migration
     from lab.claims import history
-    from lab.reading import read_all
+    from lab.results import migration
+    from lab.results.reading import read_all
 
     file = history.read(experiment.folder / "CLAIM.md")
     attempts = store.attempts()
@@ -89,7 +90,7 @@ def _select(experiment: Experiment, file: ClaimFile, readings: Sequence[Reading]
 
 def _changed(experiment: Experiment, group: Group) -> dict[str, list[str]]:
     """By stage the pods whose manifests are no longer those that were measured."""
-    from lab.model import sha256_text
+    from lab.core.model import sha256_text
     from lab.stages import by_name
 
     found = {}
@@ -103,8 +104,8 @@ def _changed(experiment: Experiment, group: Group) -> dict[str, list[str]]:
 
 
 def _open(folder: Path | None, results: Path | None) -> tuple[Experiment, Store]:
-    from lab.manifests import Experiment
-    from lab.store import Store
+    from lab.experiment import Experiment
+    from lab.results.store import Store
 
     experiment = Experiment.find(folder)
     return experiment, Store(results or experiment.results)
@@ -132,7 +133,7 @@ def _write_reports(
 
 def upgrade_text(attempts: Sequence[Reading], experiment: Experiment) -> str:
     """Tables of the upgrades among some attempts, each with what was run, to paste into an enhancement's answer."""
-    from lab.stages import upgrade
+    from lab.stages.steps import upgrade
 
     text = ""
     for each in attempts:
@@ -193,9 +194,9 @@ def summary(
         raise UsageError("--check writes nothing: leave out --add, --html, --plots and --junit")
     experiment, store = _open(folder, results)
     for other in add or ():
-        from lab import machines
         from lab.claims import history
-        from lab.store import Store
+        from lab.results.store import Store
+        from lab.runner import machines
 
         _report_stray_files(Store(other).attempts())
         if not machines.import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
@@ -242,7 +243,7 @@ def diff(
 
     from lab.report import diff as comparison
     from lab.report import page
-    from lab.store import Store
+    from lab.results.store import Store
 
     experiment, store = _open(folder, results)
 

@@ -1,4 +1,4 @@
-"""`lab run` and `lab plan`: flags to a plan, what it costs, and its start. The lifecycle itself is :mod:`lab.run`."""
+"""`lab run` and `lab plan`: flags to a plan, what it costs, and its start. The lifecycle itself is :mod:`lab.runner.run`."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ from lab.cli.setup import (
     room_for_nodes,
     set_verbose,
 )
-from lab.model import EXIT_OK, ResultsError, UsageError, exit_code_of, heaviest_code
-from lab.signals import interrupt_on_signal
+from lab.core.model import EXIT_OK, ResultsError, UsageError, exit_code_of, heaviest_code
+from lab.core.signals import interrupt_on_signal
 
 if TYPE_CHECKING:
-    from lab.manifests import Experiment
-    from lab.plan import Estimate
-    from lab.reading import Reading
+    from lab.experiment import Experiment
     from lab.report.finding import Finding
-    from lab.run import Lab, Plan
-    from lab.store import Attempt
+    from lab.results.reading import Reading
+    from lab.results.store import Attempt
+    from lab.runner.plan import Estimate
+    from lab.runner.run import Lab, Plan
 
 MaxCostOption = Annotated[
     float | None, typer.Option("--max-cost", help="Start nothing that is expected to cost more US dollars.")
@@ -139,7 +139,7 @@ def plan(flags: Flags, nodes: NodeWords) -> int:
 
 
 def _execute(flags: Flags, nodes: NodeWords) -> int:
-    from lab.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
+    from lab.runner.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
 
     console.be_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
@@ -154,7 +154,7 @@ def _execute(flags: Flags, nodes: NodeWords) -> int:
         say(line)
     check_cost(cost, flags.max_cost)
     if flags.github:
-        from lab import machines
+        from lab.runner import machines
 
         if plan.cells:
             typer.echo(machines.workflow(plan, flags.folder or Path()))
@@ -180,10 +180,10 @@ def _execute(flags: Flags, nodes: NodeWords) -> int:
 def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
     """What is to be measured, and with what. UsageError for flags that do not go together."""
     from lab import stages as all_stages
-    from lab.manifests import Experiment
+    from lab.experiment import Experiment
     from lab.nodes import provider_named
-    from lab.plan import CPUS, MEMORY_MIB
-    from lab.run import Plan, new_run_id
+    from lab.runner.plan import CPUS, MEMORY_MIB
+    from lab.runner.run import Plan, new_run_id
 
     experiment = Experiment.find(flags.folder)
     preset = experiment.preset(flags.preset) if flags.preset else {}
@@ -254,7 +254,7 @@ def _along(
 ) -> tuple[Experiment, list[str], list[str]]:
     """The experiment with the steps of a path, and the version and the gates with which it begins."""
     from lab.kubernetes import releases
-    from lab.stages import upgrade
+    from lab.stages.steps import upgrade
 
     gate, _, values = path.rpartition("=")
     if gate:
@@ -313,7 +313,7 @@ def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str
 
 def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
     """Run a plan; the exit code covers the nodes, not the verdicts."""
-    from lab import run as lifecycle
+    from lab.runner import run as lifecycle
 
     if not plan.cells:
         return EXIT_OK
@@ -321,7 +321,7 @@ def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
         lab.provider.check()
     with interrupt_on_signal():
         if dask:
-            from lab import machines
+            from lab.runner import machines
 
             return machines.on_dask(dask, plan, lab)
         return lifecycle.run(plan, lab)
@@ -329,7 +329,7 @@ def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
 
 def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:
     """Judge the attempts that a run stored, and those that it reused."""
-    from lab.reading import read_all
+    from lab.results.reading import read_all
 
     stored = lab.store.attempts(quick=plan.options["quick"])
     return read_all([*reused, *(attempt for attempt in stored if attempt.run_id == plan.run_id)], lab.claims)
@@ -364,12 +364,12 @@ def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> 
 
 def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
     """Print the results of a run. Those of the article fit on one screen, unless ``--verbose`` is given."""
-    from lab.manifests import ARTICLE
+    from lab.core.bundled import BUNDLED
+    from lab.core.texts import read_text
     from lab.report.finding import summary_sentence
     from lab.report.terminal import effects_table, stage_tables, verdicts_table
-    from lab.texts import read_text
 
-    is_brief = not is_verbose() and lab.claims.text == read_text(ARTICLE / "CLAIM.md")
+    is_brief = not is_verbose() and lab.claims.text == read_text(BUNDLED / "CLAIM.md")
     # No summary has the values of a quick run.
     with_values = is_verbose() or (quick and not is_brief)
     for header, rows in (

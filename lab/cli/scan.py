@@ -13,8 +13,8 @@ from rich.text import Text
 
 from lab import __version__
 from lab.cli.console import PIPED_COLUMNS, JsonOption
-from lab.model import UsageError
-from lab.texts import printable
+from lab.core.model import UsageError
+from lab.core.texts import printable
 
 if TYPE_CHECKING:
     from lab.scan.answer import Report

@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from lab.cli import console
-from lab.model import GATED, Cell, Gate, UsageError
+from lab.core.bundled import BUNDLED
+from lab.core.model import GATED, Cell, Gate, UsageError
 
 if TYPE_CHECKING:
-    from lab.manifests import Experiment
+    from lab.experiment import Experiment
     from lab.nodes.contract import NodeOptions
-    from lab.run import Lab
+    from lab.runner.run import Lab
 
 CONTROL_PLANE_MIB = 1000
 Distro = Literal["upstream", "k3s"]
@@ -56,11 +57,11 @@ def make_lab(
     from lab.claims import history
     from lab.kubernetes import Kubernetes
     from lab.nodes import provider_named
-    from lab.run import Lab
-    from lab.store import Store
+    from lab.results.store import Store
+    from lab.runner.run import Lab
 
     cache, path = cache_folder(), experiment.folder / "CLAIM.md"
-    folder = Path(__file__).resolve().parent.parent / "node-scripts"
+    folder = BUNDLED / "node-scripts"
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
     return Lab(
         provider=provider_named(provider)(cache, artifacts, nodes, console.say),

@@ -12,14 +12,14 @@ from rich.table import Table
 from rich.text import Text
 
 from lab.cli import console
-from lab.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError
-from lab.texts import printable
+from lab.core.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError
+from lab.core.texts import printable
 
 if TYPE_CHECKING:
+    from lab.explain.tree import Key, PodTree
+    from lab.explain.why import Answer
+    from lab.manifest.workloads import Trial
     from lab.rules.reasons import Change
-    from lab.tree import Key, PodTree
-    from lab.trial import Trial
-    from lab.why import Answer
 
 SHOWN_PARTS = 3
 """Containers that a reason names without --details."""
@@ -38,10 +38,10 @@ def why(
 
     LimitRanges in the same file count. Exit code: 0 answered, 2 a pod cannot be read.
     """
-    from lab import why as rules
+    from lab.explain import why as rules
+    from lab.manifest.workloads import pods_at
     from lab.rules.formulas import legend
     from lab.rules.quantities import memory_bytes
-    from lab.trial import pods_at
 
     problems: list[str] = []
     trials = pods_at(manifest, problems)
@@ -79,9 +79,9 @@ def why(
 
 def _answered(trial: Trial, minors: Sequence[int], memory: int) -> tuple[list[Answer], str]:
     """The answers for one pod, or what of it cannot be read: the others of the file still get theirs."""
-    from lab.scan.amounts import wrong_amount
+    from lab.explain.why import answers
+    from lab.manifest.quantities import wrong_amount
     from lab.scan.diagnosis import dotted
-    from lab.why import answers
 
     try:
         return answers(trial, minors, memory), ""
@@ -92,8 +92,8 @@ def _answered(trial: Trial, minors: Sequence[int], memory: int) -> tuple[list[An
 
 
 def _show(trial: Trial, answers: Sequence[Answer], *, details: bool) -> None:
-    from lab.scan.podspecs import mapping_in
-    from lab.why import is_completed, versions_text
+    from lab.explain.why import is_completed, versions_text
+    from lab.manifest.podspecs import mapping_in
 
     groups = [list(group) for _, group in groupby(answers, key=lambda each: (each.refused, each.reason))]
     for group in groups:
@@ -159,7 +159,7 @@ def show_tree(
     expected: Sequence[PodTree | None] = (),
 ) -> tuple[int, int]:
     """A pod's cgroups, a column for each version; how many rows differ, and how many values are not ``expected``."""
-    from lab.tree import readable, rows
+    from lab.explain.tree import readable, rows
 
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
     table.add_column(no_wrap=True)

@@ -8,13 +8,13 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.model import LabError, UsageError, masked
+from lab.core.model import LabError, UsageError, masked
 from lab.nodes.host import Command
 
 if TYPE_CHECKING:
+    from lab.core.model import Cell
+    from lab.experiment.program import Program
     from lab.kubernetes.contract import Cluster, Distro
-    from lab.manifests.program import Program
-    from lab.model import Cell
     from lab.nodes.contract import Node
 
 DISTROS = ("upstream", "k3s")

@@ -11,7 +11,7 @@ import yaml
 from requests.adapters import HTTPAdapter
 from urllib3.util import Retry
 
-from lab.model import CommandError
+from lab.core.model import CommandError
 
 _PLACES = {
     "Namespace": "api/v1/namespaces",

@@ -17,8 +17,8 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-from lab.model import NodeError
-from lab.nodes import debian
+from lab.core.model import NodeError
+from lab.nodes.local import debian
 
 Progress = Callable[[str], None]
 

@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from lab.model import UsageError
+from lab.core.model import UsageError
 
 if TYPE_CHECKING:
+    from lab.core.model import Cell, Environment
     from lab.kubernetes.kubectl import Kubectl
     from lab.kubernetes.releases import Product, Releases
-    from lab.model import Cell, Environment
     from lab.nodes.contract import Node
 
 PROJECT_FOLDER = "/opt/lab"
@@ -45,7 +45,7 @@ class Cluster:
     ``plane_cpu_s`` gives the CPU seconds that each part of a control plane on this machine has used so far.
 
     ``swap("apiserver" | "kubelet", change, settings)`` starts that side anew while the pods live on, and gives the
-    cluster as it is then. ``change`` is a version or a gate (:meth:`lab.model.Cell.with_change`), empty for none;
+    cluster as it is then. ``change`` is a version or a gate (:meth:`lab.core.model.Cell.with_change`), empty for none;
     ``settings`` go over those that the kubelet has. "apiserver" is the whole control plane; its data stay.
 
     ``restart_kubelet(flags)`` restarts the kubelet with extra flags. It does nothing where the kubelet is not a

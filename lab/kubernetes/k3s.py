@@ -12,14 +12,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
+from lab.core.model import GATED, Cell, UsageError
+from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, on_node
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.node_facts import sections
 from lab.kubernetes.readback import ask_node, read_back
 from lab.kubernetes.releases import Product
 from lab.kubernetes.settings import gates_flag, kubelet_config
-from lab.manifests import NODE
-from lab.model import GATED, Cell, UsageError
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, put_texts
 

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from lab.manifests import NAMESPACE, NODE
-from lab.model import NodeError, ParseError
+from lab.core.model import NodeError, ParseError
+from lab.experiment import NAMESPACE, NODE
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:

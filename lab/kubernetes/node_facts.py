@@ -6,7 +6,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from lab.model import Missing, ParseError
+from lab.core.model import Missing, ParseError
 
 HEADER = "lab node-facts 1"
 FAILED = re.compile(r"^\(exit \d+\)$", flags=re.MULTILINE)

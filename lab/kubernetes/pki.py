@@ -13,7 +13,7 @@ from dataclasses import dataclass
 
 import trustme
 
-from lab.model import keep_secret
+from lab.core.model import keep_secret
 
 HOLDERS: Mapping[str, tuple[str, str]] = {
     "apiserver": ("kube-apiserver", "system:masters"),

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from filelock import FileLock
 
+from lab.core.model import NodeError, UsageError
+from lab.experiment import NODE
+from lab.experiment.program import Program
 from lab.kubernetes import build
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.manifests import NODE
-from lab.manifests.program import Program
-from lab.model import NodeError, UsageError
 from lab.nodes.host import Command
 
 ON_NODE = f"{PROJECT_FOLDER}/program"

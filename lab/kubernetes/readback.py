@@ -6,11 +6,11 @@ import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from lab.core.model import GATED, Cell, Environment, NodeError
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.kubectl import Kubectl, as_object
 from lab.kubernetes.node_facts import NodeFacts, parse_node_facts
 from lab.kubernetes.settings import check_gates_took, check_taken, gate_lines
-from lab.model import GATED, Cell, Environment, NodeError
 from lab.nodes.contract import Node
 from lab.nodes.host import Command
 

@@ -21,8 +21,8 @@ import requests
 from filelock import FileLock
 
 from lab import kubernetes
+from lab.core.model import NodeError, UsageError, minor_of
 from lab.kubernetes import build
-from lab.model import NodeError, UsageError, minor_of
 from lab.nodes.host import hash_of
 
 Progress = Callable[[str], None]

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
+from lab.core.model import GATED, Cell, Gate, NodeError, UsageError
 from lab.kubernetes.contract import KUBELET
 from lab.kubernetes.kubectl import as_object
 from lab.kubernetes.node_facts import feature_gates
-from lab.model import GATED, Cell, Gate, NodeError, UsageError
 
 DEPENDENT_GATES = {
     "PodLevelResources": (

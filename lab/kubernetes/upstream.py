@@ -16,6 +16,7 @@ from typing import Any
 
 import requests
 
+from lab.core.model import GATED, Cell, NodeError
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, on_node
 from lab.kubernetes.kubectl import Kubectl
@@ -23,10 +24,9 @@ from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import ask_node, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Product, Programs, Releases
 from lab.kubernetes.settings import check_known, gates_flag, gates_of, kubelet_config
-from lab.model import GATED, Cell, NodeError
-from lab.nodes import processes
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, LocalHost, free_ports, put_texts, wait_until
+from lab.nodes.local import processes
 
 KUBELET_UNIT = "lab-kubelet"
 CREDENTIALS = "/etc/lab"

@@ -8,7 +8,11 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from lab.nodes.contract import Provider
 
-PROVIDERS = {"host": "lab.nodes.own_host", "digitalocean": "lab.nodes.droplet", "local": "lab.nodes.local"}
+PROVIDERS = {
+    "host": "lab.nodes.own_host",
+    "digitalocean": "lab.nodes.digitalocean.provider",
+    "local": "lab.nodes.local.provider",
+}
 """Name to module. When nobody names a provider, the first that is asked for is taken."""
 
 

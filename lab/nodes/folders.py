@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
 
-from lab.model import UsageError
+from lab.core.model import UsageError
 from lab.nodes.contract import NodeRecord
 from lab.nodes.ssh import Address
 

@@ -23,7 +23,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import IO, Protocol, TypeVar
 
-from lab.model import CommandError, NodeError, WaitTimeout
+from lab.core.model import CommandError, NodeError, WaitTimeout
 
 NOT_FOUND, NOT_EXECUTABLE = 127, 126
 """What a shell gives for a program that is missing or cannot be run (POSIX, Shell Command Language, 2.8.2)."""

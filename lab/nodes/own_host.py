@@ -11,12 +11,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
-from lab.model import LeftBehind, NodeError, TransportError, UsageError
+from lab.core.model import LeftBehind, NodeError, TransportError, UsageError
+from lab.core.signals import uninterrupted
 from lab.nodes import folders
 from lab.nodes.contract import Node, NodeOptions, NodeRecord, Provider
 from lab.nodes.host import Command
 from lab.nodes.ssh import UPLOAD_S, Address, SshHost
-from lab.signals import uninterrupted
 
 KUBERNETES = (
     "/etc/kubernetes", "/var/lib/kubelet", "/etc/rancher", "/var/lib/rancher", "/var/lib/k0s", "/var/snap/microk8s",

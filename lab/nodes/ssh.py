@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.model import CommandError, NodeError, TransportError, WaitTimeout, keep_secret
+from lab.core.model import CommandError, NodeError, TransportError, WaitTimeout, keep_secret
 from lab.nodes.host import UNPACK, Command, Completed, Deadline, failure_text, hash_of, pack, wait_until
 
 if TYPE_CHECKING:

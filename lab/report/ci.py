@@ -6,7 +6,7 @@ import re
 from xml.etree import ElementTree
 
 from lab.claims.language import applies
-from lab.model import Outcome
+from lab.core.model import Outcome
 from lab.report.finding import Finding
 
 _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")

@@ -14,12 +14,12 @@ from pathlib import Path
 from statistics import median
 from typing import Any, cast
 
-from lab.markdown import escape, table
-from lab.model import JSON, Cell, Gate, UsageError
+from lab.core.markdown import escape, table
+from lab.core.model import JSON, Cell, Gate, UsageError
+from lab.core.texts import read_text
 from lab.report.finding import SIGNS, Finding, value_text
 from lab.report.frames import list_values
 from lab.report.selection import cell_order
-from lab.texts import read_text
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 
 import pandas as pd
 
+from lab.core.texts import printable
 from lab.report.frames import list_values
 from lab.report.selection import Selection
 from lab.stages.contract import Stage
-from lab.texts import printable
 
 COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import date
 
 from lab.claims.language import NOT_MEASURED, Claim, shown
-from lab.model import Cell, Outcome, Verdict
+from lab.core.model import Cell, Outcome, Verdict
 from lab.report.selection import Group
 from lab.stages.contract import Stage
 

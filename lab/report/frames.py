@@ -7,8 +7,8 @@ from dataclasses import astuple, fields
 
 import pandas as pd
 
-from lab.reading import Reading
 from lab.report.finding import NOTHING
+from lab.results.reading import Reading
 from lab.stages.contract import Labels, Stage, Value
 
 

@@ -14,13 +14,13 @@ import jinja2
 from markdown_it import MarkdownIt
 from markupsafe import Markup
 
-from lab import markdown
+from lab.core import markdown
 from lab.report import notes as notes_md
 from lab.report import pictures, summary
 from lab.report.finding import Finding, value_text
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
-from lab.store import Attempt
+from lab.results.store import Attempt
 
 LONGEST_LINE = 1500
 SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "", "❓": "?"})

@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from lab.model import Cell, ResultsError
-from lab.reading import Reading
-from lab.store import Attempt
-from lab.version import Version
+from lab.core.model import Cell, ResultsError
+from lab.core.version import Version
+from lab.results.reading import Reading
+from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]
 

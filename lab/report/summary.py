@@ -5,8 +5,8 @@ from __future__ import annotations
 import html
 from collections.abc import Iterable, Sequence
 
-from lab.markdown import bullets, escape, escape_controls, table
-from lab.model import Cell, Outcome
+from lab.core.markdown import bullets, escape, escape_controls, table
+from lab.core.model import Cell, Outcome
 from lab.report import notes as notes_md
 from lab.report.finding import NOTHING, SIGNS, Finding
 from lab.report.frames import summarize_stage, to_table

@@ -6,12 +6,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 
 from lab.claims.language import Claim
-from lab.manifests import Experiment
-from lab.model import Outcome
-from lab.reading import Reading
+from lab.core.model import Outcome
+from lab.experiment import Experiment
 from lab.report.finding import SIGNS, WEIGHT, Finding
 from lab.report.frames import summarize_stage, to_table
 from lab.report.selection import Comparison, Facts, Group, cell_order, facts_of
+from lab.results.reading import Reading
 from lab.stages import by_name
 
 

@@ -12,7 +12,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 
 MIN_SHARES = 2
 MAX_SHARES = 262144

@@ -23,7 +23,7 @@ from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
 
 COMPUTE = ("cpu", "memory")

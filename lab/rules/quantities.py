@@ -12,7 +12,7 @@ import math
 import re
 from fractions import Fraction
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 
 QuantityLike = str | int | float
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.model import Missing, UsageError
+from lab.core.model import Missing, UsageError
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 
 Groups = tuple[frozenset[str], ...]

@@ -7,14 +7,14 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
-from lab.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
+from lab.core.texts import printable, shown_name
+from lab.manifest.read import Problem
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import behaviour_of
 from lab.scan.advice import RECREATE, ROLLED, RUNNER_UPGRADE
 from lab.scan.diagnosis import EMPTY_BLOCK, RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.producers import RUNNER
-from lab.scan.read import Problem
-from lab.texts import printable, shown_name
 
 Line = tuple[str, str]
 """A line for people with its style: affected, possible, fine, fix or plain."""

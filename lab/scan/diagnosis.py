@@ -13,17 +13,17 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.cure import POLICY
-from lab.model import JSON
+from lab.core.model import JSON
+from lab.core.texts import printable, shown_name
+from lab.manifest.podspecs import PodSpec, mapping_in
+from lab.manifest.read import Item, KeyPath
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import amounts, is_pod_level_resource, read_pod
 from lab.rules.qos import Behaviour, behaviour_of, classify
 from lab.scan import advice
+from lab.scan.cure import POLICY
 from lab.scan.effects import effects, standing_of
-from lab.scan.podspecs import PodSpec, mapping_in
 from lab.scan.producers import Producer, producer_of
-from lab.scan.read import Item, KeyPath
-from lab.texts import printable, shown_name
 
 # What was seen at a pod spec, template or configuration.
 EMPTY_BLOCK = "empty pod-level block"

@@ -9,11 +9,11 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
-from lab.model import JSON
+from lab.core.model import JSON
+from lab.core.texts import printable, shown_name
 from lab.scan.advice import nearest
 from lab.scan.answer import Report, title
 from lab.scan.diagnosis import Diagnosis
-from lab.texts import printable, shown_name
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 

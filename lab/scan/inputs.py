@@ -13,19 +13,19 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from lab.model import ParseError, UsageError
+from lab.core.model import ParseError, UsageError
+from lab.core.texts import UnreadableText, read_text, shown_name
+from lab.manifest.podspecs import PodSpec, in_namespace, mapping_in, search
+from lab.manifest.quantities import fill_placeholders, wrong_amount
+from lab.manifest.read import PARTS, TERRAFORM, Item, KeyPath, Problem, Text, files_in, read
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
-from lab.scan.amounts import fill_placeholders, wrong_amount
 from lab.scan.answer import Report
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, diagnose, dotted, on_version, title_of
 from lab.scan.live import ClusterReader, Refused
-from lab.scan.podspecs import PodSpec, in_namespace, mapping_in, search
-from lab.scan.read import PARTS, TERRAFORM, Item, KeyPath, Problem, Text, files_in, read
 from lab.scan.runner import Runner, diagnose_runner, is_toml, may_configure_runners, runners_in
 from lab.scan.runner_version import version_next_to, versions_in_pod
 from lab.scan.templates import diagnose_template
 from lab.scan.terraform import heredocs, runner_version
-from lab.texts import UnreadableText, read_text, shown_name
 
 _WANTED = re.compile(r"apiVersion|containers|(?i:podSpec|pod-spec|podResource|\[\[ *[\"']?runners)")
 """A text without any of these holds nothing that is looked for."""

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
-from lab.cure import POLICY
-from lab.model import UsageError
+from lab.core.model import UsageError
+from lab.manifest.podspecs import mapping_in
+from lab.manifest.read import Item, Problem
+from lab.scan.cure import POLICY
 from lab.scan.diagnosis import owner_of
-from lab.scan.podspecs import mapping_in
-from lab.scan.read import Item, Problem
 
 PAGE = 500
 # Owners come before what they own.

@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from lab.scan.podspecs import PodSpec, mapping_in
+from lab.core.texts import printable
+from lab.manifest.podspecs import PodSpec, mapping_in
 from lab.scan.runner_version import versions_in_pod
-from lab.texts import printable
 
 RUNNER_FIRST = (18, 10, 0)
 RUNNER_FIXED = (19, 5, 0)

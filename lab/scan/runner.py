@@ -9,17 +9,17 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.model import ParseError
+from lab.core.model import ParseError
+from lab.core.texts import printable
+from lab.manifest.podspecs import mapping_in
+from lab.manifest.read import Problem, Text, unreadable
 from lab.rules.quantities import parse_quantity
 from lab.scan.advice import runner_fixes
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, title_of
-from lab.scan.podspecs import mapping_in
 from lab.scan.producers import POD_KEYS, RUNNER, RUNNER_FIRST, RUNNER_FIXED, Producer
-from lab.scan.read import Problem, Text, unreadable
 from lab.scan.runner_patches import Patches, read_patches
 from lab.scan.runner_version import version_around
 from lab.scan.toml_templates import RENDERED, read_toml
-from lab.texts import printable
 
 _HEADING = re.compile(r"^\s*\[\[\s*[\"']?runners[\"']?\s*\]\]", re.MULTILINE | re.IGNORECASE)
 """What begins the configuration of a runner."""

@@ -9,10 +9,10 @@ from typing import Any
 
 import yaml
 
-from lab.cure import PATCH_FLAG
-from lab.scan.podspecs import mapping_in
+from lab.core.texts import printable
+from lab.manifest.podspecs import mapping_in
+from lab.scan.cure import PATCH_FLAG
 from lab.scan.producers import POD_KEYS
-from lab.texts import printable
 
 _POD_SETTINGS = (*POD_KEYS, *(f"{key}_overwrite_max_allowed" for key in POD_KEYS))
 _TRUE = ("1", "t", "T", "true", "True", "TRUE")

@@ -9,7 +9,7 @@ from typing import Any
 
 import yaml
 
-from lab.texts import UnreadableText, read_text
+from lab.core.texts import UnreadableText, read_text
 
 _IMAGE = re.compile(r"gitlab-runner(?:-helper)?:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
 _CHART = re.compile(r"(?:~> *(?=0\.\d+\.)|[~=v ]*)0\.(\d+)(?:\.(\d+))?(?:[.+-].*)?", re.ASCII)

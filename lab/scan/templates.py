@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
+from lab.manifest.read import Text
 from lab.scan.diagnosis import TEMPLATE, Diagnosis
-from lab.scan.read import Text
 
 _ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
 _KEY = re.compile(r"(\s*)[\"']?resources[\"']?:\s*(.*)")

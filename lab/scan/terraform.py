@@ -6,7 +6,7 @@ import re
 import textwrap
 from collections.abc import Iterator
 
-from lab.scan.read import Text
+from lab.manifest.read import Text
 from lab.scan.runner_version import version_of_chart
 
 _HEREDOC = re.compile(r"<<-?(?P<end>\w+)[ \t]*\n(?P<text>.*?)^[ \t]*(?P=end)\b", re.DOTALL | re.MULTILINE)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from lab.manifests import Experiment
-from lab.model import UsageError
-from lab.stages import cpu, eviction, kernel, qos_class, quota, steps
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.stages import kernel, qos_class, quota
 from lab.stages.contract import Stage
+from lab.stages.cpu import stage as cpu
+from lab.stages.eviction import stage as eviction
+from lab.stages.steps import stage as steps
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,

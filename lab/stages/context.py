@@ -6,10 +6,10 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.core.model import NodeError
+from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, pod_state
-from lab.manifests import NAMESPACE, NODE, Experiment
-from lab.model import NodeError
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 POD_START_S = 400.0

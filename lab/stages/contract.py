@@ -12,16 +12,14 @@ from typing import TYPE_CHECKING, Any, Generic
 
 from typing_extensions import TypeVar
 
-from lab.manifests import Experiment
-from lab.model import Stamp, sha256_text
+from lab.core.model import Raw, Stamp, sha256_text
+from lab.experiment import Experiment
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
     from lab.stages.context import StageContext
 
-Raw = Mapping[str, str]
-"""Name to text of everything that ``collect`` has saved, and of what every attempt holds (``node-facts.txt`` …)."""
 Seen = TypeVar("Seen", default=Any)
 """What a stage's ``parse`` returns: a frozen dataclass of its own."""
 Labels = Mapping[str, str]

@@ -6,8 +6,9 @@ from __future__ import annotations
 import re
 from typing import Any
 
-from lab.manifests import Experiment
+from lab.experiment import Experiment
 from lab.nodes.host import Command
+from lab.observe.node import CGROUPS, FILES, Files, NodeSeen, compared, mismatches, see
 from lab.stages.context import StageContext
 from lab.stages.contract import (
     FAINT,
@@ -22,7 +23,6 @@ from lab.stages.contract import (
     shown_names,
 )
 from lab.stages.qos_class import COLOURS
-from lab.stages.seen import CGROUPS, FILES, Files, NodeSeen, compared, mismatches, see
 
 MIB = 1 << 20
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from lab.manifests import Experiment
+from lab.experiment import Experiment
+from lab.observe.node import NodeSeen, PodSeen, see
 from lab.rules import cgroups
 from lab.stages.context import StageContext
 from lab.stages.contract import (
@@ -22,7 +23,6 @@ from lab.stages.contract import (
     rendered,
     shown_names,
 )
-from lab.stages.seen import NodeSeen, PodSeen, see
 
 COLOURS = {cgroups.BEST_EFFORT: BAD, cgroups.BURSTABLE: GOOD, cgroups.GUARANTEED: PLAIN}
 

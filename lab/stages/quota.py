@@ -10,8 +10,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from lab.manifests import Experiment
-from lab.model import ParseError
+from lab.core.model import ParseError, Raw
+from lab.experiment import Experiment
 from lab.nodes.host import Deadline, wait_until
 from lab.stages.context import StageContext
 from lab.stages.contract import (
@@ -20,7 +20,6 @@ from lab.stages.contract import (
     GOOD,
     Columns,
     Labels,
-    Raw,
     Stage,
     Value,
     chosen_pods,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.claims import history as claim_history
-from lab.model import UsageError
+from lab.core.model import UsageError
 
 
 def claim_text(name="one", predict="x == 1", stage="cpu", title="t", when="minor >= 34"):

@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.claims import language as claims
-from lab.model import Cell, Gate, Outcome, UsageError
+from lab.core.model import Cell, Gate, Outcome, UsageError
 
 CELL = Cell(distro="upstream", version="v1.36.3")
 VALID = """\

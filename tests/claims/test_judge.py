@@ -10,7 +10,7 @@ import pytest
 
 from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
-from lab.model import GATED, Cell, Gate, Missing, ParseError
+from lab.core.model import GATED, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.contract import Stage
 from tests.captures_helper import cell_of, claims, edit_json, load

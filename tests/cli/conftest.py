@@ -15,11 +15,11 @@ import pytest
 import lab.cli.run  # before anything is replaced: it reads the options of all providers
 import lab.kubernetes
 from lab import stages
+from lab.core.model import Environment
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
-from lab.model import Environment
-from lab.nodes import droplet
 from lab.nodes.contract import Node
+from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import LocalHost
 from tests.conftest import ROOT
 

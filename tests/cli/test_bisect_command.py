@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 
 from lab.cli.main import main
-from lab.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, LeftBehind, NodeError
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, LeftBehind, NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 
 RELEASES = [f"v1.37.{patch}" for patch in range(8, 13)]

@@ -9,7 +9,7 @@ import pytest
 
 from lab.cli import installed
 from lab.cli.main import main
-from lab.model import EXIT_NODE, EXIT_USAGE, keep_secret
+from lab.core.model import EXIT_NODE, EXIT_USAGE, keep_secret
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import sys
 import pytest
 
 from lab.cli.main import COMMANDS, main
-from lab.model import EXIT_OK, EXIT_USAGE
+from lab.core.model import EXIT_OK, EXIT_USAGE
 from tests.conftest import ROOT
 
 VERSIONS = ("--versions", "v1.37.1")

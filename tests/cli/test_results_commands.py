@@ -6,7 +6,7 @@ import json
 import shutil
 
 from lab.cli.main import main
-from lab.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM
 from tests.cli.test_run_command import DISPROVED, RUN
 

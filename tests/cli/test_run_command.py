@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 
 from lab.cli.main import main
-from lab.model import (
+from lab.core.model import (
     EXIT_FALSIFIED,
     EXIT_FAULT,
     EXIT_LEFT_BEHIND,

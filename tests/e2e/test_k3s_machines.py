@@ -14,14 +14,16 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
+from lab.core.model import EXIT_OK
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
-from lab.model import EXIT_OK
-from lab.nodes import droplet, image, kernel, local, processes
 from lab.nodes.contract import NodeOptions
+from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import Command, free_ports, pack, put_texts
-from lab.reading import read
-from lab.store import Store
+from lab.nodes.local import image, kernel, processes
+from lab.nodes.local import provider as local
+from lab.results.reading import read
+from lab.results.store import Store
 from tests.conftest import ROOT
 from tests.nodes.cloud import TOKEN, Cloud, serving
 

@@ -11,10 +11,10 @@ import time
 import pytest
 
 from lab.claims import history
-from lab.nodes import processes
-from lab.reading import read
+from lab.nodes.local import processes
+from lab.results.reading import read
+from lab.results.store import Store
 from lab.stages import select
-from lab.store import Store
 from tests.captures_helper import EXPERIMENT
 from tests.conftest import ROOT
 

@@ -9,7 +9,7 @@ import pytest
 
 from lab.kubernetes import Kubernetes
 from lab.nodes.contract import NodeOptions
-from lab.nodes.local import LocalProvider
+from lab.nodes.local.provider import LocalProvider
 from tests.conftest import ROOT
 
 

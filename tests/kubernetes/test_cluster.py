@@ -7,9 +7,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from lab.core.model import Cell, Gate, NodeError, UsageError
+from lab.experiment.program import Program
 from lab.kubernetes.contract import KUBELET_URL
-from lab.manifests.program import Program
-from lab.model import Cell, Gate, NodeError, UsageError
 from lab.nodes.host import Command, Deadline
 from tests.conftest import require_version
 

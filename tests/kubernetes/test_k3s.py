@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from lab.core.model import Cell, Gate, UsageError
 from lab.kubernetes import Kubernetes
-from lab.model import Cell, Gate, UsageError
 
 
 def test_a_gate_for_one_half_of_the_process_is_refused(tmp_path, scripts):

@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from lab.core.model import NodeError, WaitTimeout
 from lab.kubernetes.kubectl import Kubectl
-from lab.model import NodeError, WaitTimeout
 from lab.nodes.host import Completed, Deadline
 
 

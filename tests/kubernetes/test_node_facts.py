@@ -6,8 +6,8 @@ import re
 
 import pytest
 
+from lab.core.model import ParseError
 from lab.kubernetes.node_facts import feature_gates, parse_node_facts, sections
-from lab.model import ParseError
 from tests.captures_helper import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]

@@ -11,9 +11,9 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from lab.core.model import NodeError, UsageError, minor_of
 from lab.kubernetes import build, k3s
 from lab.kubernetes.releases import COMPONENTS, ETCD, KUBERNETES, Releases, find_version
-from lab.model import NodeError, UsageError, minor_of
 
 
 @pytest.fixture

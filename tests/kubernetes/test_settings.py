@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from lab.core.model import Cell, Gate, NodeError
 from lab.kubernetes.settings import check_gates_took, check_taken, gates_of, kubelet_config
-from lab.model import Cell, Gate, NodeError
 
 
 def cell(*gates, version="v1.37.1"):

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from lab.nodes.contract import NodeOptions
-from lab.nodes.local import LocalProvider
+from lab.nodes.local.provider import LocalProvider
 
 
 @pytest.fixture(scope="session")

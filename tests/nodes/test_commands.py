@@ -10,10 +10,10 @@ import pytest
 
 from lab.cli import console
 from lab.cli.main import main
-from lab.model import EXIT_LEFT_BEHIND, EXIT_OK, LeftBehind
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, LeftBehind
 from lab.nodes import folders
-from lab.nodes.droplet import TOKENS
-from lab.nodes.local import LocalProvider
+from lab.nodes.digitalocean.provider import TOKENS
+from lab.nodes.local.provider import LocalProvider
 
 
 @pytest.fixture

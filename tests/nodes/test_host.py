@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.model import CommandError, WaitTimeout
+from lab.core.model import CommandError, WaitTimeout
 from lab.nodes.host import Command, Deadline, LocalHost, free_ports, wait_until
 
 

@@ -11,11 +11,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.model import NodeError, UsageError
+from lab.core.model import NodeError, UsageError
+from lab.core.signals import interrupt_on_signal
 from lab.nodes import own_host
 from lab.nodes.host import Command, put_texts
 from lab.nodes.own_host import HostOptions, OwnHostProvider
-from lab.signals import interrupt_on_signal
 
 
 @pytest.fixture

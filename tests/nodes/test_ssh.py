@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from lab.model import CommandError, NodeError, TransportError, WaitTimeout
+from lab.core.model import CommandError, NodeError, TransportError, WaitTimeout
 from lab.nodes.host import Command, put_texts
 from lab.nodes.ssh import KeyPair, SshHost
 

@@ -16,8 +16,8 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
-from lab.reading import Reading, read_all
-from lab.store import Store
+from lab.results.reading import Reading, read_all
+from lab.results.store import Store
 
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/views.json"))
 

@@ -18,13 +18,13 @@ from markdown_it import MarkdownIt
 
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
-from lab.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
-from lab.reading import Reading
+from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
 from lab.report import ci, diff, export, page, summary, terminal
 from lab.report.finding import Finding, minors, summary_sentence
 from lab.report.selection import Comparison, select
+from lab.results.reading import Reading
+from lab.results.store import Attempt
 from lab.stages import by_name
-from lab.store import Attempt
 from tests.captures_helper import CAPTURES, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}

@@ -18,15 +18,15 @@ import pytest
 import requests
 import yaml
 
+from lab.core.model import Cell, Gate
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.settings import gates_of
 from lab.kubernetes.upstream import Running
-from lab.model import Cell, Gate
-from lab.nodes import processes
 from lab.nodes.host import Deadline, wait_until
+from lab.nodes.local import processes
 from lab.rules import qos
 from lab.rules.reasons import refusals
-from lab.rules.written import miswritten
+from lab.rules.validation import miswritten
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.rules.cgroups import (
     LINEAR,
     LOG_QUADRATIC,

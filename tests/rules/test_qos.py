@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.rules.defaults import read_pod
 from lab.rules.qos import (
     DEFAULTING_GATE,

@@ -7,7 +7,7 @@ from fractions import Fraction
 
 import pytest
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.rules.defaults import PodLevelDefaults, Requirements, apply_defaults, limit_range_defaults, read_pod
 
 DROPPED, AT_DECODING, AT_CREATE = PodLevelDefaults

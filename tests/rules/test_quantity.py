@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.rules.quantities import memory_bytes, parse_quantity
 
 

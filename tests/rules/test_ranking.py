@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.model import Missing, UsageError
+from lab.core.model import Missing, UsageError
 from lab.rules.ranking import (
     MODELS,
     RankedPod,

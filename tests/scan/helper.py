@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from lab.manifest.podspecs import PodSpec, search
+from lab.manifest.read import Item
 from lab.scan.diagnosis import diagnose
-from lab.scan.podspecs import PodSpec, search
-from lab.scan.read import Item
 
 
 def findings(value, *, kind=None, source=None, **options):

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from lab.model import ParseError
+from lab.core.model import ParseError
 from lab.scan.diagnosis import COMPLETED_BLOCK, EMPTY_BLOCK, NO_EFFECT, POSTED_CLASS, STORED_CLASS
 from tests.scan.helper import findings
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.cli.main import main
-from lab.cure import PATCH_FLAG, for_runner
+from lab.scan.cure import PATCH_FLAG, for_runner
 from lab.scan.inputs import Scan
 
 RUNNER = '[[runners]]\nexecutor = "kubernetes"\n[runners.kubernetes]\ncpu_request = "1"\n'

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.scan.read import Text
+from lab.manifest.read import Text
 from lab.scan.templates import diagnose_template
 
 HEAD = """\

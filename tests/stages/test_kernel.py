@@ -6,8 +6,8 @@ import json
 
 import pytest
 
+from lab.observe.node import COMPARED, mismatches
 from lab.stages import kernel
-from lab.stages.seen import COMPARED, mismatches
 from tests.captures_helper import (
     EXPERIMENT,
     Mutant,

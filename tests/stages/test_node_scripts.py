@@ -15,9 +15,9 @@ from typing import Any
 
 import pytest
 
+from lab.observe.lines import of_kind, records
 from lab.rules import cgroups
 from lab.stages import STAGES
-from lab.stages.lines import of_kind, records
 from tests.stages.node_programs import BURSTABLE, ESCAPED, NAMES, NO_PROCESS, SCRIPTS, UID
 
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from lab.stages.lines import of_kind, records
+from lab.observe.lines import of_kind, records
 from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 
 # --- cpu_window -------------------------------------------------------------------------------------------------------

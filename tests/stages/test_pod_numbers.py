@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from lab.manifests import Experiment
+from lab.experiment import Experiment
+from lab.observe.node import see
 from lab.stages import kernel
-from lab.stages.seen import see
 from tests.captures_helper import ROOT
 
 FOLDER = ROOT / "tests" / "captures_shapes"

@@ -1,0 +1,1 @@
+"""Records, errors and helpers shared by all packages."""

@@ -1,0 +1,40 @@
+"""Markdown in which names from manifests and output from nodes stay text."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from tabulate import tabulate
+
+from lab.core.texts import printable
+
+_MARKUP = re.compile(
+    r"""
+    \\. | (`+)(?!`) .+? (?<!`)\1(?!`) | `+  # already literal: an escape, a code span, unmatched backticks
+    | (?P<active> <(?=[A-Za-z/!?]) | (?<=\])\( )  # the start of an HTML tag, or of a link's target
+    """,
+    re.VERBOSE,
+)
+
+
+def escape(text: str) -> str:
+    """Return one line without HTML, links or control characters. Labels keep their emphasis and code spans."""
+    entities = {"<": "&lt;", "(": "&#40;"}
+    return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), printable(" ".join(text.split())))
+
+
+def escape_controls(document: str) -> str:
+    """Escape the control characters of a document, except newlines and tabs."""
+    return re.sub(r"[^\n\t]+", lambda match: printable(match[0]), document)
+
+
+def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
+    """Format a table; an empty string if there are no rows."""
+    header, *body = ([escape(text).replace("|", "\\|") for text in row] for row in (columns, *rows))
+    return tabulate(body, header, tablefmt="pipe", disable_numparse=True) if rows else ""
+
+
+def bullets(items: Iterable[str]) -> str:
+    """Format a list."""
+    return "\n".join(f"- {escape(item)}" for item in items)

@@ -1,0 +1,1 @@
+"""The computed QoS class and cgroup settings of a pod, for `lab why`."""

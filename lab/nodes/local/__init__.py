@@ -1,0 +1,1 @@
+"""Local nodes under KVM or User-Mode Linux."""

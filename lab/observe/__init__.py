@@ -1,0 +1,1 @@
+"""Parsers of the raw output of nodes and API servers."""

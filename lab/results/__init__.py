@@ -1,0 +1,1 @@
+"""Stored attempts: writing, migrating and reading them."""

@@ -1,0 +1,117 @@
+"""Recovers the claim digests of attempts that did not record them (formats 1 and 2).
+
+The attempts stay unchanged. Their digests go to ``claims.json`` next to them, keyed by the hash of their SHA256SUMS.
+
+Incomplete history never fixes a wrong answer for good: a verified entry lists only claims that provably stood, and
+grows when better history proves more; an assumed entry is replaced as soon as there is evidence.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.claims import history
+from lab.core.model import ResultsError
+from lab.results.store import SUMS, Attempt, hash_file, json_text
+
+SIDECAR = "claims.json"
+_LATE = (
+    "the claim was not committed before this attempt started",
+    "the claim was written in this form after the measurement",
+)
+"""Reasons in format 1 verdicts that `lab judge` stored for claims newer than the attempt."""
+
+
+@dataclass(frozen=True, slots=True)
+class PriorClaims:
+    """The claims that stood when an attempt began. ``assumed``: there is no evidence, these are the oldest known."""
+
+    digests: frozenset[str]
+    assumed: bool = False
+
+
+_UNDETERMINED = PriorClaims(frozenset(), assumed=True)
+"""Never stored."""
+
+
+def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
+    """The claims that stood when the attempt began. Writes nothing."""
+    if attempt.claim_digests is not None:
+        return PriorClaims(attempt.claim_digests)
+    current = file.select_digests(attempt.stage, attempt.cell)
+    stored = _read_sidecar(attempt.path.with_name(SIDECAR)).get(_key(attempt)) or _read_verdicts(attempt)
+    proven = stored.digests if stored and not stored.assumed else frozenset()
+    if stored and not stored.assumed and current <= proven:
+        return stored
+
+    released = history.read_released(file.path)
+    proven |= current & {digest for digest, time in released.items() if time.timestamp() <= attempt.started_unix}
+    revisions = history.list_revisions(file.path)
+    before = next((revision for revision in revisions if revision.committed_unix <= attempt.started_unix), None)
+    if before:
+        proven |= before.select_digests(attempt.stage)
+    if proven or before or released:
+        return PriorClaims(proven)
+    if stored:
+        return stored
+    if not revisions:
+        return PriorClaims(current, assumed=True)
+
+    # The history begins after the attempt. Its first claims qualify only if the history was truncated, or if they
+    # arrived together with the attempt, as in a copy or a squash merge.
+    folder, first = file.path.parent, revisions[-1]
+    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, attempt.path / "stamp.json"):
+        return PriorClaims(first.select_digests(attempt.stage), assumed=True)
+    return _UNDETERMINED
+
+
+def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assumed: bool) -> None:
+    """Store the prior claims of all attempts that did not record them."""
+    for attempt in attempts:
+        prior = find_prior_claims(attempt, file)
+        if store_assumed or not prior.assumed:
+            store_prior_claims(attempt, prior)
+
+
+def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
+    """Write the attempt's entry in the sidecar, unless it needs none or nothing is known."""
+    if attempt.claim_digests is not None or prior is _UNDETERMINED:
+        return
+    path = attempt.path.with_name(SIDECAR)
+    entries = _read_sidecar(path)
+    if entries.get(_key(attempt)) == prior:
+        return
+    entries[_key(attempt)] = prior
+    record = {key: {"claim_digests": sorted(entry.digests), "assumed": entry.assumed} for key, entry in entries.items()}
+    temporary = path.with_name(f".{SIDECAR}.{os.getpid()}")
+    try:
+        temporary.write_text(json_text(record), encoding="utf-8")
+        temporary.replace(path)
+    finally:
+        temporary.unlink(missing_ok=True)
+
+
+def _key(attempt: Attempt) -> str:
+    return hash_file(attempt.path / SUMS)
+
+
+def _read_sidecar(path: Path) -> dict[str, PriorClaims]:
+    try:
+        record = json.loads(path.read_bytes())
+        return {key: PriorClaims(frozenset(entry["claim_digests"]), entry["assumed"]) for key, entry in record.items()}
+    except FileNotFoundError:
+        return {}
+    except (OSError, AttributeError, KeyError, TypeError, ValueError) as error:
+        raise ResultsError(f"{path} is invalid ({error}); restore it from git, or delete it") from error
+
+
+def _read_verdicts(attempt: Attempt) -> PriorClaims | None:
+    if "verdict.json" not in attempt.files:
+        return None
+    verdicts = json.loads((attempt.path / "verdict.json").read_bytes())["verdicts"]
+    prior = [verdict for verdict in verdicts if not any(reason in verdict["reason"] for reason in _LATE)]
+    return PriorClaims(frozenset(verdict["claim_digest"] for verdict in prior))

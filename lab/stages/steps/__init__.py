@@ -1,0 +1,1 @@
+"""The steps stage: actions on running pods over time."""

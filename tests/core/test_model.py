@@ -1,0 +1,85 @@
+"""Cells, stamps and exit codes: what decides which results belong together, and what a script is told."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from lab.core import model
+from lab.core.model import Cell, Gate, Stamp, UsageError, heaviest_code, minor_of
+
+NAMES = st.builds(str.__add__, st.sampled_from("AZaz"), st.text("AZaz09", max_size=8))
+GATES = st.builds(Gate, name=NAMES, enabled=st.booleans(), component=st.sampled_from([None, "apiserver", "kubelet"]))
+VERSIONS = st.builds(lambda minor, patch: f"v1.{minor}.{patch}", st.integers(0, 99), st.integers(0, 99))
+CELLS = st.builds(Cell, distro=st.sampled_from(["upstream", "k3s"]), version=VERSIONS,
+                  gates=st.lists(GATES, max_size=3).map(tuple))  # fmt: skip
+JSON_VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
+    max_leaves=8,
+)
+INPUTS = st.dictionaries(st.text(max_size=3), JSON_VALUES, max_size=4)
+
+
+@pytest.mark.parametrize("text", ["", "A", "A=1", "A=false@scheduler", "A=true ", "A=true,B=true"])
+def test_what_is_no_gate_is_refused(text):
+    with pytest.raises(UsageError):
+        Gate.parse(text)
+
+
+@pytest.mark.parametrize(
+    ("gates", "component", "expected"),
+    [
+        ([], "kubelet", None),
+        (["A=false"], "kubelet", False),
+        (["A=true@apiserver"], "apiserver", True),
+        (["A=true@apiserver"], "kubelet", None),
+        (["A=true@apiserver", "A=false@kubelet"], "kubelet", False),
+    ],
+)
+def test_what_a_component_was_told(gates, component, expected):
+    cell = Cell(distro="upstream", version="v1.37.2", gates=tuple(Gate.parse(text) for text in gates))
+    assert cell.gate("A", component, True) is (True if expected is None else expected)
+
+
+def test_a_change_makes_another_cell():
+    cell = Cell(distro="upstream", version="v1.36.5", gates=(Gate.parse("A=false"),))
+    assert (
+        cell.with_change("v1.37.1").with_change("A=true").with_change("B=false").name
+        == "upstream-v1.37.1+A=true+B=false"
+    )
+
+
+@given(CELLS, CELLS)
+def test_another_cell_has_another_folder(one, other):
+    assert (one.name == other.name) == (one.as_json() == other.as_json())
+    assert Cell.from_json(json.loads(json.dumps(one.as_json()))).name == one.name
+
+
+@pytest.mark.parametrize("text", ["", "1.36.3", "v1.36", "v2.0.0", "v1.36.x", "v1.36.3+rke2r1", "v1.36.3\n"])
+def test_what_is_no_version_is_refused(text):
+    with pytest.raises(UsageError):
+        minor_of(text)
+
+
+@given(INPUTS, INPUTS)
+def test_a_difference_is_named_exactly_when_the_digests_differ(one, other):
+    first, second = Stamp(inputs=one), Stamp(inputs=other)
+    assert (first.digest == second.digest) == (first.difference(second) == [])
+
+
+@pytest.mark.parametrize(("one", "other"), [(1, 1.0), (1, True), (1, "1"), ([1, 2], [2, 1])])
+def test_values_that_look_alike_are_another_stamp(one, other):
+    assert Stamp(inputs={"a": one}).difference(Stamp(inputs={"a": other})) == ["a"]
+    assert Stamp(inputs={"a": one}).digest != Stamp(inputs={"a": other}).digest
+
+
+def test_exit_codes_are_those_of_the_documents():
+    errors = ("UsageError", "ResultsError", "NodeError", "LeftBehind", "Interrupted")
+    assert [getattr(model, name).exit_code for name in errors] == [2, 4, 5, 6, 130]
+    assert [model.exit_code_of(word) for word in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
+    assert heaviest_code([]) == 0
+    assert [heaviest_code([0, 3, *more]) for more in ([], [1], [1, 5], [5, 130])] == [3, 1, 5, 130]

@@ -1,0 +1,73 @@
+"""Texts as people, Windows and spreadsheets save them."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import zipfile
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.core.model import UsageError
+from lab.core.texts import MAX_MIB, decoded, printable, read_text
+
+TEXT = 'label = "größer 中"\n\n[[runners]]\n'
+FORMS = ("utf-8", "utf-8-sig", "utf-16", "utf-32", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
+
+
+@pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("encoding", FORMS)
+def test_one_text_in_every_form(tmp_path, encoding, ending):
+    file = tmp_path / "cases.toml"
+    file.write_bytes(TEXT.replace("\n", ending).encode(encoding))
+
+    assert read_text(file) == TEXT
+
+
+@settings(derandomize=True, deadline=None)
+@given(st.text(st.characters(exclude_characters="\0\r\ufeff", exclude_categories=["Cs"])), st.sampled_from(FORMS[:4]))
+def test_any_text_comes_back(text, encoding):
+    assert decoded(text.encode(encoding), "f") == text
+
+
+def test_marks_inside_of_joined_files_go():
+    part = "a: 1\n---\n".encode("utf-8-sig")
+
+    assert decoded(part * 2, "f") == "a: 1\n---\n" * 2
+
+
+def test_an_old_code_page_costs_only_its_own_letters():
+    assert decoded("# Büro\na: 1\n".encode("cp1252"), "f") == "# B\ufffdro\na: 1\n"
+
+
+def archive() -> bytes:
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w") as packed:
+        packed.writestr("a.yaml", "a: 1\n")
+    return file.getvalue()
+
+
+@pytest.mark.parametrize(
+    ("data", "cause"),
+    [(gzip.compress(b"a: 1\n"), "gzip"), (archive(), "zip"), (b"a: 1\nb: \0\n", "line 2"), (b"\x7fELF\0\0\0\0", "NUL")],
+)
+def test_what_is_no_text_is_refused_with_its_cause(data, cause):
+    with pytest.raises(UsageError, match=rf"^web\.yaml: .*{cause}"):
+        decoded(data, "web.yaml")
+
+
+def test_files_that_cannot_be_read(tmp_path: Path):
+    large = tmp_path / "large.yaml"
+    with large.open("wb") as file:
+        file.truncate((MAX_MIB << 20) + 1)
+    for path in (large, tmp_path, tmp_path / "missing.yaml"):
+        with pytest.raises(UsageError, match=str(path)):
+            read_text(path)
+
+
+def test_a_printable_text_is_one_line_without_terminal_codes():
+    assert printable("web\x1b[2J\n\u202ex \ud83d") == r"web\x1b[2J\n\u202ex " + "\ufffd"
+    assert printable("Überraschung 👩‍🚀 | <a>") == "Überraschung 👩‍🚀 | <a>"

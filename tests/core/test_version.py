@@ -1,0 +1,28 @@
+"""One order for all that calls itself a version of Kubernetes."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from lab.core.model import ParseError
+from lab.core.version import Version
+
+IN_ORDER = [
+    "v1.9.3", "v1.34.12", "v1.37.0-alpha.3", "v1.37.0-alpha.3.57+0123456789abcd", "v1.37.0-beta.0", "v1.37.0-rc.1",
+    "v1.37.0", "v1.37.0+k3s1", "v1.37.0+k3s2", "v1.37.1",
+]  # fmt: skip
+
+
+def test_a_candidate_comes_before_its_release():
+    shuffled = random.Random(1).sample(IN_ORDER, len(IN_ORDER))
+    assert [version.text for version in sorted(map(Version.parse, shuffled))] == IN_ORDER
+
+
+def test_parts():
+    found = Version.parse("v1.36.5-dirty")
+    assert (found.minor, found.plain) == (36, "v1.36.5-dirty")
+    assert Version.parse("v1.36.5+k3s1").plain == "v1.36.5"
+    with pytest.raises(ParseError, match="latest"):
+        Version.parse("latest")

@@ -1,0 +1,307 @@
+"""An experiment's pods: what is rendered is what was asked for, and stamps stay what they were."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+import yaml
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.core.model import Stamp, UsageError
+from lab.experiment import Experiment
+from lab.experiment.loads import command
+from lab.stages import STAGES, by_name
+from lab.stages.steps.upgrade import upgrade_steps
+from tests.captures_helper import EXPERIMENT, ROOT
+from tests.pod_strategies import pods
+
+PAIRS = [("ctl-burstable", "emp-burstable"), ("ctl-guaranteed", "emp-guaranteed"), ("cpu-ctl", "cpu-emp")]
+SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
+STAMPS = json.loads((ROOT / "tests" / "stamps.json").read_text())
+WEB = """\
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  resources: {}
+  initContainers:
+  - {name: setup, image: a, resources: {requests: {cpu: 1}}}
+  - {name: proxy, image: b, restartPolicy: Always}
+  containers:
+  - {name: main, image: c, env: [{name: A, value: b}], resources: {limits: {memory: 1Gi, nvidia.com/gpu: 1}}}
+"""
+
+
+@pytest.mark.parametrize(("control", "empty"), PAIRS)
+def test_an_empty_block_is_the_only_difference(control, empty):
+    one, other = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
+
+    assert [line for line in other if line not in one] == [f"  name: {empty}", "  resources: {}"]
+    assert [line for line in one if line not in other] == [f"  name: {control}"]
+
+
+@pytest.mark.parametrize("quick", [False, True], ids=["whole", "quick"])
+@pytest.mark.parametrize("stage", [each for each in STAGES if each.name in STAMPS], ids=lambda stage: stage.name)
+def test_stamps_are_those_of_the_stored_results(stage, quick):
+    """A changed stamp makes every stored result stale: then measure again, in the same commit, and write it here."""
+    stamp = stage.stamp(EXPERIMENT, SCRIPTS, {"quick": quick, "reps": 3, "order": "random"})
+
+    assert stamp.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
+
+
+# --- other experiments ------------------------------------------------------------------------------------------------
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Path:
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests" / "web.yaml").write_text(WEB)
+    return tmp_path
+
+
+def test_a_plain_manifest_is_enough(folder):
+    experiment = Experiment.load(folder)
+    pod = yaml.safe_load(experiment.render("web"))["spec"]
+
+    assert {stage.name: stage.pods(experiment) for stage in STAGES if stage.name in STAMPS} == {
+        "class": ("web",), "kernel": ("web",), "quota": ("web",), "cpu": ("web",),
+        "eviction": ("web",), "eviction-priority": (),
+    }  # fmt: skip
+    assert pod["resources"] == {}
+    assert [each["resources"] for each in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
+    assert [each.get("restartPolicy") for each in pod["initContainers"]] == [None, "Always"]
+    images = {each["image"] for each in [*pod["containers"], *pod["initContainers"]]}
+    assert images == {"lab.local/busybox:1"}
+
+
+def test_settings_of_the_kubelet_are_part_of_the_stamp_when_there_are_any(folder):
+    (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
+    stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, {})
+
+    assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
+
+
+def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
+    (folder / "manifests" / "cases.toml").write_text('[node]\nprogram = "driver"\n')
+    (folder / "driver").mkdir()
+    (folder / "driver" / "go.mod").write_text("module driver\n")
+    options = {"quick": True, "reps": 1, "order": "random"}
+    before = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
+    (folder / "driver" / "main.go").write_text("package main\n")
+    after = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
+
+    assert {tuple(old.difference(new)) for old, new in zip(before, after, strict=True)} == {("program/driver",)}
+
+
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [
+        ("driver", "driver: there is no such file or folder"),
+        ("manifests", "manifests: the folder has no go.mod"),
+        ("manifests/web.yaml", r"it is not executable: chmod \+x"),
+        ("..", "it must be in "),
+        (3, "must be the name of a file or folder, not 3"),
+    ],
+)
+def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, said):
+    (folder / "manifests" / "cases.toml").write_text(f"[node]\nprogram = {json.dumps(name)}\n")
+    with pytest.raises(UsageError, match=said):
+        Experiment.load(folder)
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("[cases.a]\nrequest = {}\n", "a: request is not known; known are"),
+        ("[stage]\n", "the file: stage is not known"),
+        ('[stages]\nclass = { pods = ["wbe"] }\n', "stage class names 'wbe', but there is no such case"),
+        ("[cases.a\n", "cases.toml"),
+    ],
+)
+def test_a_spelling_mistake_is_not_taken_for_a_default(folder, text, said):
+    (folder / "manifests" / "cases.toml").write_text(text)
+    with pytest.raises(UsageError, match=said):
+        Experiment.load(folder)
+
+
+# --- what people write is taken right, or refused with the file and the reason ----------------------------------------
+
+POD_OF = """\
+apiVersion: v1
+kind: Pod
+metadata: {{name: {name}}}
+spec: {{containers: [{{name: app, resources: {{requests: {{cpu: 100m}}}}}}]}}
+"""
+API = POD_OF.format(name="api")
+POLICY = """\
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: no-blocks, uid: 1-2-3, resourceVersion: "5"}
+spec: {failurePolicy: Fail}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: no-blocks}
+spec: {policyName: no-blocks}
+"""
+
+
+@pytest.mark.parametrize(
+    ("name", "text"),
+    [
+        ("api.yml", API),
+        ("api.YAML", API),
+        ("more/api.yaml", API),
+        ("api.json", json.dumps(yaml.safe_load(API), indent="\t")),
+        ("list.yaml", yaml.safe_dump({"kind": "List", "items": [yaml.safe_load(API)]})),
+        ("pods.yaml", yaml.safe_dump({"kind": "PodList", "items": [{**yaml.safe_load(API), "kind": "Pod"}]})),
+    ],
+    ids=lambda value: value.partition("\n")[0][:20],
+)
+def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
+    (folder / "manifests" / name).parent.mkdir(exist_ok=True)
+    (folder / "manifests" / name).write_text(text)
+
+    assert sorted(Experiment.load(folder).pods) == ["api", "web"]
+
+
+@pytest.mark.parametrize(
+    ("name", "text", "reason"),
+    [
+        ("two.yaml", POD_OF.format(name="web"), "there are two of Pod web"),
+        ("small.yaml", POD_OF.format(name="small").replace("kind: Pod", "kind: pod"), "write kind: Pod"),
+        ("a.yaml", POD_OF.format(name="5"), 'write name: "5"'),
+        ("a.yaml", POD_OF.format(name='""'), "no name for a Pod"),
+        ("a.yaml", API.replace("name: app, ", ""), "needs a name of its own"),
+        ("a.yaml", API.replace("requests", "request"), "request is not known"),
+        ("a.yaml", API.replace("cpu", "cpus"), "cpus is no resource"),
+        ("a.yaml", API.replace("resources", "resource"), "did you mean resources"),
+        ("a.yaml", "replicas: 2\n", "it has no kind"),
+        ("a.yaml", API.replace("kind: Pod", "kind: LimitRange").replace("api}", "web}"), "could not tell them apart"),
+        ("a.json", "{", "not JSON"),
+        (
+            "a.yaml",
+            "kind: Deployment\nmetadata: {name: a}\nspec: {template: {spec: {containers: []}}}\n",
+            "write its pod as a Pod",
+        ),
+        ("cases.toml", '[cases.a]\nmemory_mib = "50"\n', "memory_mib must be a whole number, not '50'"),
+        ("cases.toml", "cases = 5\n", "a table for each name"),
+        ("cases.toml", '[steps]\napply = "web"\n', "[[steps]]"),
+        ("cases.toml", "[cases.a]\nmemory_mib = 4000\n", "less than 2048"),
+        ("cases.toml", '[cases.a]\nstatic = "yes"\n', "true or false"),
+        ("cases.toml", "[cases.web]\nrequests = {}\n", "there is a manifest of that pod, where requests belongs"),
+        ("cases.toml", "[cases.web]\nload = { app = { busy = 1 } }\n", "known are main, setup, proxy"),
+        ("cases.toml", "[cases.web]\nload = { setup = { busy = 1 } }\n", "must end before others begin: add lives_s"),
+        ("cases.toml", "[cases.web]\nbusy = 1\nload = { main = { busy = 2 } }\n", "busy is the load of main"),
+    ],
+    ids=lambda value: value.partition("\n")[0][:30],
+)
+def test_nothing_is_lost_in_silence(folder, name, text, reason):
+    (folder / "manifests" / name).write_text(text)
+    with pytest.raises(UsageError, match=re.escape(reason)) as caught:
+        Experiment.load(folder)
+    assert name.partition(".")[0] in str(caught.value)
+
+
+def test_a_file_is_read_twice_before_anything_else(tmp_path):
+    words = command({"file_mib": 5})
+    assert words[:2] == ["sh", "-c"]
+    script = words[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
+    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
+    assert (done.stdout, done.stderr.count("5242880 bytes")) == ("then\n", 2)
+
+
+def test_each_container_can_have_a_load(folder):
+    loads = (
+        "{ setup = { memory_mib = 20, lives_s = 3 }, proxy = { memory_mib = 100, busy = 1 }, main = { lives_s = 9 } }"
+    )
+    (folder / "manifests" / "cases.toml").write_text(f"[cases.web]\nload = {loads}\n")
+    spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+    commands = {each["name"]: each["command"] for each in [*spec["initContainers"], *spec["containers"]]}
+
+    assert commands["setup"][2].endswith("dd if=/dev/zero bs=20971520 count=1 | sleep 3")
+    assert commands["proxy"][2] == "while :; do :; done & dd if=/dev/zero bs=104857600 count=1 | sleep 100000000"
+    assert commands["main"] == ["sleep", "9"]
+    assert spec["restartPolicy"] == "Always"
+
+
+def test_a_restart_policy_that_is_written_counts_for_a_container_that_may_be_killed(folder):
+    (folder / "manifests" / "pods.yaml").write_text(
+        "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {restartPolicy: Always, containers: [{name: b}]}}"
+    )
+    (folder / "manifests" / "cases.toml").write_text("[cases.a]\nmemory_mib = 100\n")
+
+    assert yaml.safe_load(Experiment.load(folder).render("a"))["spec"]["restartPolicy"] == "Always"
+
+
+def test_objects_are_applied_together_under_their_name(folder):
+    (folder / "manifests" / "policy.yaml").write_text(POLICY)
+    experiment = Experiment.load(folder)
+    documents = list(yaml.safe_load_all(experiment.render("no-blocks")))
+
+    assert [each["metadata"] for each in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
+    assert experiment.pods == ("web",)
+    # Before the pods of each stage, unless a step applies them.
+    assert experiment.objects("class") == ("no-blocks",)
+    assert replace(experiment, steps=({"name": "a", "apply": "no-blocks"},)).objects("class") == ()
+
+
+def test_a_devices_claim_stays_when_the_experiment_has_it(folder):
+    claim = "{name: gpu, resourceClaimTemplateName: one-gpu}"
+    text = WEB.replace("  resources: {}\n", f"  resourceClaims: [{claim}]\n")
+    text = text.replace("{limits: {memory: 1Gi, nvidia.com/gpu: 1}}", "{claims: [{name: gpu}]}")
+    (folder / "manifests" / "web.yaml").write_text(text)
+    without = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+    (folder / "manifests" / "claim.yaml").write_text(
+        "apiVersion: resource.k8s.io/v1\nkind: ResourceClaimTemplate\nmetadata: {name: one-gpu}\nspec: {spec: {}}\n"
+    )
+    spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
+
+    assert "resourceClaims" not in without
+    assert without["containers"][0]["resources"] == {}
+    assert spec["resourceClaims"] == [{"name": "gpu", "resourceClaimTemplateName": "one-gpu"}]
+    assert spec["containers"][0]["resources"] == {"claims": [{"name": "gpu"}]}
+
+
+@settings(max_examples=25)
+@given(drawn=pods(), kind=st.sampled_from(["List", "PodList", ""]), as_json=st.booleans())
+def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "drawn"}, "spec": drawn.spec}
+    document = {"apiVersion": "v1", "kind": kind, "items": [pod]} if kind else pod
+    with TemporaryDirectory() as folder:
+        manifests = Path(folder) / "manifests"
+        manifests.mkdir()
+        (manifests / "plain.yaml").write_text(yaml.safe_dump(pod))
+        expected = yaml.safe_load(Experiment.load(Path(folder)).render("drawn"))
+        (manifests / "plain.yaml").unlink()
+        name, text = ("other.json", json.dumps(document)) if as_json else ("other.yml", yaml.safe_dump(document))
+        (manifests / name).write_text(text)
+
+        assert yaml.safe_load(Experiment.load(Path(folder)).render("drawn")) == expected
+
+
+STORED = sorted(ROOT.glob("experiments/*/results/*/*/*/stamp.json")) + sorted(ROOT.glob("results/*/*/*/stamp.json"))
+
+
+@pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
+def test_stored_results_have_todays_stamps(folder):
+    """Otherwise they would no longer stand in one table with new ones."""
+    experiment = Experiment.load(folder)
+    for path in [path for path in STORED if path.parents[4] == folder]:
+        stored = json.loads(path.read_text())
+        options = json.loads(next((folder / "results" / "_runs" / stored["run"]).glob("*.json")).read_text())["options"]
+        taken = experiment
+        if stored["stage"] == "steps" and not experiment.steps:
+            steps = json.loads((path.parent / "raw" / "plan.json").read_text())["steps"]
+            changes = [change for step in steps for change in step.get("upgrade", {}).values()][::2]
+            taken = upgrade_steps(experiment, [stored["cell"]["version"], *changes])
+        stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, options)
+
+        assert stamp.difference(Stamp(inputs=stored["inputs"])) == [], path

@@ -1,0 +1,282 @@
+"""`lab try`: pods in the shapes of real charts, from manifest to cgroups."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
+from lab.explain import tree, why
+from lab.kubernetes.node_facts import feature_gates, parse_node_facts
+from lab.manifest import workloads as trial
+from lab.observe.node import node_rules, see
+from lab.rules.qos import Behaviour
+from tests.conftest import ROOT
+
+CHARTS = ROOT / "tests" / "charts.yaml"
+
+
+def test_every_pod_template_is_found_and_what_is_left_out_is_said():
+    found = {each.title: each for each in trial.pods_in(CHARTS.read_text(), "charts.yaml")}
+
+    assert len(found) == 10
+    assert found["CronJob backup"].on_node()["spec"]["containers"][0]["name"] == "backup"
+    assert found["Deployment llama"].left_out == ("nvidia.com/gpu",)
+    assert "volumes" in found["Deployment ingress-nginx-controller"].left_out
+
+
+def test_only_priority_classes_that_every_cluster_has_reach_the_node():
+    text = "{{apiVersion: v1, kind: Pod, spec: {{priorityClassName: {}, containers: [{{name: a}}]}}}}"
+    (own,) = trial.pods_in(text.format("gold"), "pod.yaml")
+    (system,) = trial.pods_in(text.format("system-node-critical"), "pod.yaml")
+
+    assert "priorityClassName" not in own.on_node()["spec"]
+    assert own.manifest()["spec"]["priorityClassName"] == "gold"
+    assert own.left_out == ("priorityClassName",)
+    assert system.on_node() == system.manifest()
+
+
+def test_a_cluster_is_asked_with_what_its_admission_looks_at():
+    text = (
+        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}, spec: {template: "
+        "{metadata: {labels: {app: web}}, spec: {containers: [{name: a}]}}}}"
+    )
+    (found,) = trial.pods_in(text, "web.yaml")
+
+    assert found.manifest()["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
+    assert found.on_node()["metadata"] == {"name": "web-1"}
+
+
+def test_devices_that_a_node_does_not_have_are_left_out():
+    text = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {claims: [{name: gpu}]}}]}}"
+    (found,) = trial.pods_in(text, "pod.yaml")
+
+    assert found.left_out == ("resource claims",)
+
+
+PATCH = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {template: {spec: {priorityClassName: b}}}}"
+
+
+MALFORMED = [f"{{apiVersion: v1, kind: Pod, spec: {{containers: {each}}}}}" for each in ("null", "[]", "[a]", "{a: b}")]
+
+
+@pytest.mark.parametrize("text", [PATCH, *MALFORMED, "kind: Service\napiVersion: v1", "", "a: [", "{{ .Values }}"])
+def test_a_manifest_without_pods_is_one_clear_error(text):
+    with pytest.raises(UsageError, match=r"pod\.yaml"):
+        trial.pods_in(text, "pod.yaml")
+
+
+ONE = "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: a, resources: {}}}]}}}}"
+
+
+def test_a_pod_is_completed_by_the_limit_ranges_of_its_own_namespace():
+    text = """
+apiVersion: v1
+kind: LimitRange
+metadata: {name: small, namespace: a}
+spec: {limits: [{type: Container, default: {cpu: 1, memory: 1Gi}}]}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: one, namespace: a}, spec: {containers: [{name: c}]}}
+---
+{apiVersion: v1, kind: Pod, metadata: {name: two, namespace: b}, spec: {containers: [{name: c}]}}
+"""
+    classes = [why.answers(each, [37], 4 << 30)[0].reason.qos for each in trial.pods_in(text, "all.yaml")]
+
+    assert classes == ["Guaranteed", "BestEffort"]
+
+
+def test_limit_ranges_of_several_namespaces_leave_a_pod_without_one_alone():
+    ranges = "{{apiVersion: v1, kind: LimitRange, metadata: {{namespace: {}}}, spec: {{limits: []}}}}\n---\n"
+    (one,) = trial.pods_in(ranges.format("a") + ONE.format("{}"), "all.yaml")
+    (none,) = trial.pods_in(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
+
+    assert (len(one.limit_ranges), len(none.limit_ranges)) == (1, 0)
+
+
+def test_more_cpus_than_a_node_can_have_are_refused_before_it_boots():
+    pods = trial.pods_in(ONE.format("{requests: {cpu: 8}}"), "pod.yaml")
+
+    assert trial.node_size(pods, most_cpus=8) == (8, 4096)
+    assert trial.node_size(pods * 2, most_cpus=None)[0] == 16
+    with pytest.raises(UsageError, match=r"16 CPUs.* 8 at most"):
+        trial.node_size(pods * 2, most_cpus=8)
+
+
+def test_more_memory_than_a_node_here_can_seem_to_have_is_refused_before_it_boots():
+    pods = trial.pods_in(ONE.format("{requests: {memory: 900Ti}}"), "pod.yaml")
+
+    with pytest.raises(UsageError, match="GiB of memory"):
+        trial.node_size(pods, most_cpus=None)
+
+
+def test_500m_is_20_at_the_pod_and_59_at_its_container():
+    (pod,) = trial.pods_in(ONE.format("{requests: {cpu: 500m}}"), "pod.yaml")
+    (answer,) = why.answers(pod, [36, 37], 4 << 30)
+
+    assert (answer.tree.value(("", "cpu.weight")), answer.tree.value(("a", "cpu.weight"))) == (20, 59)
+    assert "512 shares" in answer.formulas["", "cpu.weight"]
+
+
+def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
+    folder = ROOT / "tests" / "captures_shapes"
+    raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
+    node = node_rules(parse_node_facts(raw["node-facts.txt"]), feature_gates(raw["gates-kubelet.txt"]))
+    held = see(raw).pods
+    pods = trial.pods_in(raw["web.yaml"], "web.yaml")
+    for pod in pods:
+        wanted = why.answer(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree
+        found = tree.seen(held[pod.title.removeprefix("Pod ")])
+        for row in tree.rows([wanted]):
+            if row.key is not None:
+                assert found.value(row.key) == wanted.value(row.key), (pod.title, row.key)
+
+    assert {pod.title.removeprefix("Pod ") for pod in pods} == set(held) - {"critical"}
+
+
+def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
+    text = (
+        "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: "
+        "{spec: {resources: {}, containers: [{image: x}, {name: a}, {name: a}]}}}}"
+    )
+    (pod,) = trial.pods_in(text, "web.yaml")
+    (answer,) = why.answers(pod, [36, 37], 4 << 30)
+
+    assert answer.refused == ("container 1 has no name", "two containers have the name `a`")
+
+
+def test_versions_that_agree_are_one_answer_which_names_no_others():
+    (pod,) = trial.pods_in(ONE.format("{requests: {cpu: 1}}"), "pod.yaml")
+
+    assert [each.versions for each in why.answers(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
+    assert [each.versions for each in why.answers(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
+
+
+def test_what_one_pod_lacks_costs_the_others_no_answer(tmp_path, capsys):
+    bad, fine = ONE.format("{requests: {cpu: lots}}"), ONE.format("{requests: {cpu: 1}}")
+    (tmp_path / "pods.yaml").write_text(f"{bad}\n---\n{fine}")
+
+    assert main(["why", str(tmp_path / "pods.yaml"), "--json", "--versions", "1.37"]) == EXIT_USAGE
+    first, second = json.loads(capsys.readouterr().out)["pods"]
+    assert first["error"] == "containers[0].resources.requests.cpu is no Kubernetes quantity: 'lots'"
+    assert second["answers"][0]["class"] == "Burstable"
+
+
+def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
+    (tmp_path / "pod.yaml").write_text(ONE.format("{}").replace("name: a,", ""))
+
+    assert main(["try", str(tmp_path / "pod.yaml")]) == EXIT_OK
+    assert "Refused: container 1 has no name" in capsys.readouterr().out
+
+
+def test_in_a_folder_what_cannot_be_read_costs_only_itself(tmp_path, capsys):
+    for name, text in {
+        "a.yaml": "{{ .Values.a }}\ncontainers: []",
+        "b.yaml": "spec: {containers: [}",
+        "c.yaml": ONE.format("{}").replace("[{name: a, resources: {}}]", "[]"),
+        "d.yaml": ONE.format("{}"),
+        "mkdocs.yml": "a: !b [",
+    }.items():
+        (tmp_path / name).write_text(text)
+
+    assert main(["why", str(tmp_path)]) == EXIT_USAGE
+    shown = capsys.readouterr()
+    assert "BestEffort, because" in shown.out
+    assert [f"{name}.yaml" in shown.err for name in "abcd"] == [True, True, True, False]
+    assert "mkdocs" not in shown.err
+
+
+KUBECTL = """\
+#!/bin/sh
+cat > {folder}/sent
+case "$*" in
+  *--context=none*) echo 'The connection to the server localhost:8080 was refused' >&2; exit 1;;
+  *--dry-run=server*) ;;
+  *) cp {folder}/sent {folder}/created;;
+esac
+if grep -q refused-1 {folder}/sent; then
+  echo 'The Pod "refused-1" is invalid: spec.x: must be less' >&2; exit 1
+fi
+echo '{{"spec": {{"containers": [{{"name": "a"}}, {{"name": "proxy", "resources": {{"requests": {{"cpu": "1"}}}}}}]}},'
+echo '"status": {{"qosClass": "Burstable"}}}}'
+"""
+
+
+@pytest.fixture
+def cluster(tmp_path, monkeypatch):
+    """A kubectl that keeps what it is told to create, and adds a container as a webhook does."""
+    (tmp_path / "kubectl").write_text(KUBECTL.format(folder=tmp_path))
+    (tmp_path / "kubectl").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    return tmp_path
+
+
+def test_a_live_cluster_is_asked_and_nothing_is_created_in_it(cluster, capsys):
+    text = ONE.format("{}")
+    (cluster / "pods.yaml").write_text(f"{text.replace('name: p', 'name: refused')}\n---\n{text}")
+
+    assert main(["try", "--live", str(cluster / "pods.yaml")]) == EXIT_OK
+    shown = capsys.readouterr().out
+    assert "spec.x: must be less" in shown
+    assert "proxy" in shown
+    assert (cluster / "sent").exists()
+    assert not (cluster / "created").exists()
+
+
+def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
+    (cluster / "pod.yaml").write_text(ONE.format("{}"))
+
+    assert main(["try", "--live", "--context", "none", str(cluster / "pod.yaml")]) == EXIT_NODE
+    assert "localhost:8080 was refused" in capsys.readouterr().err
+    monkeypatch.setenv("PATH", str(cluster / "nothing"))
+    assert main(["try", "--live", str(cluster / "pod.yaml")]) == EXIT_USAGE
+    assert "kubectl" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("status", "part"),
+    [
+        ({"phase": "Pending"}, ""),
+        (
+            {"phase": "Pending", "conditions": [{"type": "PodScheduled", "message": "1 Insufficient cpu."}]},
+            "Insufficient",
+        ),
+        ({"phase": "Failed", "reason": "OutOfmemory", "message": "not enough"}, "not enough"),
+        ({"initContainerStatuses": [{"name": "a", "state": {"waiting": {"reason": "RunContainerError"}}}]}, "RunCont"),
+        ({"containerStatuses": [{"name": "a", "state": {"waiting": {"reason": "ContainerCreating"}}}]}, ""),
+    ],
+)
+def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
+    from lab.stages.adhoc import why_stuck
+
+    found = why_stuck({"status": status})
+
+    assert bool(found) == bool(part)
+    assert part in found
+
+
+@pytest.mark.e2e
+def test_why_gives_every_value_that_the_charts_pods_have_on_real_nodes(cache, artifacts):
+    environment = {"LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+    argv = [sys.executable, "-m", "lab", "try", str(CHARTS), "--versions", "1.36,1.37"]
+    done = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+
+    assert done.returncode == 0, done.stderr
+    assert "`lab why`" not in done.stdout, done.stdout
+    assert done.stdout.count("BestEffort") == 2 * 2 + 1, done.stdout
+
+
+def test_a_folder_is_read_as_one_manifest(tmp_path):
+    """As `kubectl apply -f` does: a LimitRange completes pods of other files."""
+    (tmp_path / "below").mkdir()
+    (tmp_path / "below" / "pod.yaml").write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a}]}}")
+    (tmp_path / "limits.yml").write_text("{apiVersion: v1, kind: LimitRange, spec: {limits: []}}")
+    (tmp_path / "config.toml").write_text("a = 1")
+    [found] = trial.pods_at(str(tmp_path))
+
+    assert len(found.limit_ranges) == 1
+    (tmp_path / "below" / "pod.yaml").unlink()
+    assert main(["why", str(tmp_path)]) == EXIT_USAGE

@@ -1,0 +1,121 @@
+"""Local nodes for real: two side by side, gone afterwards on every way out, `kill -9` of their owner included."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from lab.core.model import UsageError
+from lab.nodes.contract import NodeOptions
+from lab.nodes.host import Command, Deadline, free_ports
+from lab.nodes.local import image, processes
+from lab.nodes.local import provider as local
+from lab.nodes.ssh import KeyPair, SshHost, known_address
+
+OWNER = """
+import sys, time
+from pathlib import Path
+from lab.nodes.contract import NodeOptions
+from lab.nodes.local.provider import LocalProvider
+cache, artifacts, kept = sys.argv[1:]
+provider = LocalProvider(Path(cache), Path(artifacts), NodeOptions(memory_mib=1024), lambda text: None)
+with provider.node("owned", expires_s=time.time() + float(kept), files={}, keep=lambda: kept != "0") as node:
+    print(node.id, flush=True)
+    if kept == "0":
+        time.sleep(600)
+"""
+
+
+def start_owner(cache: Path, artifacts: Path, kept_s: float) -> tuple[subprocess.Popen[str], str]:
+    argv = [sys.executable, "-c", OWNER, str(cache), str(artifacts), f"{kept_s:g}"]
+    owner = subprocess.Popen(argv, stdout=subprocess.PIPE, text=True)
+    assert owner.stdout is not None
+    return owner, owner.stdout.readline().strip()
+
+
+def left_over(provider) -> list[str]:
+    return [record.id for record in provider.records() if record.is_left_over]
+
+
+def processes_of(cache: Path, node_id: str) -> list[int]:
+    return processes._marked(cache / "nodes" / node_id)
+
+
+def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
+    program = tmp_path / "program"
+    program.write_text("#!/bin/sh\nhostname\n")
+    options = {"expires_s": time.time() + 60, "files": {"/usr/local/bin/program": program}, "keep": lambda: False}
+    with provider.node("v1.36.5+Gate=false", **options) as one, provider.node("two", **options) as two:
+        for node in (one, two):
+            assert node.host.run(Command(argv=("program",))).stdout == "node\n"
+            assert node.cpu_s() > 0.1
+            assert node.host.run(Command(argv=("swapon", "--show=SIZE", "--noheadings"))).stdout.strip() == "64M"
+        assert {record.id for record in provider.records()} >= {one.id, two.id}
+        assert left_over(provider) == [], "a node in use is no garbage"
+        argv = [*provider.ssh_argv(one.id), "nproc"]
+        assert subprocess.run(argv, capture_output=True, text=True, check=True).stdout == "2\n"
+    for node in (one, two):
+        assert not node.folder.exists()
+        assert processes_of(cache, node.id) == []
+    with pytest.raises(UsageError):
+        provider.down(one.id)
+
+
+def test_an_error_inside_the_block_takes_the_node_with_it(provider, cache):
+    with pytest.raises(ZeroDivisionError), provider.node("n", expires_s=0, files={}, keep=lambda: False) as node:
+        _ = 1 / 0
+    assert not node.folder.exists()
+    assert processes_of(cache, node.id) == []
+
+
+def test_after_kill_9_of_its_owner_a_node_goes_with_the_garbage(provider, cache, artifacts):
+    owner, node_id = start_owner(cache, artifacts, 0)
+    owner.send_signal(signal.SIGKILL)
+    owner.communicate()
+    assert processes_of(cache, node_id)
+    assert left_over(provider) == [node_id]
+    provider.down(node_id)
+    assert processes_of(cache, node_id) == []
+    assert not (cache / "nodes" / node_id).exists()
+
+
+def test_a_kept_node_stays_until_its_time_is_over(provider, cache, artifacts):
+    owner, node_id = start_owner(cache, artifacts, 3600)
+    owner.communicate(timeout=60)
+    assert left_over(provider) == []
+    assert subprocess.run([*provider.ssh_argv(node_id), "true"], capture_output=True, check=False).returncode == 0
+    (cache / "nodes" / node_id / "kept-until").write_text(str(time.time() - 1))
+    assert left_over(provider) == [node_id]
+    provider.down(node_id)
+    assert processes_of(cache, node_id) == []
+
+
+@pytest.mark.e2e
+def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
+    """Under emulation, since not every machine that runs tests has KVM: one CPU, about a minute."""
+    host_key, login = KeyPair.make(), KeyPair.make()
+    local.write_seed(tmp_path, host_key, login, {})
+    (port,) = free_ports(1)
+    host = SshHost(known_address(tmp_path, "127.0.0.1", port, login, host_key), "emulated")
+    child = local.start_qemu(tmp_path, image.ensure(cache, print), port, NodeOptions(vcpus=1, memory_mib=1024), "tcg")
+    try:
+        local.wait_booted(tmp_path, [child], Deadline.after(600))
+        host.connect()
+        assert host.run(Command(argv=("systemd-detect-virt",), check=False, timeout_s=60)).stdout == "qemu\n"
+    finally:
+        host.close()
+        processes.end(tmp_path)
+        child.wait()
+
+
+def test_the_engine_can_be_forced(monkeypatch, tmp_path):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    assert local.choose_engine(tmp_path) == "user-mode"
+    monkeypatch.setenv("LAB_ACCEL", "tcg")
+    with pytest.raises(Exception, match="use kvm or user-mode"):
+        local.choose_engine(tmp_path)

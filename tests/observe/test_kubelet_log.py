@@ -1,0 +1,34 @@
+"""The eviction manager's lines of a kubelet's log: read whole, or refused."""
+
+from __future__ import annotations
+
+import pytest
+
+from lab.core.model import ParseError
+from lab.observe.kubelet_log import parse_events
+from tests.captures_helper import load, versions
+
+HEAD = "1796024550.5 node kubelet[454]: I1130 07:42:30.5     454 eviction_manager.go:418] ".replace(".5", ".500000")
+RANKED = HEAD + '"Eviction manager: pods ranked for eviction" pods=["lab/a","lab/b"]'
+
+
+def test_a_ranking_with_its_time_and_line():
+    [event] = parse_events(f"some other line\n{RANKED}\n")
+
+    assert (event.kind, event.pods, event.time_s, event.line) == ("ranked", ("lab/a", "lab/b"), 1796024550.5, 2)
+
+
+def test_escaped_quotation_marks_end_no_value():
+    text = HEAD + r'"Eviction manager: pod failed to evict" err="a \"b\" pod=x" pod="lab/a"'
+
+    assert parse_events(text)[0].pods == ("lab/a",)
+
+
+@pytest.mark.parametrize("version", versions("eviction"))
+def test_a_log_cut_inside_a_ranking_is_refused(version):
+    """An order must never be read from a part."""
+    log = load(version, "eviction")["1-kubelet.log"]
+    start = log.index('"Eviction manager: pods ranked')
+    for end in range(start + 2, log.index("\n", start) - 1):
+        with pytest.raises(ParseError):
+            parse_events(log[:end])

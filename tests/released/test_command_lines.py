@@ -1,0 +1,146 @@
+"""Command lines that earlier releases documented: each is taken, or one sentence says what to type."""
+
+from __future__ import annotations
+
+import functools
+import json
+import shlex
+from importlib import import_module
+
+import pytest
+
+from lab.cli.main import COMMANDS, main
+from lab.core.model import EXIT_OK, EXIT_USAGE
+from tests.conftest import ROOT
+
+F2E5EA6 = """\
+lab -v run --versions v1.36.3
+lab diff 20261130T075350Z-7487 results
+lab diff old/results results
+lab diff results article
+lab diff v1.36.3 v1.37.2 --changed
+lab diff v1.36.3 v1.37.2 --json
+lab doctor
+lab down ID
+lab fetch --distro k3s v1.34.12
+lab fetch v1.36.3
+lab gc --dry-run
+lab judge
+lab judge --dry-run
+lab nodes
+lab plan --preset article --distro upstream --versions v1.36.5
+lab plan --provider qemu --versions v1.36.3 --quick
+lab run --distro k3s --gate-leg v1.37.1:PodLevelResourcesFixKubeletQOSClass=false
+lab run --preset article
+lab run --provider qemu --versions v1.36.3,v1.37.2
+lab run --provider=ssh --host me@203.0.113.7 --versions v1.34.12
+lab run --project . --versions v1.36.3
+lab run --versions v1.34.12 --host me@203.0.113.7
+lab run --versions v1.34.12,v1.37.1 --max-cost 0.50
+lab run --versions v1.36.3 --dry-run
+lab run --versions v1.36.3 --gate-leg v1.37.2:PodLevelResourcesFixKubeletQOSClass=false
+lab run --versions v1.36.3 --keep always
+lab run --versions v1.36.3 --quick --junit claims.xml -q
+lab run --versions v1.36.3 --stages class --results /tmp/capture
+lab run --versions v1.37.2 --gate PodLevelResourcesFixKubeletQOSClass=false --stages class,kernel,quota
+lab scan --helm ./chart -f values.yaml
+lab scan --live --context prod -n team-a
+lab scan --promql
+lab scan --sarif rendered.yaml deploy/
+lab scan --templates ./chart
+lab scan -
+lab scan manifests/ deploy.yaml
+lab ssh ID
+lab summary --check
+lab summary --html
+lab summary --html --plots pictures
+lab summary --html-file page.html
+lab summary --junit claims.xml
+lab verify
+"""
+E38F15D = """\
+lab diff 1.36 1.37 -o markdown
+lab diff results/published.toml results
+lab export results.csv
+lab new my-question
+lab plan --preset article
+lab run --host me@203.0.113.7 --versions 1.36
+lab run --preset article --dask tcp://scheduler:8786
+lab run --preset article --github
+lab run --preset article --max-cost 0.50
+lab run --preset article --missing --parallel 2
+lab run --versions v1.37.1,./_output/bin --provider digitalocean
+lab run experiments/upgrade --path v1.36.5,v1.37.1,v1.36.5,v1.37.1
+lab run my-question --versions 1.36,1.37 --quick
+lab scan --live
+lab scan -o codequality deploy/
+lab scan deploy/ values.yaml config.toml
+lab summary --add cells/1 --html page.html
+lab try web.yaml --live
+lab try web.yaml --versions 1.36,1.37
+"""
+GONE = """\
+lab demo
+lab diff results article --html diff.html
+lab diff results:v1.36.3 article:v1.36.5
+lab down --all
+lab fetch known
+lab fetch v1.36.3 --pin
+lab logs ID
+lab run --distro k3s --versions v1.36.3,v1.37.2 --reuse-node
+lab run --resume RUN
+lab run --versions v1.36.3 --max-minutes=30
+lab run --versions v1.36.3 --no-download
+lab run --versions v1.36.3 --stages cpu --node ID
+"""
+
+
+@pytest.fixture
+def called(monkeypatch):
+    """Every command is read as typed, and does nothing: the words that it was given."""
+    given = {}
+    for place in [each for commands in COMMANDS.values() for each in commands.values()]:
+        module, _, name = place.partition(":")
+        command = getattr(import_module(f"lab.cli.{module}"), name)
+        monkeypatch.setattr(f"lab.cli.{module}.{name}", functools.wraps(command)(lambda **words: given.update(words)))
+    return given
+
+
+@pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines()])
+def test_what_was_documented_is_taken(called, capfd, line):
+    assert main(shlex.split(line)[1:]) == EXIT_OK, capfd.readouterr().err
+    assert called or line.endswith(("nodes", "doctor"))
+
+
+@pytest.mark.parametrize("line", GONE.splitlines())
+def test_what_is_gone_is_refused_with_what_to_type(capfd, monkeypatch, line):
+    monkeypatch.chdir(ROOT)
+    assert main(shlex.split(line)[1:]) == EXIT_USAGE
+    out, err = capfd.readouterr()
+    assert (out, err.count("\n")) == ("", 1)
+    assert "No such" not in err
+
+
+def test_what_follows_a_node_is_for_the_command_there(called):
+    main(["ssh", "ID", "df", "-h"])
+    assert called["command"] == ["df", "-h"]
+
+
+def test_earlier_words_mean_what_they_meant(called):
+    for line, name, value in [
+        ("run --provider qemu --versions v1.36.3", "provider", "local"),
+        ("run --provider=ssh --host me@203.0.113.7", "provider", "host"),
+        ("plan --provider qemu --versions v1.36.3", "provider", "local"),
+        ("scan --sarif deploy", "output", "sarif"),
+        ("verify", "dry_run", True),
+    ]:
+        main(line.split())
+        assert called[name] == value
+    main(["summary", "--html", "--check", "--results", "old"])
+    assert str(called["html"]) == "old/summary.html"
+    assert called["check"] is True
+
+
+def test_findings_as_sarif_are_written_as_in_the_documented_ci_job(capfd):
+    assert main(["scan", "--sarif", str(ROOT / "tests" / "charts.yaml")]) in (0, 1)
+    assert json.loads(capfd.readouterr().out)["version"] == "2.1.0"

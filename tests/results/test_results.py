@@ -1,0 +1,90 @@
+"""The results in this repository: whole, judged by today's code and claims, and shown by today's summary."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import pytest
+
+from lab.claims import history
+from lab.claims.judge import judge
+from lab.claims.language import names_in
+from lab.cli.main import main
+from lab.results.migration import find_prior_claims
+from lab.results.reading import read
+from lab.results.store import Attempt, Store
+from lab.stages import by_name
+from tests.claims.conftest import Repository
+from tests.conftest import ROOT
+
+EXPERIMENTS = [
+    path.parent.parent for path in [ROOT / "results" / "summary.md", *ROOT.glob("experiments/*/results/summary.md")]
+]
+
+
+@pytest.fixture(scope="module", params=EXPERIMENTS, ids=lambda folder: folder.name)
+def experiment(request) -> Path:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def attempts(experiment) -> list[Attempt]:
+    found = Store(experiment / "results").attempts()
+    assert found
+    return found
+
+
+def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, attempts):
+    """Numbers are those of the summary, which the next test makes again."""
+    claims = history.read(experiment / "CLAIM.md")
+    problems = []
+    for attempt in attempts:
+        if not (attempt.path / "verdict.json").exists():
+            continue  # Since format 2 nothing that was computed is stored.
+        stored = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
+        found = {verdict.claim: verdict.outcome.value for verdict in read(attempt, claims).verdicts}
+        if found != {entry["claim"]: entry["outcome"] for entry in stored}:
+            problems.append((attempt.place, found))
+    assert problems == []
+
+
+def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
+    copy = tmp_path / experiment.name
+    for name in ("manifests", "results") if experiment == ROOT else (".",):
+        shutil.copytree(experiment / name, copy / name, ignore=shutil.ignore_patterns("_smoke"))
+    shutil.copy(experiment / "CLAIM.md", copy)
+    Repository(copy).squash(4_000_000_000)
+
+    assert main(["summary", "--check", str(copy)]) == 0, capfd.readouterr()
+    assert "cannot verify" not in capfd.readouterr().err
+
+
+def test_no_attempt_needs_git(experiment, attempts, tmp_path):
+    here = history.read(experiment / "CLAIM.md")
+    outside = history.read(Path(shutil.copy(here.path, tmp_path)))
+    for attempt in attempts:
+        prior = find_prior_claims(attempt, outside)
+        assert not prior.assumed, attempt.place
+        assert prior == find_prior_claims(attempt, here), attempt.place
+
+
+STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/*/steps"))]
+
+
+@pytest.mark.parametrize("folder", STEPS, ids=lambda folder: folder.name)
+def test_a_step_that_was_not_taken_proves_nothing(folder):
+    """Of every run of steps: cut off before each step, no claim that speaks of it or a later one has a verdict."""
+    claims = history.read(folder / "CLAIM.md").claims
+    for attempt in Store(folder / "results").attempts(stage="steps"):
+        raw = attempt.raw()
+        names = [step["name"] for step in json.loads(raw["plan.json"])["steps"]]
+        for number in range(1, len(names) + 1):
+            cut = {
+                file: text for file, text in raw.items() if not file[0].isdigit() or int(file.split("-")[0]) < number
+            }
+            verdicts = judge(by_name["steps"], attempt.cell, cut, claims).verdicts
+            late = {claim.id for claim in claims if names_in(claim, "steps") & set(names[number - 1 :])}
+            found = {each.claim: each.outcome for each in verdicts if each.claim in late}
+            assert set(found.values()) <= {"UNKNOWN"}, (attempt.place, number, found)

@@ -1,0 +1,138 @@
+"""Stored attempts: whole or absent, never overwritten, and a change to them is named."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+
+import pytest
+
+from lab.core.model import Cell, Environment, ResultsError, Stamp, keep_secret
+from lab.results.store import Store
+
+CELL = Cell(distro="upstream", version="v1.37.1")
+RAW = {"pods.json": "{}\n", "journal.log": "not UTF-8: \udcff\n"}
+
+
+@pytest.fixture
+def store(tmp_path):
+    return Store(tmp_path)
+
+
+def begin(store, *, quick=False, shown=(), scratch=None):
+    writer = store.begin(
+        cell=CELL, stage="class", stamp=Stamp(inputs={"stage": "class"}), run_id="run", quick=quick, extra={},
+        environment=Environment(must_agree={"provider": "local"}, shown=dict(shown)), scratch=scratch,
+    )  # fmt: skip
+    for name, text in RAW.items():
+        writer.save(name, text)
+    return writer
+
+
+def test_an_attempt_comes_back_as_it_was_and_sha256sum_agrees(store):
+    sealed = begin(store).seal()
+
+    (found,) = store.attempts(cell=CELL, stage="class")
+    assert found == sealed
+    assert (found.cell, found.number, found.countable, found.raw()) == (CELL, 1, True, RAW)
+    subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=found.path, check=True)
+
+
+def test_an_interrupted_attempt_leaves_nothing(store):
+    with pytest.raises(KeyboardInterrupt), begin(store):
+        raise KeyboardInterrupt
+    assert list((store.root / CELL.name / "class").iterdir()) == []
+
+
+def test_raw_output_stays_in_the_scratch_folder_until_it_is_sealed(store, tmp_path_factory):
+    """Without any cleanup, as after SIGKILL."""
+    scratch = tmp_path_factory.mktemp("logs")
+    writer = begin(store, scratch=scratch)
+    assert list((store.root / CELL.name / "class").iterdir()) == []
+    assert {file.name for file in scratch.glob("*/raw/*")} == RAW.keys()
+    with pytest.raises(FileExistsError):
+        writer.save("pods.json", "another text")
+
+    assert writer.seal().raw() == RAW
+    assert list(scratch.iterdir()) == []
+
+
+def test_concurrent_attempts_get_different_numbers(store, monkeypatch):
+    first, second = begin(store), begin(store)
+
+    def overtake():
+        monkeypatch.undo()
+        return second.seal().finished
+
+    monkeypatch.setattr("lab.results.store.now", overtake)
+    assert first.seal().number == 2
+    assert [attempt.number for attempt in store.attempts()] == [1, 2]
+
+
+def test_stray_files_are_never_read(store):
+    path = begin(store).seal().path
+    (store.root / "_runs/run").mkdir(parents=True)
+    for name in (".DS_Store", "raw/problem.txt", "../0001.zip", "../._0001", "../../../_runs/run/._cell.json"):
+        (path / name).write_bytes(b"\xff")
+    (path / "raw/link").symlink_to("missing")
+
+    (attempt,) = store.attempts()
+    assert attempt.raw() == RAW
+    assert attempt.stray_files == (".DS_Store", "raw/link", "raw/problem.txt")
+    assert store.records() == []
+    assert begin(store).seal().number == 2
+
+
+def test_quick_tries_and_stand_ins_never_count(store):
+    quick = begin(store, quick=True).seal()
+    stand_in = begin(store, shown={"k3s": "a stand-in"}).seal()
+
+    assert [quick.countable, stand_in.countable] == [False, False]
+    assert store.attempts() == [stand_in]
+    assert store.attempts(quick=True) == [quick]
+
+
+@pytest.mark.parametrize(
+    ("name", "change"),
+    [
+        ("raw/pods.json", lambda file: file.write_text("{} \n")),
+        ("raw/pods.json", lambda file: file.unlink()),
+        ("stamp.json", lambda file: file.write_text(file.read_text().replace("1", "2"))),
+        ("stamp.json", lambda file: file.with_name("SHA256SUMS").write_text("")),
+    ],
+    ids=["changed", "removed", "stamp", "unlisted"],
+)
+def test_a_changed_file_is_named(store, name, change):
+    change(begin(store).seal().path / name)
+
+    with pytest.raises(ResultsError, match=f"0001.*{name}"):
+        store.attempts()
+
+
+def test_an_attempt_of_a_newer_lab_is_refused_with_what_to_do(store):
+    path = begin(store).seal().path
+    stamp = json.loads((path / "stamp.json").read_text())
+    (path / "stamp.json").write_text(json.dumps({**stamp, "format": 99, "lab": "9.9.0"}))
+    sums = subprocess.run(
+        ["sha256sum", "raw/journal.log", "raw/pods.json", "stamp.json"], cwd=path, capture_output=True, check=True
+    )
+    (path / "SHA256SUMS").write_bytes(sums.stdout)
+
+    with pytest.raises(ResultsError, match=r"newer lab \(9.9.0\): update"):
+        store.attempts()
+
+
+def test_no_secret_is_ever_stored(store):
+    keep_secret("token-of-this-test")
+    writer = begin(store)
+    writer.save("journal-2.log", "Authorization: token-of-this-test\n")
+
+    assert writer.seal().raw()["journal-2.log"] == "Authorization: ***\n"
+
+
+def test_a_quick_run_writes_nothing_beside_the_folder_that_git_ignores(tmp_path):
+    record = {"options": {"quick": True}, "seconds": {"boot": 1.0}}
+    Store(tmp_path).write_record("run", "cell", record)
+
+    assert [path.name for path in tmp_path.iterdir()] == ["_smoke"]
+    assert Store(tmp_path).records() == [record]

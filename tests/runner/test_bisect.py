@@ -1,0 +1,49 @@
+"""The release that changed an answer, by halves."""
+
+from __future__ import annotations
+
+import pytest
+
+from lab.core.model import Outcome, UsageError
+from lab.runner.bisect import count_steps, releases_between, search
+
+RELEASES = [f"v1.35.{patch}" for patch in range(16)]
+OLD, NEW, UNKNOWN = Outcome.FALSIFIED, Outcome.HELD, Outcome.UNKNOWN
+
+
+@pytest.mark.parametrize("changed", range(1, 16))
+def test_the_change_is_found_in_few_steps(changed):
+    asked = []
+
+    def judge(release):
+        asked.append(release)
+        return OLD if RELEASES.index(release) < changed else NEW
+
+    change = search(RELEASES, judge)
+
+    assert (change.before, change.after) == (RELEASES[changed - 1], RELEASES[changed])
+    assert len(asked) == len(set(asked)) <= count_steps(len(RELEASES)) == 6
+
+
+def test_what_cannot_be_judged_is_passed_over_and_named():
+    outcomes = (
+        dict.fromkeys(RELEASES[:5], OLD) | dict.fromkeys(RELEASES[5:9], UNKNOWN) | dict.fromkeys(RELEASES[9:], NEW)
+    )
+
+    change = search(RELEASES, outcomes.__getitem__)
+
+    assert (change.before, change.after, change.between) == (RELEASES[4], RELEASES[9], tuple(RELEASES[5:9]))
+
+
+def test_no_change_and_no_verdict_at_an_end():
+    assert search(RELEASES, lambda release: NEW) is None
+    with pytest.raises(UsageError, match=r"UNKNOWN on v1\.35\.0"):
+        search(RELEASES, lambda release: UNKNOWN)
+
+
+def test_the_releases_of_a_folder_of_artifacts(tmp_path):
+    for name in ("hyperkube-v1.34.4-linux-amd64.xz", "hyperkube-v1.35.4-linux-amd64", "v1.36.5", "etcd-v3.6.16.xz"):
+        (tmp_path / name).touch()
+    assert releases_between("v1.34.4", "v1.37.1", tmp_path)[0] == ["v1.34.4", "v1.35.4", "v1.36.5", "v1.37.1"]
+    with pytest.raises(UsageError, match="older release first"):
+        releases_between("v1.37.1", "v1.34.4", tmp_path)

@@ -1,0 +1,64 @@
+"""What has to be built before the first node: said, side by side, and not left running when it is stopped."""
+
+from __future__ import annotations
+
+import os
+import signal
+from pathlib import Path
+
+import pytest
+
+from lab.core.model import Cell, NodeError
+from lab.nodes.host import Deadline, wait_until
+from lab.runner.prebuild import build_missing
+
+CELL = Cell(distro="upstream", version="v1.38.0")
+
+
+def wait_for(file: Path) -> None:
+    wait_until(
+        f"{file.name}",
+        lambda: ((file.exists() and file.read_text()) or None, "not there"),
+        Deadline.after(60),
+        interval_s=0.02,
+    )
+
+
+class Half:
+    """Kubernetes and provider in one: each half of the build ends only when the other has begun."""
+
+    name = "local"
+
+    def __init__(self, folder: Path, needed=(("Linux", 1200.0),), fails=False) -> None:
+        self.folder, self.needed, self.fails = folder, needed, fails
+
+    def builds(self, *_):
+        return list(self.needed)
+
+    def prepare(self, *cell):
+        mine, other = ("kubernetes", "node") if cell else ("node", "kubernetes")
+        (self.folder / mine).write_text(str(os.getpid()))
+        wait_for(self.folder / other)
+        if self.fails:
+            if cell:
+                raise NodeError("no Go module")
+            signal.pause()
+
+
+def test_both_halves_are_built_side_by_side(tmp_path):
+    said = []
+    build_missing([CELL], Half(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), Half(tmp_path), said.append)
+    assert len(said) == 1
+    assert "Linux, Kubernetes v1.38.0; about" in said[0]
+
+
+def test_what_fails_ends_the_other_half(tmp_path):
+    with pytest.raises(NodeError, match="no Go module"):
+        build_missing([CELL], Half(tmp_path, fails=True), Half(tmp_path, fails=True), print)
+    with pytest.raises(ProcessLookupError):
+        os.kill(int((tmp_path / "node").read_text()), 0)
+
+
+def test_nothing_is_said_where_nothing_is_missing(tmp_path):
+    build_missing([CELL], Half(tmp_path, ()), Half(tmp_path, ()), lambda text: pytest.fail(text))
+    assert list(tmp_path.iterdir()) == []

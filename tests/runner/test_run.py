@@ -1,0 +1,292 @@
+"""The lifecycle without a node: a provider that notes what happens to its nodes, and a Kubernetes of captured texts."""
+
+from __future__ import annotations
+
+import multiprocessing
+import os
+import signal
+import time
+from collections import Counter
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from lab.claims.history import ClaimFile
+from lab.core.model import (
+    EXIT_FAULT,
+    EXIT_INTERRUPTED,
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_OK,
+    Environment,
+    Interrupted,
+    LeftBehind,
+    NodeError,
+    TransportError,
+)
+from lab.core.signals import interrupt_on_signal
+from lab.kubernetes.contract import Cluster
+from lab.kubernetes.kubectl import Kubectl
+from lab.nodes.contract import Node
+from lab.nodes.host import LocalHost
+from lab.results.reading import read
+from lab.results.store import Store
+from lab.runner import run as lifecycle
+from lab.stages import by_name
+from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
+
+OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")
+SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
+
+
+class Notes:
+    """What happened, in order, whichever process it happened in."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        path.touch()
+
+    def add(self, word: str) -> None:
+        with self.path.open("a") as file:
+            file.write(f"{word}\n")
+
+    def read(self) -> list[str]:
+        return self.path.read_text().split()
+
+    def wait_for(self, word: str, times: int) -> None:
+        for _ in range(6000):
+            if self.read().count(word) >= times:
+                return
+            time.sleep(0.01)
+        raise AssertionError(f"not {times} times {word}: {self.read()}")
+
+
+class Provider:
+    name = "local"
+    is_local = True
+    engine_name = None
+
+    def builds(self):
+        return []
+
+    def engine(self):
+        return self.engine_name
+
+    def __init__(self, notes: Notes) -> None:
+        self.notes = notes
+        self.removing = lambda: None
+
+    @contextmanager
+    def node(self, name, *, expires_s, files, keep):
+        self.notes.add("made" if expires_s > time.time() + 600 else "made-but-expired")
+        try:
+            yield Node(id=name, provider="local", host=None, folder=self.notes.path.parent, facts={})
+        finally:
+            self.removing()
+            self.notes.add("kept" if keep() else "gone")
+
+
+class Kubernetes:
+    def builds(self, cell):
+        return []
+
+    def prepare(self, cell, provider):
+        return {}
+
+    def install(self, node, cell, kubelet):
+        texts = {name: text for name, text in load(cell.version, "class").items() if name not in OWN}
+        return Cluster(
+            node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
+            environment=Environment(must_agree={"provider": "local", "engine": "none"}), texts=texts, swap=None,
+        )  # fmt: skip
+
+    def save_logs(self, node, cluster, folder):
+        pass
+
+
+OWN = ("pods.json", "cgroups.jsonl")
+
+
+def replaying(name, first=lambda: None, **changes):
+    """A stage that does ``first`` and then saves what was captured."""
+
+    def collect(ctx):
+        first()
+        for text in OWN:
+            ctx.save(text, load(ctx.cluster.cell.version, name)[text])
+
+    return replace(by_name[name], collect=collect, **changes)
+
+
+def raising(error):
+    def collect():
+        raise error
+
+    return collect
+
+
+@pytest.fixture(autouse=True)
+def usual_signals():
+    """Under nohup and as a background job some are ignored, and children inherit that."""
+    usual = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL, signal.SIGTERM: signal.SIG_DFL}
+    before = {number: signal.signal(number, handler) for number, handler in usual.items()}
+    yield
+    for number, handler in before.items():
+        signal.signal(number, handler)
+
+
+@pytest.fixture
+def notes(tmp_path):
+    return Notes(tmp_path / "notes")
+
+
+@pytest.fixture
+def lab(tmp_path, notes):
+    committed = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=claims(), state="clean")
+    return lifecycle.Lab(
+        provider=Provider(notes), kubernetes=Kubernetes(), experiment=EXPERIMENT, scripts=SCRIPTS, claims=committed,
+        store=Store(tmp_path / "results"), logs=tmp_path / "logs", say=print,
+    )  # fmt: skip
+
+
+def plan(*stages, cells=(OLD,), **changes):
+    options = {"quick": False, "reps": 3, "order": "random"}
+    return lifecycle.Plan(run_id="run", cells=cells, stages=stages, options=options, seed=1, **changes)
+
+
+def outcomes(lab):
+    """Outcomes by cell and stage, of the newest attempts."""
+    return {(each.cell, each.stage): set(lifecycle.outcomes([read(each, lab.claims)])) for each in lab.store.attempts()}
+
+
+def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
+    stages = replaying("class", raising(NodeError("no pod came up"))), replaying("kernel")
+
+    assert lifecycle.run(plan(*stages, keep="failed"), lab) == EXIT_OK
+    assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
+    assert lab.store.attempts(stage="class")[0].raw()["problem.txt"].startswith("no pod came up")
+    assert notes.read() == ["made", "kept"]
+
+
+@pytest.mark.parametrize(
+    ("happens", "code"),
+    [
+        (raising(TransportError("the node is lost")), EXIT_NODE),
+        (raising(ZeroDivisionError("a fault of the lab")), EXIT_FAULT),
+        (lambda: os.kill(os.getpid(), signal.SIGTERM), EXIT_INTERRUPTED),
+        (lambda: os.kill(os.getpid(), signal.SIGHUP), EXIT_INTERRUPTED),
+    ],
+    ids=["lost", "fault", "SIGTERM", "SIGHUP"],
+)
+def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes, happens, code):
+    assert lifecycle.run(plan(replaying("class", happens), replaying("kernel")), lab) == code
+    assert notes.read() == ["made", "gone"]
+    assert lab.store.attempts() == []
+    assert not list(lab.store.root.rglob("*.partial"))
+    assert list(lab.logs.glob("*/raw/node-facts.txt"))
+
+
+def test_a_signal_in_the_middle_of_a_removal_does_not_stop_it(lab, notes):
+    lab.provider.removing = lambda: os.kill(os.getpid(), signal.SIGINT)
+
+    assert lifecycle.run(plan(replaying("class")), lab) == EXIT_OK
+    assert notes.read() == ["made", "gone"]
+
+
+def test_missing_measures_what_no_result_answers(lab, notes):
+    works, fails = replaying("class"), replaying("kernel", raising(NodeError("once")))
+    again = [replaying(name, lambda name=name: notes.add(name)) for name in ("class", "kernel")]
+
+    def run(*stages):
+        before = len(notes.read())
+        lifecycle.run(plan(*stages, only_missing=True), lab)
+        return notes.read()[before:]
+
+    measured = [run(works, fails), run(*again), run(*again), run(replace(again[0], version=99), again[1])]
+    assert measured == [["made", "gone"], ["made", "kernel", "gone"], [], ["made", "class", "gone"]]
+
+
+def test_missing_measures_again_what_another_kind_of_node_answered(lab, notes):
+    work = plan(replaying("class"), only_missing=True)
+    lifecycle.run(work, lab)
+    lab.provider.engine_name = "kvm"
+    lifecycle.run(work, lab)
+    assert notes.read() == ["made", "gone"] * 2
+
+
+def test_what_a_distribution_runs_in_place_of_a_program_is_in_the_stamp(lab):
+    changed = replace(lab, scripts={**SCRIPTS, "k3s_facts.sh": "another program"})
+    k3s = replace(OLD, distro="k3s")
+    stamps = [[lifecycle.stamp(by_name["class"], cell, plan(), each) for each in (lab, changed)] for cell in (OLD, k3s)]
+
+    assert [old.difference(new) for old, new in stamps] == [[], ["script/k3s_facts.sh"]]
+
+
+def test_a_quick_run_never_counts(lab):
+    lifecycle.run(replace(plan(replaying("class")), options={"quick": True, "reps": 1, "order": "random"}), lab)
+    assert lab.store.attempts() == []
+    assert [each.countable for each in lab.store.attempts(quick=True)] == [False]
+
+
+def test_results_do_not_count_when_nobody_can_date_their_claims(lab):
+    lifecycle.run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
+    assert [each.countable for each in lab.store.attempts()] == [False]
+
+
+def test_the_longest_stage_gets_its_own_node_where_there_is_room(lab, notes):
+    def together():
+        notes.add("measuring")
+        notes.wait_for("measuring", 4)
+
+    stages = [replaying(name, together, seconds=lambda options: 100) for name in ("class", "kernel")]
+
+    assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=4), lab) == EXIT_OK
+    assert [attempt.extra["side_by_side"] for attempt in lab.store.attempts()] == [4] * 4
+    assert len(lifecycle.split_into_jobs(plan(*stages, cells=(OLD, NEW), parallel=3), lab)) == 2
+
+
+def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
+    def together():
+        notes.add("shared")
+        notes.wait_for("shared", 2)
+
+    stages = replaying("class", together), replaying("kernel", lambda: notes.add("quiet"), quiet=True)
+
+    assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=2), lab) == EXIT_OK
+    assert notes.read()[-6:] == ["made", "quiet", "gone"] * 2
+    assert Counter(notes.read()) == {"made": 4, "gone": 4, "shared": 2, "quiet": 2}
+    assert set(outcomes(lab)) == {(cell, stage) for cell in (OLD, NEW) for stage in ("class", "kernel")}
+
+
+@pytest.mark.parametrize(
+    ("number", "removing", "code"),
+    [
+        (signal.SIGTERM, lambda: None, EXIT_INTERRUPTED),
+        (signal.SIGINT, lambda: None, EXIT_INTERRUPTED),
+        (signal.SIGINT, raising(LeftBehind("droplet 104")), EXIT_LEFT_BEHIND),
+    ],
+)
+def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removing, code):
+    lab.provider.removing = removing
+
+    def hang():
+        notes.add("measuring")
+        time.sleep(600)
+
+    def start():
+        with interrupt_on_signal():
+            try:
+                lifecycle.run(plan(replaying("class", hang), cells=(OLD, NEW), parallel=2), lab)
+            except (Interrupted, LeftBehind) as error:
+                raise SystemExit(error.exit_code) from None
+
+    process = multiprocessing.get_context("fork").Process(target=start)
+    process.start()
+    notes.wait_for("measuring", 2)
+    os.kill(process.pid, number)
+    process.join(60)
+    assert process.exitcode == code
+    gone = {"gone": 2} if code == EXIT_INTERRUPTED else {}
+    assert Counter(notes.read()) == {"made": 2, "measuring": 2, **gone}

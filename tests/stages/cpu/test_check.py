@@ -1,0 +1,21 @@
+"""A pod that never fits next to the busy neighbour is refused before a node boots."""
+
+from __future__ import annotations
+
+import pytest
+
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.stages.cpu.check import check
+
+
+def test_pods_must_fit_next_to_the_neighbour(tmp_path):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests" / "cases.toml").write_text(
+        '[cases.small]\nrequests = { cpu = "900m" }\n[cases.large]\nrequests = { cpu = "1" }\n'
+    )
+    experiment = Experiment.load(tmp_path)
+
+    check(experiment, 3)
+    with pytest.raises(UsageError, match=r"pod large does not fit .* takes 3 "):
+        check(experiment, 2)

@@ -1,0 +1,298 @@
+"""Stage cpu on real captures: windows, which of them count, the share, and which damage is noticed."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from lab.stages.cpu import stage as cpu
+from tests import captures_helper
+from tests.captures_helper import (
+    EXPERIMENT,
+    ROOT,
+    Mutant,
+    Raw,
+    Record,
+    applicable,
+    check_mutant,
+    cut,
+    edit_json,
+    edit_records,
+    nothing_shows_the_cell,
+    observation_of,
+    outcomes,
+)
+
+STAGE = "cpu"
+CLAIMS = ("cpu-starved", "cpu-equal")
+CTL, EMP = "cpu-ctl", "cpu-emp"
+VERSIONS = ("v1.36.5", "v1.37.1")
+
+
+def labels(raw: Raw, pod: str) -> list[str]:
+    """Labels of all windows of a pod (``1-cpu-emp-3``)."""
+    names = [name for name in raw if name.startswith("window-") and pod in name]
+    return sorted(name.removeprefix("window-").removesuffix(".jsonl") for name in names)
+
+
+def load(version: str) -> Raw:
+    """An attempt whose windows count: the captures were taken on a machine that did other work as well."""
+    folder = ROOT / "tests" / "released" / "e38f15d" / "results" / f"upstream-{version}" / STAGE / "0001" / "raw"
+    return {path.name: path.read_text() for path in folder.iterdir()}
+
+
+@pytest.mark.parametrize("version", captures_helper.versions(STAGE))
+def test_a_busy_machine_makes_windows_that_do_not_count(version):
+    windows = observation_of(STAGE, version, captures_helper.load(version, STAGE)).windows
+
+    assert any("other work on this machine used" in reason for window in windows for reason in window.why_not)
+
+
+# --- mutants ----------------------------------------------------------------------------------------------------------
+
+
+def in_window(pod: str, kind: str, edit):
+    """Change the records of one kind in every window of a pod."""
+
+    def change(raw: Raw) -> None:
+        for label in labels(raw, pod):
+            edit_records(
+                raw, f"window-{label}.jsonl", lambda record: edit(record) if record["kind"] == kind else record
+            )
+
+    return change
+
+
+def grow(pod: str, edit):
+    """Change the samples of every window of a pod; ``edit(record, step)`` gets the sample's number from 0."""
+
+    def change(raw: Raw) -> None:
+        for label in labels(raw, pod):
+            steps = iter(range(10_000))
+            edit_records(
+                raw,
+                f"window-{label}.jsonl",
+                lambda record, steps=steps: edit(record, next(steps)) if record["kind"] == "sample" else record,
+            )
+
+    return change
+
+
+def add_usage(*names: str, usec: int):
+    def edit(record: Record, step: int) -> Record:
+        for name in names:
+            record["usage_usec"][name] += step * usec
+        return record
+
+    return edit
+
+
+def add_jiffies(field: int, count: int):
+    """The cpu line's fields are user, nice, system, idle, iowait, irq, softirq, steal: 0 to 7."""
+
+    def edit(record: Record, step: int) -> Record:
+        words = record["stat"].split()
+        words[1 + field] = str(int(words[1 + field]) + step * count)
+        return {**record, "stat": " ".join(words)}
+
+    return edit
+
+
+def dead_target(record: Record, step: int) -> Record:
+    """The target's process is gone: nothing runs and nothing is used."""
+    record["running"]["target"] = 0
+    for name in ("target-container", "target-pod"):
+        record["usage_usec"][name] = 5_000_000
+    return record
+
+
+def not_running(name: str, count: int):
+    def edit(record: Record, step: int) -> Record:
+        record["running"][name] = count
+        return record
+
+    return edit
+
+
+def only_samples(*numbers: int):
+    return lambda record, step: record if step in numbers else None
+
+
+def other_weight(record: Record) -> Record:
+    return {**record, "weights": {**record["weights"], "target-pod": "7"}}
+
+
+def counter_gone(record: Record, step: int) -> Record:
+    record["usage_usec"]["target-container"] = None
+    return record
+
+
+def without_counter(record: Record, step: int) -> Record:
+    del record["usage_usec"]["neighbour-pod"]
+    return record
+
+
+def snapshots(pod: str, edit):
+    """Change every snapshot of the controller in a pod's windows; ``edit(snapshot, number, how many there are)``."""
+
+    def change(raw: Raw) -> None:
+        for label in labels(raw, pod):
+            edit_json(
+                raw,
+                f"controller-{label}.json",
+                lambda data: data.update(
+                    snapshots=[edit(item, n, len(data["snapshots"])) for n, item in enumerate(data["snapshots"])]
+                ),
+            )
+
+    return change
+
+
+def busy_machine(snapshot: Record, number: int, count: int) -> Record:
+    """Something else on this machine uses two tenths of a core."""
+    return {**snapshot, "node_s": snapshot["node_s"] - 0.2 * number}
+
+
+def etcd_gone(snapshot: Record, number: int, count: int) -> Record:
+    """The control plane's database ends half-way."""
+    plane = dict(snapshot["control_plane_s"])
+    if number > count / 2:
+        del plane["etcd"]
+    return {**snapshot, "control_plane_s": plane}
+
+
+def too_late(snapshot: Record, number: int, count: int) -> Record:
+    """All snapshots but the last, which ties both clocks together, are from after the window."""
+    return snapshot if number == count - 1 else {**snapshot, "wall": snapshot["wall"] + 1000}
+
+
+def exchanged_windows(raw: Raw) -> None:
+    """Each pod's counting window under the other's name, in every pair."""
+    counting = [window for window in cpu.parse(raw).windows if not window.why_not]
+    for pair in {window.pair for window in counting}:
+        one, other = (f"{pair}-{window.pod}-{window.number}" for window in counting if window.pair == pair)
+        for form in ("window-{}.jsonl", "controller-{}.json"):
+            first, second = form.format(one), form.format(other)
+            raw[first], raw[second] = raw[second], raw[first]
+
+
+def every_window(edit):
+    def change(raw: Raw) -> None:
+        for pod in (CTL, EMP):
+            edit(pod)(raw)
+
+    return change
+
+
+def drop(form: str, pod: str):
+    def change(raw: Raw) -> None:
+        for label in labels(raw, pod):
+            del raw[form.format(label)]
+
+    return change
+
+
+def cut_windows(pod: str):
+    def change(raw: Raw) -> None:
+        for label in labels(raw, pod):
+            cut(f"window-{label}.jsonl", 0.8)(raw)
+
+    return change
+
+
+UNKNOWN = dict.fromkeys(CLAIMS, "UNKNOWN")
+BUSIEST = add_usage("target-container", "target-pod", "kubepods", usec=600_000)
+
+MUTANTS = [
+    Mutant(name="windows of the pods exchanged", change=exchanged_windows, verdicts=UNKNOWN),
+    Mutant(name="emp gets as much as ctl", change=grow(EMP, BUSIEST), verdicts={"cpu-starved": "FALSIFIED"}),
+    Mutant(name="emp starved", change=grow(CTL, BUSIEST), verdicts={"cpu-equal": "FALSIFIED"}),
+    Mutant(name="no window of emp", change=drop("window-{}.jsonl", EMP), verdicts=UNKNOWN),
+    Mutant(name="no window of ctl", change=drop("window-{}.jsonl", CTL), verdicts=UNKNOWN),
+    Mutant(name="windows cut", change=cut_windows(EMP), verdicts=UNKNOWN),
+    Mutant(name="windows without their end", change=in_window(CTL, "end", lambda record: None), verdicts=UNKNOWN),
+    Mutant(name="windows that ended badly",
+           change=in_window(EMP, "end", lambda record: {**record, "ok": False, "reason": "no cgroup"}),
+           verdicts=UNKNOWN),
+    Mutant(name="target dead", change=grow(EMP, dead_target), verdicts=UNKNOWN),
+    Mutant(name="target not runnable", change=grow(CTL, not_running("target", 0)), verdicts=UNKNOWN),
+    Mutant(name="neighbour stopped", change=grow(EMP, not_running("neighbour", 0)), verdicts=UNKNOWN),
+    Mutant(name="one of the neighbour's two processes gone", change=grow(CTL, not_running("neighbour", 1)),
+           verdicts=UNKNOWN),
+    Mutant(name="CPU idle", change=grow(EMP, add_jiffies(3, 20)), verdicts=UNKNOWN),
+    Mutant(name="CPU waits for a disk", change=grow(EMP, add_jiffies(4, 20)), verdicts=UNKNOWN),
+    Mutant(name="steal", change=grow(CTL, add_jiffies(7, 4)), verdicts=UNKNOWN),
+    Mutant(name="another pod uses CPU", change=grow(EMP, add_usage("kubepods", usec=30_000)), verdicts=UNKNOWN),
+    Mutant(name="weight changed in the window", change=in_window(EMP, "after", other_weight), verdicts=UNKNOWN),
+    Mutant(name="one sample", change=grow(EMP, only_samples(0)), verdicts=UNKNOWN),
+    Mutant(name="two samples", change=grow(EMP, only_samples(0, 1)), verdicts=UNKNOWN),
+    Mutant(name="a long gap", change=grow(CTL, only_samples(0, 1, *range(4, 30))), verdicts=UNKNOWN),
+    Mutant(name="target's counter not read", change=grow(EMP, counter_gone), verdicts=UNKNOWN),
+    Mutant(name="neighbour without a counter", change=grow(CTL, without_counter), verdicts=UNKNOWN),
+    Mutant(name="controller not recorded", change=drop("controller-{}.json", EMP), verdicts=UNKNOWN),
+    Mutant(name="controller recorded too late", change=snapshots(CTL, too_late), verdicts=UNKNOWN),
+    Mutant(name="other work on this machine", change=snapshots(EMP, busy_machine), verdicts=UNKNOWN),
+    Mutant(name="etcd ended in the window", change=snapshots(CTL, etcd_gone), verdicts=UNKNOWN),
+    Mutant(name="plan missing", change=lambda raw: raw.pop("plan.json"), verdicts=UNKNOWN),
+    Mutant(name="a pair that was not run",
+           change=lambda raw: edit_json(raw, "plan.json", lambda plan: plan["orders"].append([EMP, CTL])),
+           verdicts=UNKNOWN),
+    *nothing_shows_the_cell(CLAIMS),
+]  # fmt: skip
+
+
+CASES = [
+    pytest.param(version, mutant, id=f"{version}-{mutant.name}")
+    for version in VERSIONS
+    for mutant in MUTANTS
+    if mutant.fits(applicable(STAGE, version))
+]
+
+
+@pytest.mark.parametrize(("version", "mutant"), CASES)
+def test_mutant_is_noticed(version, mutant):
+    check_mutant(STAGE, version, mutant, load(version))
+
+
+@pytest.mark.parametrize("version", VERSIONS)
+def test_mutant_of_a_counter_that_runs_backwards_is_noticed(version):
+    raw = load(version)
+    grow(EMP, add_usage("target-container", usec=-1_000_000))(raw)
+
+    assert set(outcomes(STAGE, version, raw).values()) == {"UNKNOWN"}
+
+
+# --- collect ----------------------------------------------------------------------------------------------------------
+
+
+def test_random_order_is_the_seeds_and_both_orders_occur():
+    orders = [tuple(cpu.order([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
+
+    assert orders == [tuple(cpu.order([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
+    assert 40 <= orders.count((CTL, EMP)) <= 80
+    assert [cpu.order([CTL, EMP], pair, "alternate", 9) for pair in range(2)] == [[CTL, EMP], [EMP, CTL]]
+
+
+def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeypatch):
+    pod = SimpleNamespace(uid="uid")
+    ran = []
+    answers = {"1-cpu-ctl-1": ["steal"], "1-cpu-ctl-2": []}
+
+    def window(ctx: Any, label: str, target: Any, neighbour: Any) -> list[str]:
+        ran.append(label)
+        return answers.get(label, ["steal"])
+
+    monkeypatch.setattr(cpu, "_window", window)
+    context = SimpleNamespace(
+        experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1,
+        kubectl=SimpleNamespace(get_text=lambda *words: ""), node_object=lambda: "",
+        cluster=SimpleNamespace(node=SimpleNamespace(facts={"vcpus": "2"})),
+        ensure_pods=lambda names, **changes: dict.fromkeys(names, pod), add_pod=lambda name, **changes: pod,
+        **{name: lambda *words: None for name in (
+            "ensure_critical", "apply_objects", "save", "script", "progress", "status", "delete_pods")},
+    )  # fmt: skip
+    cpu.collect(context)  # type: ignore[arg-type]
+
+    assert ran == ["1-cpu-ctl-1", "1-cpu-ctl-2", "1-cpu-emp-1", "1-cpu-emp-2", "1-cpu-emp-3"]

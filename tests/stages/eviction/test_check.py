@@ -1,0 +1,53 @@
+"""What the eviction stage refuses before a node boots, and what it takes."""
+
+from __future__ import annotations
+
+import pytest
+
+from lab.core.model import Cell, UsageError
+from lab.experiment import Experiment
+from lab.stages.eviction.check import check
+from tests.captures_helper import EXPERIMENT, claims
+
+CELLS = [Cell(distro="upstream", version=version) for version in ("v1.36.5", "v1.37.1")]
+PODS = """
+[cases.web-asks]
+requests = { memory = "64Mi" }
+memory_mib = 400
+[cases.web-plain]
+memory_mib = 30
+"""
+
+
+@pytest.fixture
+def made(tmp_path):
+    """An experiment with these cases."""
+
+    def make(cases: str = PODS) -> Experiment:
+        (tmp_path / "manifests").mkdir()
+        (tmp_path / "manifests" / "cases.toml").write_text(cases)
+        return Experiment.load(tmp_path)
+
+    return make
+
+
+def test_any_pods_are_taken_where_no_claim_asks_for_the_rule(made):
+    check(made(), CELLS, ["all([order[0] == 'asks' for order in orders])"], 4096)
+
+
+def test_the_experiment_of_this_repository_can_tell_the_rules_apart():
+    check(EXPERIMENT, CELLS, [claim.predict for claim in claims() if claim.stage == "eviction"], 4096)
+
+
+@pytest.mark.parametrize(
+    ("cases", "asked", "node_mib", "why"),
+    [
+        (PODS, "'kubelet_source' in models", 4096, "cannot tell the models kubelet_source and usage_only apart"),
+        (PODS, "orders[0][0] == 'web-asks'", 4096, "in its orders that pod is 'asks'"),
+        (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
+        (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot hold"),
+    ],
+)
+def test_what_would_show_after_minutes_is_said_at_once(made, cases, asked, node_mib, why):
+    with pytest.raises(UsageError, match=why):
+        check(made(cases), CELLS, [asked], node_mib)

@@ -1,0 +1,390 @@
+"""Stage eviction on real captures: order, times and models as read, and which damage is noticed."""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+import re
+
+import pytest
+
+from lab.stages.eviction import stage as eviction
+from tests.captures_helper import (
+    Mutant,
+    Raw,
+    Record,
+    applicable,
+    check_mutant,
+    cut,
+    edit_json,
+    edit_records,
+    edit_text,
+    load,
+    mutant_cases,
+    nothing_shows_the_cell,
+    observation_of,
+    outcomes,
+    versions,
+    without,
+)
+
+STAGE = "eviction"
+ORDER, CLASS, KILL, CRITICAL = (
+    "eviction-order",
+    "eviction-not-by-class",
+    "eviction-no-kernel-kill",
+    "eviction-critical-last",
+)
+VERSION = "v1.34.12"
+ALL = (ORDER, CLASS, KILL, CRITICAL)
+PODS = ("be", "ctl", "gua-ctl", "emp", "gua-emp")
+LOG, HOG, KERNEL = "1-kubelet.log", "1-hog.jsonl", "1-kernel.log"
+QUICK = {"quick": True, "reps": 3, "order": "random"}
+
+
+@pytest.mark.parametrize("version", versions(STAGE))
+def test_every_claim_for_the_version_held(version):
+    made = applicable(STAGE, version)
+
+    assert set(made) == set(ALL)
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+
+
+def test_a_repetition_of_which_nothing_is_known():
+    raw = {"plan.json": load(VERSION, STAGE)["plan.json"]}
+    observation = observation_of(STAGE, VERSION, raw)
+
+    assert set(eviction.row(observation, {}).values()) == {"? (1x)", "-"}
+    assert "repetition 1: not collected: kernel.log" in eviction.notes(observation)
+    assert set(outcomes(STAGE, VERSION, raw).values()) == {"UNKNOWN"}
+
+
+# --- several repetitions ----------------------------------------------------------------------------------------------
+
+
+def seen(*changes: dict[str, object]) -> dict[str, object]:
+    """The view of so many repetitions, each with some values changed."""
+    observation = observation_of(STAGE, VERSION, load(VERSION, STAGE))
+    [known] = observation.repetitions
+    found = tuple(dataclasses.replace(known, **changed) for changed in changes)
+    return eviction.view(dataclasses.replace(observation, repetitions=found))
+
+
+def test_view_of_repetitions_keeps_what_fits_all_of_them_and_adds_kills():
+    view = seen(
+        {"models": ("kubelet_source", "usage_only"), "oom_kills": 1},
+        {"models": ("kubelet_source", "priority_first"), "oom_kills": 2, "critical_last": False},
+    )
+
+    assert view["models"] == ["kubelet_source"]
+    assert view["oom_kills"] == 3
+    assert view["critical_last"] is False
+    assert view["orders"] == [list(PODS), list(PODS)]
+
+
+@pytest.mark.parametrize(
+    ("field", "names"),
+    [
+        ("order", {"orders"}),
+        ("models", {"models"}),
+        ("oom_kills", {"oom_kills"}),
+        ("critical_last", {"critical_last"}),
+        ("first_ranking", {"rankings"}),
+        ("held", {"held", "orders", "models"}),
+    ],
+)
+def test_view_knows_nothing_that_one_repetition_lacks(field, names):
+    assert {name for name, value in seen({}, {field: None}).items() if value is None} == names
+
+
+def test_view_has_no_order_when_the_hog_missed_its_target_once():
+    view = seen({}, {"held": False})
+
+    assert (view["orders"], view["models"], view["oom_kills"]) == (None, None, 0)
+
+
+def test_view_of_no_repetition_knows_nothing():
+    assert set(seen().values()) == {None}
+
+
+# --- mutants ----------------------------------------------------------------------------------------------------------
+
+
+def class_order(raw: Raw) -> list[str]:
+    """The pods by stored class, the most dispensable first."""
+    items = json.loads(raw["1-pods-before.json"])["items"]
+    kinds = {item["metadata"]["name"].removeprefix("evict-"): item["status"]["qosClass"] for item in items}
+    return sorted(PODS, key=lambda name: ("BestEffort", "Burstable", "Guaranteed").index(kinds[name]))
+
+
+def log_of_class_order(raw: Raw) -> None:
+    """Rankings and evictions, in every repetition, as a kubelet would write them that goes by class."""
+    renamed = dict(zip(PODS, class_order(raw), strict=True))
+    for name in [name for name in raw if name.endswith("-kubelet.log")]:
+        raw[name] = re.sub(r'"lab/evict-([a-z-]+)"', lambda match: f'"lab/evict-{renamed[match[1]]}"', raw[name])
+
+
+OUTCOMES = ("pod is evicted successfully", "pod failed to evict", "pods successfully cleaned up")
+"""What ends an eviction in the log: a kill that was quick, or one that was slow and its clean-up."""
+
+
+def outcomes_of_pods(raw: Raw, edit) -> None:
+    """Change the lines that end an eviction; ``edit(line)`` gives None to leave one out."""
+    lines = [edit(line) if any(part in line for part in OUTCOMES) else line for line in raw[LOG].splitlines()]
+    raw[LOG] = "\n".join(line for line in lines if line is not None) + "\n"
+
+
+def evictions_exchanged(raw: Raw) -> None:
+    """The names of two pods where evictions end, and only there."""
+    names = {"lab/evict-ctl": "lab/evict-emp", "lab/evict-emp": "lab/evict-ctl"}
+    outcomes_of_pods(raw, lambda line: re.sub('lab/evict-(ctl|emp)(?=")', lambda match: names[match[0]], line))
+
+
+def eviction_missing(name: str):
+    return lambda raw: outcomes_of_pods(raw, lambda line: None if f'lab/evict-{name}"' in line else line)
+
+
+def evicted_twice(raw: Raw) -> None:
+    outcomes_of_pods(raw, lambda line: line.replace("lab/evict-gua-emp", "lab/evict-emp"))
+
+
+def cut_before_last_eviction(raw: Raw) -> None:
+    ranked = raw[LOG].rindex('ranked for eviction" pods=["lab/evict-gua-emp"')
+    raw[LOG] = raw[LOG][: raw[LOG].index("\n", ranked) + 1]
+
+
+def without_lines(name: str, *parts: str, count: int | None = None):
+    """Leave out the lines that hold all parts: all of them, or only the first so many."""
+
+    def change(raw: Raw) -> None:
+        kept, left = [], count
+        for line in raw[name].splitlines():
+            if all(part in line for part in parts) and left != 0:
+                left = None if left is None else left - 1
+            else:
+                kept.append(line)
+        raw[name] = "\n".join(kept) + "\n"
+
+    return change
+
+
+def cut_after(part: str, characters: int | None = None):
+    """The log ends with the first line that holds a text, or so many characters into that line's message."""
+
+    def change(raw: Raw) -> None:
+        start = raw[LOG].index(part)
+        end = raw[LOG].index("\n", start) + 1 if characters is None else start + characters
+        raw[LOG] = raw[LOG][:end]
+
+    return change
+
+
+def with_line(name: str, line: str):
+    """One more line between the hog's two marks."""
+
+    def change(raw: Raw) -> None:
+        head, mark, tail = raw[name].partition("\n")
+        raw[name] = f"{head}{mark}{line}\n{tail}"
+
+    return change
+
+
+def hog(kind: str, edit):
+    def change(record: Record) -> Record | None:
+        return edit(record) if record["kind"] == kind else record
+
+    return lambda raw: edit_records(raw, HOG, change)
+
+
+def put(**values: object):
+    return lambda record: {**record, **values}
+
+
+def last_sample(edit):
+    def change(raw: Raw) -> None:
+        last = max(json.loads(line)["t"] for line in raw[HOG].splitlines() if '"kind": "sample"' in line)
+        hog("sample", lambda record: edit(record) if record["t"] == last else record)(raw)
+
+    return change
+
+
+def kills_in_pods(count: int):
+    return last_sample(lambda record: {**record, "pod_events": record["pod_events"].replace(
+        "oom_kill 0", f"oom_kill {count}")})  # fmt: skip
+
+
+def without_pod(name: str, file: str):
+    def edit(data: Record) -> None:
+        data["items"] = [item for item in data["items"] if item["metadata"]["name"] != name]
+
+    return lambda raw: edit_json(raw, file, edit)
+
+
+def critical_first(raw: Raw) -> None:
+    raw[LOG] = re.sub(r'pods=\["(lab/[a-z-]+)"(.*),"kube-system/critical"\]', r'pods=["kube-system/critical","\1"\2]',
+                      raw[LOG])  # fmt: skip
+
+
+def pod_is_not_critical(raw: Raw) -> None:
+    def edit(data: Record) -> None:
+        for item in data["items"]:
+            if item["metadata"]["name"] == "critical":
+                item["spec"]["priority"] = 1999999999
+
+    edit_json(raw, "1-pods-before.json", edit)
+
+
+def one_more_repetition(raw: Raw) -> None:
+    edit_json(raw, "plan.json", lambda plan: plan.update(repetitions=plan["repetitions"] + 1))
+
+
+def unknown(*names: str) -> dict[str, str]:
+    return dict.fromkeys(names, "UNKNOWN")
+
+
+def falsified(*names: str) -> dict[str, str]:
+    return dict.fromkeys(names, "FALSIFIED")
+
+
+OOM_LINE = "1796024550.000000 node kernel: Out of memory: Killed process 1234 (dd) total-vm:1kB, oom_score_adj:1000"
+RANKED = '"Eviction manager: pods ranked for eviction"'
+
+MUTANTS = [
+    Mutant(name="log of class order", change=log_of_class_order, verdicts=falsified(ORDER, CLASS)),
+    Mutant(name="two evictions exchanged", change=evictions_exchanged, verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="ranking line truncated", change=cut_after(RANKED, 80), verdicts=unknown(*ALL)),
+    Mutant(name="log cut inside its last ranking",
+           change=lambda raw: raw.update({LOG: raw[LOG][: raw[LOG].rindex(RANKED) + 70]}), verdicts=unknown(*ALL)),
+    Mutant(name="log cut before the last eviction", change=cut_before_last_eviction, verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="log empty", change=lambda raw: raw.update({LOG: ""}), verdicts=unknown(ORDER, CLASS, CRITICAL)),
+    Mutant(name="one eviction missing", change=eviction_missing("emp"), verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="an eviction twice", change=evicted_twice, verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="a ranking missing", change=without_lines(LOG, RANKED, '["lab/evict-gua-ctl"'),
+           verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="no ranking at all", change=without_lines(LOG, RANKED), verdicts=unknown(ORDER, CLASS, CRITICAL)),
+    Mutant(name="one pod missing in the pod list", change=without_pod("evict-emp", "1-pods-before.json"),
+           verdicts=unknown(*ALL)),
+    Mutant(name="pod without a class",
+           change=lambda raw: edit_json(raw, "1-pods-before.json",
+                                        lambda data: [item["status"].pop("qosClass") for item in data["items"]]),
+           verdicts=unknown(*ALL)),
+    Mutant(name="working sets without their last poll's figures",
+           change=lambda raw: edit_records(raw, "1-working-sets.jsonl", lambda record: {**record, "summary": {
+               "error": "status 500"}} if record["kind"] == "poll" else record), verdicts=unknown(*ALL)),
+    Mutant(name="out of memory in the kernel log", change=with_line(KERNEL, OOM_LINE), verdicts=falsified(KILL)),
+    Mutant(name="cgroup out of memory in the kernel log",
+           change=with_line(KERNEL, "1796024550.0 node kernel: Memory cgroup out of memory: Killed process 7 (dd)"),
+           verdicts=falsified(KILL)),
+    Mutant(name="kernel log without the hog's marks", change=without_lines(KERNEL, "lab-hog"), verdicts=unknown(KILL)),
+    Mutant(name="kernel log that ends early", change=without_lines(KERNEL, "release"), verdicts=unknown(KILL)),
+    Mutant(name="kernel log that begins late", change=without_lines(KERNEL, "press"), verdicts=unknown(KILL)),
+    Mutant(name="kill counter up", change=hog("release", put(oom_kill=1)), verdicts=falsified(KILL)),
+    Mutant(name="kill counter not read", change=hog("press", put(oom_kill=None)), verdicts=unknown(KILL)),
+    Mutant(name="kill counter of the pods up", change=kills_in_pods(2), verdicts=falsified(KILL)),
+    Mutant(name="kill counter of the pods not read", change=last_sample(put(pod_events=None)), verdicts=unknown(KILL)),
+    Mutant(name="hog without its end", change=hog("end", lambda record: None), verdicts=unknown(*ALL)),
+    Mutant(name="hog without its press", change=hog("press", lambda record: None),
+           verdicts=unknown(ORDER, CLASS, KILL)),
+    Mutant(name="hog without its release", change=hog("release", lambda record: None),
+           verdicts=unknown(ORDER, CLASS, KILL)),
+    Mutant(name="hog far above its target", change=hog("sample", put(mem_available_kib=1500 * 1024)),
+           verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="hog far below its target", change=hog("sample", put(mem_available_kib=800 * 1024)),
+           verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="MemAvailable not read", change=hog("sample", put(mem_available_kib=None)),
+           verdicts=unknown(ORDER, CLASS)),
+    Mutant(name="hog without samples", change=hog("sample", lambda record: None), verdicts=unknown(ORDER, CLASS, KILL)),
+    Mutant(name="critical pod ranked first", change=critical_first,
+           verdicts=unknown(ORDER, CLASS) | falsified(CRITICAL)),
+    Mutant(name="no critical pod", change=pod_is_not_critical, verdicts=unknown(CRITICAL)),
+    Mutant(name="a repetition that was planned and not run", change=one_more_repetition, verdicts=unknown(*ALL)),
+    *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
+      for name in ("plan.json", "1-working-sets.jsonl", "1-pods-before.json", HOG, LOG, KERNEL)),
+    *nothing_shows_the_cell(ALL),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
+def test_mutant_is_noticed(version, mutant):
+    check_mutant(STAGE, version, mutant)
+
+
+@pytest.mark.parametrize("version", versions(STAGE))
+def test_mutant_of_pressure_on_another_resource_is_noticed(version):
+    raw = load(version, STAGE)
+    edit_text(raw, LOG, 'resourceName="memory"', 'resourceName="ephemeral-storage"')
+
+    assert outcomes(STAGE, version, raw)[ORDER] == "UNKNOWN"
+
+
+@pytest.mark.parametrize("version", versions(STAGE))
+def test_mutant_of_a_watcher_that_died_is_noticed(version):
+    raw = load(version, STAGE)
+    hog("release", put(watcher_status=9))(raw)
+    hog("watch-end", lambda record: None)(raw)
+
+    assert set(outcomes(STAGE, version, raw).values()) & {"UNKNOWN"}
+
+
+@pytest.mark.parametrize("version", versions(STAGE))
+def test_mutant_of_class_order_fits_the_class_model_alone(version):
+    raw = load(version, STAGE)
+    log_of_class_order(raw)
+    for found in observation_of(STAGE, version, raw).repetitions:
+        assert found.models == ("class_tiers",)
+        assert found.order == tuple(class_order(raw)) != PODS
+
+
+# --- slow kills: killing a pod took longer than the kubelet waits, on a busy machine ---------------------------------
+
+
+def test_slow_kills_are_evictions_at_the_moment_of_their_cleaning_up():
+    raw = load(VERSION, STAGE)
+    [found] = observation_of(STAGE, VERSION, raw).repetitions
+
+    assert found.order == PODS
+    assert found.slow_kills == ("ctl", "gua-ctl", "emp")
+    lines = raw[LOG].splitlines()
+    ends = [lines[each.line - 1] for each in found.evicted]
+    assert [any(part in line for part in (OUTCOMES[0], OUTCOMES[2])) for line in ends] == [True] * 5
+    press = next(record["t"] for record in map(json.loads, raw[HOG].splitlines()) if record["kind"] == "press")
+    assert [each.after_s for each in found.evicted] == [round(float(line[:17]) - press, 1) for line in ends]
+
+
+def test_a_failure_that_was_never_cleaned_up_stays_one():
+    raw = load(VERSION, STAGE)
+    without_lines(LOG, "cleaned up", "evict-emp")(raw)
+    [found] = observation_of(STAGE, VERSION, raw).repetitions
+
+    assert found.order is None
+    assert found.slow_kills == ("ctl", "gua-ctl")
+
+
+# --- with one pod of lower priority -----------------------------------------------------------------------------------
+
+PRIORITY = "eviction-priority"
+PRIORITY_MUTANTS = [
+    Mutant(name=name, change=change, verdicts={"priority-between": "UNKNOWN"})
+    for name, change in (
+        ("low missing in the pod list", without_pod("evict-low", "1-pods-before.json")),
+        ("eviction of low missing", eviction_missing("low")),
+        ("hog without its end", hog("end", lambda record: None)),
+        ("log cut", cut(LOG)),
+        *((f"{name} missing", without(name)) for name in ("plan.json", "1-working-sets.jsonl", HOG, LOG)),
+    )
+]
+
+
+@pytest.mark.parametrize("version", versions(PRIORITY))
+def test_the_pod_of_lower_priority_stands_between(version):
+    assert outcomes(PRIORITY, version, load(version, PRIORITY)) == {"priority-between": "HELD"}
+
+
+@pytest.mark.parametrize(("version", "mutant"), mutant_cases(PRIORITY, PRIORITY_MUTANTS))
+def test_mutant_with_a_pod_of_lower_priority_is_noticed(version, mutant):
+    check_mutant(PRIORITY, version, mutant)
+
+
+@pytest.mark.parametrize("version", versions(STAGE))
+def test_mutant_of_the_order_without_low_never_holds(version):
+    assert outcomes(PRIORITY, version, load(version, STAGE)) == {"priority-between": "FALSIFIED"}

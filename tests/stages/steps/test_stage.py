@@ -1,0 +1,244 @@
+"""Stage steps: what cannot be done is refused before there is a node; whose pods a change makes anew is named."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from lab.core.model import UsageError, WaitTimeout
+from lab.experiment import Experiment
+from lab.results.store import Store
+from lab.stages.steps import actions as steps_verbs
+from lab.stages.steps import observation as steps_seen
+from lab.stages.steps import stage as steps
+from lab.stages.steps import upgrade
+from lab.stages.steps import waits as steps_waits
+from tests.conftest import ROOT
+
+RESIZE = Experiment.load(ROOT / "experiments" / "resize")
+
+
+@pytest.mark.parametrize(
+    ("step", "expected"),
+    [
+        ({"apply": "guaranteed"}, "a name of its own"),
+        ({"name": "a", "apply": "guaranteed", "wait": "settled"}, "one verb"),
+        ({"name": "a", "apply": "guarantee"}, "no pod guarantee"),
+        ({"name": "a", "apply": "guaranteed", "untill": "settled"}, "untill is not known"),
+        ({"name": "a", "wait": "nod MemoryPressure"}, "cannot wait for"),
+        ({"name": "a", "wait": "node"}, "cannot wait for"),
+        ({"name": "a", "resize": {"limits": {"cpu": "1"}}}, "needs pod"),
+        ({"name": "a", "press": {}}, "needs available"),
+        (
+            {"name": "a", "resize": {"pod": "guaranteed", "limits": {"cpu": "1"}}},
+            "no step before it applies guaranteed",
+        ),
+        ({"name": "a", "apply": 5}, "takes names of pods"),
+        ({"name": "a", "press": {"available": "much"}}, "not a Kubernetes quantity"),
+        ({"name": "a", "apply": "guaranteed", "until": "pod guarantee Running"}, "no pod guarantee"),
+        ({"name": "a", "apply": "guaranteed", "deadline_s": "long"}, "must be a number"),
+        ({"name": "a", "upgrade": {"api-server": "v1.37.1"}}, "takes apiserver, kubelet"),
+    ],
+    ids=lambda value: str(value)[:40],
+)
+def test_a_step_that_cannot_be_taken(step, expected):
+    with pytest.raises(UsageError, match=expected):
+        steps_verbs.check(replace(RESIZE, steps=(step,)), "upstream")
+
+
+def test_a_container_that_the_pod_does_not_have():
+    apply = {"name": "a", "apply": "guaranteed"}
+    resize = {"name": "b", "resize": {"pod": "guaranteed", "container": "app", "limits": {"cpu": "1"}}}
+    with pytest.raises(UsageError, match="there are main"):
+        steps_verbs.check(replace(RESIZE, steps=(apply, resize)), "upstream")
+
+
+def test_two_steps_of_one_name():
+    with pytest.raises(UsageError, match="a name of its own"):
+        steps_verbs.check(replace(RESIZE, steps=({"name": "a", "wait": "settled"},) * 2), "upstream")
+
+
+def test_an_upgrade_names_the_pods_that_it_makes_anew():
+    folder = ROOT / "experiments" / "upgrade"
+    attempt = Store(folder / "results").attempts(stage="steps")[-1]
+    table = upgrade.upgrade_table(steps.parse(attempt.raw()), {})
+
+    assert "Started anew: static-empty-block-node after kubelet v1.37.1, kubelet v1.36.5" in table
+    assert "no-block after" not in table
+
+
+def test_a_text_that_is_missing_costs_its_own_step_only():
+    raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
+    del raw["2-kernel.log"]
+    found = steps.view(steps.parse(raw))["steps"]
+
+    assert [step["pods"] is None for step in found.values()][:3] == [False, True, False]
+
+
+def test_a_step_that_was_not_taken_has_no_words_of_the_server():
+    raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
+    del raw["2-answer.json"]
+
+    assert [step["message"] is None for step in steps.view(steps.parse(raw))["steps"].values()][:3] == [
+        False,
+        True,
+        False,
+    ]
+
+
+# --- what a node said: a container with too much memory, a policy, and an eviction ------------------------------------
+
+
+@pytest.fixture
+def raw():
+    return {path.name: path.read_text() for path in (ROOT / "tests" / "captures_steps").iterdir()}
+
+
+def seen(raw):
+    return steps.view(steps.parse(raw))["steps"]
+
+
+def test_the_kernels_victims_are_named_by_container(raw):
+    found = seen(raw)["too much"]
+
+    assert found["killed"] == ("web", "web")
+    assert found["killed_containers"] == ("web/proxy", "web/app")
+
+
+def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(raw):
+    """The pod list has a container's last two ids only."""
+    step = next(number for number in range(1, 9) if "oom-kill:" in raw[f"{number}-kernel.log"])
+    victims = steps_seen.VICTIM.findall(raw[f"{step}-kernel.log"])
+    raw[f"{step}-kernel.log"] = raw[f"{step}-kernel.log"].replace(victims[0][1], "f" * 64)
+
+    def killed(**restarts):
+        pods = json.loads(raw[f"{step}-pods.json"])
+        [web] = [pod for pod in pods["items"] if pod["metadata"]["name"] == "web"]
+        for key in ("containerStatuses", "initContainerStatuses"):
+            for status in web["status"].get(key, []):
+                status["restartCount"] = restarts.get(status["name"], 0)
+        return seen({**raw, f"{step}-pods.json": json.dumps(pods)})["too much"]["killed_containers"]
+
+    assert killed(proxy=3) == ("web/proxy", "web/app")
+    assert killed(proxy=3, app=3) is None
+
+
+def test_available_memory_is_that_of_its_own_step(raw):
+    raw["2-available.txt"] = "MemAvailable:    3145728 kB\n"
+    available = [step["available_mib"] for step in seen(raw).values()]
+
+    assert available[:2] == [None, 3072]
+
+
+def test_the_order_of_evictions_is_the_kubelets_with_its_figures(raw):
+    found = steps.parse(raw).steps["pressure"].look
+
+    assert [each.pod for each in found.evictions] == ["over-its-request", "asks-nothing", "blocked"]
+    assert found.evictions[0].figures == "main used 410992Ki of 64Mi"
+    assert found.ranking == ("over-its-request", "asks-nothing", "blocked")
+
+
+def test_without_the_kubelets_log_nobody_knows_whom_it_evicted(raw):
+    del raw["7-evictions.log"]
+
+    assert seen(raw)["pressure"]["evicted"] is None
+    assert seen(raw)["pressure"]["pods"]["asks-nothing"]["reason"] == "Evicted"
+
+
+def test_after_a_missed_deadline_people_see_the_pods_and_claims_do_not(raw):
+    raw["7-problem.txt"] = "gave up waiting for step pressure: evicted 4; last seen: evicted: asks-nothing\n"
+
+    assert seen(raw)["pressure"]["pods"] is None
+    assert "gave up waiting" in steps.row(steps.parse(raw), {})["pressure"]
+    assert "asks-nothing Evicted" in steps.row(steps.parse(raw), {})["pressure"]
+
+
+def test_what_hangs_for_a_reason_is_seen_by_claims(raw):
+    raw["7-hangs.txt"] = "last seen: asks-nothing is being resized: Error: below current usage\n"
+
+    assert seen(raw)["pressure"]["pods"] is not None
+    assert "below current usage" in seen(raw)["pressure"]["hangs"]
+
+
+# --- a path of versions -----------------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize(
+    ("path", "order"),
+    [
+        (("v1.36.5", "v1.37.1", "v1.36.5"), ["apiserver", "kubelet", "kubelet", "apiserver"]),
+        (("v1.37.0-rc.1", "v1.37.0"), ["apiserver", "kubelet"]),
+        (("v1.34.9", "v1.34.12"), ["apiserver", "kubelet"]),
+        (("PodLevelResources=true", "PodLevelResources=false"), ["kubelet", "apiserver"]),
+    ],
+    ids=str,
+)
+def test_no_kubelet_is_ever_newer_than_its_api_server(path, order):
+    found = upgrade.upgrade_steps(RESIZE, path).steps
+
+    assert [component for step in found for component in step.get("upgrade", {})] == order
+
+
+def test_the_table_names_the_component_that_was_upgraded():
+    folder = ROOT / "experiments" / "old-kubelet"
+    raw = Store(folder / "results").attempts(stage="steps")[-1].raw()
+    raw["plan.json"] = raw["plan.json"].replace('"old"', '"start"')
+
+    assert "| API server v1.37.1 |" in upgrade.upgrade_table(steps.parse(raw), {})
+
+
+# --- waiting ----------------------------------------------------------------------------------------------------------
+
+
+ID = "0123456789abcdef" * 4
+
+
+class Cluster:
+    """A stand-in for StageContext with one pod, whose restarts the test decides."""
+
+    def __init__(self, statuses="containerStatuses") -> None:
+        self.statuses = statuses
+        self.restarts = 3
+        self.kubectl = self
+        self.log = ""
+
+    def journal_cursor(self):
+        return "c"
+
+    def journal(self, cursor, *, unit):
+        return self.log
+
+    def get(self, *words):
+        container = {"restartCount": self.restarts, "containerID": f"containerd://{ID}", "state": {"running": {}}}
+        status = {"phase": "Running", self.statuses: [container]}
+        return {"items": [{"metadata": {"name": "web"}, "status": status}]}
+
+
+def test_a_restart_that_the_step_causes_is_seen():
+    cluster = Cluster()
+    before = steps_waits.Before.now(cluster)
+    with pytest.raises(WaitTimeout, match="web has restarted 0 times"):
+        steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+    cluster.restarts += 1
+    steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+
+
+def test_a_restart_of_a_sidecar_is_one_of_its_pod():
+    cluster = Cluster(statuses="initContainerStatuses")
+    before = steps_waits.Before.now(cluster)
+    cluster.restarts += 1
+    steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+
+
+def test_a_container_that_loses_one_process_runs_on():
+    cluster = Cluster()
+    before = steps_waits.Before.now(cluster)
+    cluster.log = (
+        f"oom-kill:constraint=CONSTRAINT_MEMCG,task_memcg=/a/cri-containerd-{ID}.scope\nKilled process 7 (dd)\n"
+    )
+    steps_waits.wait_for(cluster, "a", "killed 1", before, 0)
+    cluster.log += f"Tasks in /a/cri-containerd-{ID}.scope are going to be killed due to memory.oom.group set\n"
+    with pytest.raises(WaitTimeout, match="web is said to run"):
+        steps_waits.wait_for(cluster, "a", "killed 1", before, 0)
