@@ -6,7 +6,7 @@
   types_or: [yaml, json]
 - id: lab-scan-templates
   name: lab scan --templates
-  description: Find Helm templates that may render an empty pod-level block.
+  description: Find Helm templates that may render empty pod-level resources.
   entry: lab scan --templates
   language: python
   files: (^|/)templates/.*\.(ya?ml|tpl)$
