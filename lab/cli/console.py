@@ -1,4 +1,4 @@
-"""What a person sees: data on standard output, progress and errors on standard error; secrets masked in both."""
+"""Terminal output with secrets masked: data on standard output, progress and errors on standard error."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from lab.cli.progress import TerminalDisplay, sanitize, write_stderr
 from lab.core.model import masked
 
 PIPED_COLUMNS = 100
-JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON, for programs.")]
+JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 STYLES = {
     "HELD": "green", "MISSED": "yellow", "FALSIFIED": "red", "UNKNOWN": "magenta", "ok": "green", "fix": "red",
     "note": "yellow",
 }  # fmt: skip
-"""Colours of words that stand alone in a cell; those of the page."""
+"""Colours of status values in tables, matching the HTML report."""
 
 progress_display = TerminalDisplay()
 say = progress_display.say
@@ -41,28 +41,28 @@ def complain(text: str) -> None:
 
 
 def output() -> Console:
-    """Standard output: as wide as its terminal, at most 100 columns when piped."""
+    """Return a console for standard output, limited to 100 columns when piped."""
     console = Console(highlight=False)
     return console if console.is_terminal else Console(highlight=False, width=PIPED_COLUMNS)
 
 
 def show(text: str, style: str = "") -> None:
-    """A paragraph of data."""
+    """Print a wrapped paragraph."""
     output().print(Text(sanitize(text), style))
 
 
 def show_line(text: str) -> None:
-    """Data with a command in it, on one line however long, so that it can be pasted."""
+    """Print a line without wrapping, so that commands in it can be pasted."""
     output().print(Text(sanitize(text)), soft_wrap=True)
 
 
 def show_json(value: Any) -> None:
-    """Data for programs."""
+    """Print a value as JSON."""
     print(masked(json.dumps(value, indent=2, ensure_ascii=False)))
 
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
-    """Data as a table, folded to the width of its reader."""
+    """Print a table that fits the terminal."""
     table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
     for column in columns:
         table.add_column(Text(sanitize(column)), overflow="fold")

@@ -1,4 +1,4 @@
-"""`lab doctor` and `lab fetch`: is this machine ready, and binaries ahead of time."""
+"""`lab doctor` checks prerequisites, and `lab fetch` downloads binaries in advance."""
 
 from __future__ import annotations
 
@@ -16,43 +16,40 @@ from lab.core.model import EXIT_OK, NodeError
 if TYPE_CHECKING:
     from lab.nodes.contract import Provider
 
-NEEDED_GIB = 6
-NOT_READY = "`lab scan`, `lab why` and `lab cure` work as it is. To boot nodes:"
+REQUIRED_GIB = 6
+NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 
 
 def doctor(as_json: console.JsonOption = False) -> int:
-    """Check what a run needs on this machine, with a fix for each problem."""
+    """Check the prerequisites of a run, and suggest a fix for each problem."""
     from lab.nodes import PROVIDERS, provider_named
 
     cache = cache_folder()
-    given = os.environ.get("LAB_ARTIFACTS")
-    artifacts = Path(given) if given else None
-    providers = [made(cache, artifacts, made.options(), console.say) for made in map(provider_named, PROVIDERS)]
-    lines = [installed.check(), *(line for each in reversed(providers) for line in each.doctor())]
-    place = next(folder for folder in [cache, *cache.parents] if folder.exists())
-    free = shutil.disk_usage(place).free >> 30
-    lines.append(
-        (
-            "disk",
-            f"{free} GiB free at {place}",
-            "" if free >= NEEDED_GIB else f"free {NEEDED_GIB} GiB, or set LAB_CACHE",
-        )
-    )
-    is_ready = not any(fix for *_, fix in lines)
+    artifacts_path = os.environ.get("LAB_ARTIFACTS")
+    artifacts = Path(artifacts_path) if artifacts_path else None
+    providers = [cls(cache, artifacts, cls.options(), console.say) for cls in map(provider_named, PROVIDERS)]
+    checks = [installed.check(), *(check for provider in reversed(providers) for check in provider.doctor())]
+    existing = next(folder for folder in [cache, *cache.parents] if folder.exists())
+    free_gib = shutil.disk_usage(existing).free >> 30
+    disk_fix = "" if free_gib >= REQUIRED_GIB else f"free {REQUIRED_GIB} GiB, or set LAB_CACHE"
+    checks.append(("disk", f"{free_gib} GiB free at {existing}", disk_fix))
+    is_ready = not any(fix for *_, fix in checks)
     if as_json:
-        # The first release called it name.
-        console.show_json([{"what": what, "name": what, "state": state, "fix": fix} for what, state, fix in lines])
+        # "name" is a legacy alias of "what".
+        console.show_json([{"what": name, "name": name, "state": state, "fix": fix} for name, state, fix in checks])
     else:
-        console.show_table(["", "what", "state"], [["fix" if fix else "ok", what, state] for what, state, fix in lines])
-        console.show(_ready(next(each for each in providers if each.is_default())) if is_ready else NOT_READY)
-        for what, _, fix in lines:
+        rows = [["fix" if fix else "ok", name, state] for name, state, fix in checks]
+        console.show_table(["", "check", "state"], rows)
+        default = next(provider for provider in providers if provider.is_default())
+        console.show(_suggest_command(default) if is_ready else NOT_READY)
+        for name, _, fix in checks:
             if fix:
-                console.show_line(f"  {what}: {fix}")
+                console.show_line(f"  {name}: {fix}")
     return EXIT_OK if is_ready else NodeError.exit_code
 
 
-def _ready(default: Provider) -> str:
-    """What to type now, which costs nothing."""
+def _suggest_command(default: Provider) -> str:
+    """Suggest a first command that costs nothing."""
     command = "Ready: lab run --versions 1.36,1.37 --quick"
     price = default.hourly_price()
     if not price:
@@ -61,23 +58,23 @@ def _ready(default: Provider) -> str:
 
 
 def fetch(
-    versions: Annotated[str, typer.Argument(help="v1.36.5,v1.37.1")],
-    distro: Annotated[Distro, typer.Option("--distro", help="Kubernetes itself, or k3s.")] = "upstream",
+    versions: Annotated[str, typer.Argument(help="Comma-separated versions, such as v1.36.5,v1.37.1.")],
+    distro: Annotated[Distro, typer.Option("--distro", help="Kubernetes distribution.")] = "upstream",
     artifacts: Annotated[
         Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Folder with binaries.")
     ] = None,
 ) -> None:
-    """Download the programs and the image of local nodes, so that later runs need no network."""
+    """Download the binaries and the local node image, so that later runs work offline."""
     from lab.kubernetes import Kubernetes
     from lab.nodes.contract import NodeOptions
-    from lab.nodes.local import provider as local
+    from lab.nodes.local.provider import LocalProvider
     from lab.runner.prebuild import build_missing
 
     cells = make_cells(distro, versions, (), ())
     kubernetes = Kubernetes(cache=cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
-    provider = local.LocalProvider(cache_folder(), artifacts, NodeOptions(), console.say)
+    provider = LocalProvider(cache_folder(), artifacts, NodeOptions(), console.say)
     build_missing(cells, kubernetes, provider, console.say)
     for cell in cells:
         kubernetes.prepare(cell, "local")
     provider.prepare()
-    console.show(f"In the cache: {', '.join(cell.label for cell in cells)}.")
+    console.show(f"Cached: {', '.join(cell.label for cell in cells)}.")

@@ -1,4 +1,4 @@
-"""Where this program was installed from: how to install the rest of it, and where to report a fault."""
+"""Installation and bug report hints, based on where the package was installed from."""
 
 from __future__ import annotations
 
@@ -9,34 +9,30 @@ from importlib.util import find_spec
 NAME = "node-lab"
 
 
-def install_line(extras: str = "run") -> str:
-    """The command that installs it with ``extras``, to paste."""
-    origin = _origin()
+def format_install_command(extras: str = "run") -> str:
+    """Return the command that installs the package with ``extras``."""
+    origin = _read_origin()
     prefix = "git+" if "vcs_info" in origin else ""
-    place = f" @ {prefix}{origin['url']}" if origin else ""
-    return f"pipx install --force '{NAME}[{extras}]{place}'"
+    source = f" @ {prefix}{origin['url']}" if origin else ""
+    return f"pipx install --force '{NAME}[{extras}]{source}'"
 
 
 def check() -> tuple[str, str, str]:
-    """Whether all of it is here, as a line of `lab doctor`: what, its state, and what to do about it or nothing."""
-    # One library stands for all of the extra `run`.
-    is_complete = find_spec("paramiko") is not None
-    return (
-        "lab",
-        "complete" if is_complete else "without the part that boots nodes",
-        "" if is_complete else install_line(),
-    )
+    """Check for `lab doctor` that the `run` extra is installed. Return (name, state, fix)."""
+    if find_spec("paramiko") is None:
+        return "lab", "installed without the `run` extra, which boots nodes", format_install_command()
+    return "lab", "complete", ""
 
 
-def report_line() -> str:
-    """What to do about a fault of the program itself."""
-    origin = _origin()
-    where = f"at {origin['url']}" if "vcs_info" in origin else f"where you have {NAME} from"
-    return f"this is a fault of the lab itself: please report it, with the lines above, {where}"
+def format_bug_notice() -> str:
+    """Return a request to report a bug."""
+    origin = _read_origin()
+    where = f"at {origin['url']}" if "vcs_info" in origin else f"to the maintainers of {NAME}"
+    return f"this is a bug in the lab: please report it, with the output above, {where}"
 
 
-def _origin() -> dict[str, str]:
-    """What pip wrote down about it (``direct_url.json``); empty for a package index, and for no package at all."""
+def _read_origin() -> dict[str, str]:
+    """Read pip's ``direct_url.json``. It is absent if the package came from an index or is not installed."""
     try:
         text = distribution(NAME).read_text("direct_url.json")
     except PackageNotFoundError:

@@ -1,6 +1,6 @@
-"""The program `lab`: its commands, and errors to exit codes.
+"""The `lab` entry point: registers subcommands and maps errors to exit codes.
 
-The commands' modules import what measuring needs inside their functions: `lab scan` works without it, and at once.
+Subcommands import measurement dependencies lazily, so that `lab scan` starts quickly and works without them.
 """
 
 from __future__ import annotations
@@ -20,15 +20,14 @@ import typer
 from typer.exceptions import TyperException
 
 from lab import __version__
-from lab.cli import console
-from lab.cli import legacy as earlier
+from lab.cli import console, legacy
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.model import EXIT_FAULT, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
 
 COMMANDS = {
     "Am I affected?": {"scan": "scan:scan", "cure": "cure:cure"},
     "What do my pods get?": {"why": "why:why", "try": "try_pods:try_pod"},
-    "Measure": {"run": "run:run", "plan": "run:plan", "bisect": "bisect:bisect", "new": "try_pods:new"},
+    "Measure": {"run": "run:run", "plan": "run:plan", "bisect": "bisect:bisect", "new": "new:new"},
     "Read results": {
         "summary": "results:summary", "diff": "results:diff", "export": "results:export", "judge": "results:judge",
     },
@@ -37,11 +36,11 @@ COMMANDS = {
         "nodes": "nodes:nodes", "ssh": "nodes:ssh", "down": "nodes:down", "gc": "nodes:gc",
     },
 }  # fmt: skip
-"""The headings of the help, and below each its commands: where each is, as a module of this folder and a function."""
+"""Subcommands by help heading, as ``module:function`` in this package."""
 
 
-def program(verb: str = "") -> typer.Typer:
-    """Build the application. Only the subcommand ``verb`` is imported, or all of them for shell completion."""
+def build_app(subcommand: str = "") -> typer.Typer:
+    """Build the application. Only ``subcommand`` is imported, or all of them for shell completion."""
     app = typer.Typer(
         name="lab",
         no_args_is_help=True,
@@ -49,17 +48,17 @@ def program(verb: str = "") -> typer.Typer:
         context_settings={"help_option_names": ["-h", "--help"]},
     )
     app.callback()(options)
-    is_known = any(verb in commands for commands in COMMANDS.values())
+    is_known = any(subcommand in commands for commands in COMMANDS.values())
     is_completion = any(name.startswith("_") and name.endswith("_COMPLETE") for name in os.environ)
     for panel, commands in COMMANDS.items():
-        for name, place in commands.items():
-            if is_known and name != verb:
+        for name, target in commands.items():
+            if is_known and name != subcommand:
                 continue
-            module, _, function = place.partition(":")
+            module, _, function = target.partition(":")
             if not is_known and not is_completion:
                 app.command(name, rich_help_panel=panel, help=_read_docstrings(module)[function])(lambda: None)
                 continue
-            # What follows a node's name is for the command there: `lab ssh NODE df -h`.
+            # Arguments after the node name belong to the remote command: `lab ssh NODE df -h`.
             settings = {"allow_interspersed_args": name != "ssh"}
             command = getattr(import_module(f"lab.cli.{module}"), function)
             app.command(name, rich_help_panel=panel, context_settings=settings)(command)
@@ -73,8 +72,8 @@ def _read_docstrings(module: str) -> dict[str, str | None]:
     return {node.name: ast.get_docstring(node) for node in tree.body if isinstance(node, ast.FunctionDef)}
 
 
-def _version(asked: bool) -> None:
-    if asked:
+def _print_version(requested: bool) -> None:
+    if requested:
         typer.echo(f"node lab {__version__}")
         raise typer.Exit
 
@@ -82,7 +81,8 @@ def _version(asked: bool) -> None:
 def options(
     verbose: VerboseOption = False,
     version: Annotated[
-        bool, typer.Option("--version", "-V", callback=_version, is_eager=True, help="Print the version and stop.")
+        bool,
+        typer.Option("--version", "-V", callback=_print_version, is_eager=True, help="Print the version and exit."),
     ] = False,
 ) -> None:
     """What does Kubernetes version X really do to this pod? Answers with evidence from a real node."""
@@ -91,34 +91,30 @@ def options(
 
 
 def start() -> None:
-    """Entry point."""
+    """Run `lab` and exit."""
     for stream in (sys.stdout, sys.stderr):
-        # A pipe on Windows may have an old code page, which lacks the lines of a tree.
+        # A pipe on Windows may use a legacy code page without box-drawing characters.
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="replace")
     sys.exit(main())
 
 
 def kubectl_plugin() -> None:
-    """Entry point of ``kubectl check-pod-qos``: scan the cluster that kubectl talks to."""
+    """Run ``kubectl check-pod-qos``, which scans the cluster of the current context."""
     sys.exit(main(["scan", "--live", *sys.argv[1:]]))
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Run the program on ``argv`` (default: the process's).
-
-    Every expected error is one message and its exit code. A fault of the lab itself has a code of its own, 70: whoever
-    reads 1 or 5 must be able to rely on what these mean.
-    """
-    words = sys.argv[1:] if argv is None else argv
-    if words[:1] == ["help"]:
-        words = [*words[1:], "--help"]
+    """Run a command line and return its exit code. Bugs exit with 70, so that they never look like a result."""
+    args = sys.argv[1:] if argv is None else argv
+    if args[:1] == ["help"]:
+        args = [*args[1:], "--help"]
     try:
-        today = earlier.translate(words)
-        verb = next((word for word in today if not word.startswith("-")), "")
-        code: Any = program(verb)(args=today, standalone_mode=False)
+        translated = legacy.translate(args)
+        subcommand = next((arg for arg in translated if not arg.startswith("-")), "")
+        code: Any = build_app(subcommand)(args=translated, standalone_mode=False)
     except TyperException as error:
-        # Without a text it has shown the help already.
+        # An empty message means that the help was already printed.
         if text := error.format_message():
             console.complain(text)
         return EXIT_USAGE
@@ -130,25 +126,26 @@ def main(argv: list[str] | None = None) -> int:
     except OSError as error:
         console.complain(f"system error: {error}")
         return NodeError.exit_code
-    except SystemExit as ended:
-        # With 0 the shell has been told how a word goes on; else whoever reads the output has gone, as `head` does.
-        return 128 + signal.SIGPIPE if ended.code else EXIT_OK
+    except SystemExit as error:
+        # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
+        return 128 + signal.SIGPIPE if error.code else EXIT_OK
     except Exception as error:
         from lab.cli import installed
 
         if isinstance(error, ModuleNotFoundError) and not str(error.name).startswith("lab"):
             if error.name in ("dask", "distributed"):
-                console.complain(f"--dask needs Dask. Install it: {installed.install_line('run,dask')}")
+                console.complain(f"--dask needs Dask. Install it: {installed.format_install_command('run,dask')}")
                 return EXIT_USAGE
-            verb = next((word for word in words if not word.startswith("-")), "")
-            part = "comes with the part that boots nodes. Install it"
-            console.complain(f"`lab {verb}` {part}: {installed.install_line()}")
+            subcommand = next((arg for arg in args if not arg.startswith("-")), "")
+            console.complain(
+                f"`lab {subcommand}` needs the `run` extra. Install it: {installed.format_install_command()}"
+            )
             return EXIT_USAGE
         console.complain(traceback.format_exc())
-        console.complain(installed.report_line())
+        console.complain(installed.format_bug_notice())
         return EXIT_FAULT
     if code == EXIT_FAULT:
         from lab.cli import installed
 
-        console.complain(installed.report_line())
+        console.complain(installed.format_bug_notice())
     return code if isinstance(code, int) else EXIT_OK

@@ -1,9 +1,8 @@
-"""Nodes that were kept or left behind: `lab nodes`, `ssh`, `down`, `gc`."""
+"""Subcommands for kept and leftover nodes: `lab nodes`, `ssh`, `down` and `gc`."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -17,38 +16,33 @@ from lab.nodes import PROVIDERS, provider_named
 if TYPE_CHECKING:
     from lab.nodes.contract import NodeRecord, Provider
 
-NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="As `lab nodes` lists it.")]
+NodeArgument = Annotated[str, typer.Argument(metavar="NODE", help="A name from `lab nodes`.")]
 
 
-def _providers() -> Iterator[Provider]:
-    """Every provider, for what is there already."""
-    for made in map(provider_named, PROVIDERS):
-        yield made(cache_folder(), None, made.options(), console.say)
-
-
-def _of(node: str) -> Provider:
-    records, errors = _records()
+def _find_provider(node: str) -> Provider:
+    records, errors = _list_nodes()
     known = {record.id: provider for provider, record in records}
     if node in known:
         return known[node]
     if errors:
         # The node may belong to the provider that could not be listed.
         raise errors[0]
-    raise UsageError(f"no node {node!r}; there are: {', '.join(known) or 'none'}")
+    raise UsageError(f"node {node!r} not found; known nodes: {', '.join(known) or 'none'}")
 
 
-def _records() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
+def _list_nodes() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
     """List every node with its provider, and the errors: one failing provider does not hide the nodes of others."""
     records, errors = [], []
-    for provider in _providers():
+    for cls in map(provider_named, PROVIDERS):
+        provider = cls(cache_folder(), None, cls.options(), console.say)
         try:
-            records += [(provider, record) for record in provider.records()]
+            records += [(provider, record) for record in provider.list_nodes()]
         except LabError as error:
             errors.append(error)
     return records, errors
 
 
-def _report(errors: list[LabError]) -> int:
+def _report_errors(errors: list[LabError]) -> int:
     """Print errors and return the exit code. Call it after all deletions, so that a closed pipe cannot stop them."""
     for error in errors:
         console.complain(str(error))
@@ -56,62 +50,62 @@ def _report(errors: list[LabError]) -> int:
 
 
 def nodes(as_json: console.JsonOption = False) -> int:
-    """List running nodes, and when they are removed."""
-    found, errors = _records()
-    code = _report(errors)
+    """List running nodes and when they expire."""
+    records, errors = _list_nodes()
+    code = _report_errors(errors)
     if as_json:
-        # The first release called it left_over.
-        console.show_json([{**asdict(record), "left_over": record.is_left_over} for _, record in found])
+        # "left_over" is a legacy alias of "is_left_over".
+        console.show_json([{**asdict(record), "left_over": record.is_left_over} for _, record in records])
         return code
-    rows = [[record.id, record.provider, record.state] for _, record in found]
+    rows = [[record.id, record.provider, record.state] for _, record in records]
     if rows:
         console.show_table(["node", "provider", "state"], rows)
-        console.show("Remove one: lab down NODE. Remove what was left behind: lab gc")
+        console.show("Delete a node: lab down NODE. Delete leftover nodes: lab gc")
     elif not errors:
-        console.show("There is no node.")
+        console.show("No nodes found.")
     return code
 
 
 def ssh(
-    node: NodeArgument, command: Annotated[list[str] | None, typer.Argument(help="Run this there.")] = None
+    node: NodeArgument, command: Annotated[list[str] | None, typer.Argument(help="Command to run on the node.")] = None
 ) -> None:
-    """Open a shell on a node, or run a command there."""
-    argv = [*_of(node).ssh_argv(node), *(command or ())]
+    """Open a shell or run a command on a node."""
+    argv = [*_find_provider(node).ssh_argv(node), *(command or ())]
     os.execvp(argv[0], argv)
 
 
-def down(names: Annotated[list[str], typer.Argument(metavar="NODE…", help="As `lab nodes` lists them.")]) -> int:
-    """Remove nodes."""
+def down(names: Annotated[list[str], typer.Argument(metavar="NODE…", help="Names from `lab nodes`.")]) -> int:
+    """Delete nodes."""
     removed, errors = [], []
     for name in names:
         try:
-            _of(name).down(name)
+            _find_provider(name).delete_node(name)
             removed.append(name)
         except LabError as error:
             errors.append(error)
-    code = _report(errors)
+    code = _report_errors(errors)
     for name in removed:
-        console.show(f"{name} is gone.")
+        console.show(f"Deleted {name}.")
     return code
 
 
 def gc(
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be removed.")] = False,
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be deleted.")] = False,
 ) -> int:
-    """Remove what crashed runs left behind, here and in the cloud."""
-    found, errors = _records()
+    """Delete expired nodes and those left by crashed runs, locally and in the cloud."""
+    records, errors = _list_nodes()
     removed = []
-    for provider, record in found:
+    for provider, record in records:
         if not record.is_left_over:
             continue
         try:
             if not dry_run:
-                provider.down(record.id)
+                provider.delete_node(record.id)
             removed.append(record.id)
         except LabError as error:
             errors.append(error)
-    code = _report(errors)
-    verb = "Would remove" if dry_run else "Removed"
+    code = _report_errors(errors)
+    action = "Would remove" if dry_run else "Removed"
     if removed or code == EXIT_OK:
-        console.show(f"{verb}: {', '.join(removed)}." if removed else "Nothing was left behind.")
+        console.show(f"{action}: {', '.join(removed)}." if removed else "Nothing was left behind.")
     return code

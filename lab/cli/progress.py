@@ -52,7 +52,7 @@ class Row:
 
 
 class TerminalDisplay(Display):
-    """The progress of this command."""
+    """Shows progress on standard error."""
 
     def __init__(self) -> None:
         self.quiet = False
@@ -64,7 +64,7 @@ class TerminalDisplay(Display):
         """Print a line that stays on the screen, with the elapsed time."""
         if self.quiet or (self._build_row and self._send("update", self._build_row, text)):
             return
-        line = f"[{_clock(time.monotonic() - self._started):>6}] {text}"
+        line = f"[{_format_duration(time.monotonic() - self._started):>6}] {text}"
         if not self._send("line", "", line):
             write_stderr(f"{sanitize(line)}\n")
 
@@ -158,11 +158,13 @@ def render_rows(rows: dict[str, Row], started: float, now: float) -> Table:
     table.add_column()
     table.add_column(style="cyan", no_wrap=True)
     for name, row in rows.items():
-        left = "" if row.due is None else f"{_clock(row.due - now)} left" if row.due > now else "taking longer"
+        left = (
+            "" if row.due is None else f"{_format_duration(row.due - now)} left" if row.due > now else "taking longer"
+        )
         table.add_row(Text(name), Text(row.status), left, style="dim" if row.due is None else "")
-    table.add_row("elapsed", _clock(now - started), style="dim")
+    table.add_row("elapsed", _format_duration(now - started), style="dim")
     return table
 
 
-def _clock(seconds: float) -> str:
+def _format_duration(seconds: float) -> str:
     return f"{int(seconds) // 60}:{int(seconds) % 60:02d}"

@@ -1,7 +1,4 @@
-"""Where nodes come from, as flags of a command: `--provider`, and the options that each provider declares.
-
-See :class:`lab.nodes.contract.NodeOptions` for how one declares them.
-"""
+"""Adds `--provider` and each provider's :class:`lab.nodes.contract.NodeOptions` to a subcommand as flags."""
 
 from __future__ import annotations
 
@@ -17,83 +14,82 @@ from lab.core.model import UsageError
 from lab.nodes import PROVIDERS, provider_named
 from lab.nodes.contract import NodeOptions, Provider
 
-Returned = TypeVar("Returned")
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeWords:
-    """What the command line says about nodes: a provider's name, or None, and the options that were given."""
+    """The value of `--provider`, if any, and the provider options set on the command line."""
 
     provider: str | None
     given: Mapping[str, Any]
 
     def choose(self) -> type[Provider]:
-        """The provider that is named, else the one that an option asks for, else the environment's."""
+        """Select the provider: by `--provider`, else by a provider-specific flag, else by the environment."""
         providers = [provider_named(name) for name in PROVIDERS]
-        asked = [each for each in providers if each.needs in self.given]
+        implied = [cls for cls in providers if cls.needs in self.given]
         if self.provider is None:
-            return next(iter(asked), None) or next(each for each in providers if each.is_default())
+            return next(iter(implied), None) or next(cls for cls in providers if cls.is_default())
         chosen = provider_named(self.provider)
-        if chosen.needs and chosen not in asked:
+        if chosen.needs and chosen not in implied:
             raise UsageError(f"--provider {chosen.name} needs --{chosen.needs}")
-        if others := [each for each in asked if each is not chosen]:
-            raise UsageError(f"--{others[0].needs} takes --provider {others[0].name}, and no other")
+        if others := [cls for cls in implied if cls is not chosen]:
+            raise UsageError(f"--{others[0].needs} requires --provider {others[0].name}")
         return chosen
 
-    def options(self, chosen: type[Provider], **wanted: Any) -> NodeOptions:
-        """Combine what the experiment wants with the given flags; UsageError for a flag of another provider."""
+    def options(self, chosen: type[Provider], **requirements: Any) -> NodeOptions:
+        """Combine the experiment's requirements with the flags. Raise UsageError for a flag of another provider."""
         for name in self.given:
-            if name not in _flags(chosen.options):
-                owner = next(other for other in PROVIDERS if name in _flags(provider_named(other).options))
+            if name not in _build_flags(chosen.options):
+                owner = next(other for other in PROVIDERS if name in _build_flags(provider_named(other).options))
                 raise UsageError(
                     f"--{name.replace('_', '-')} has no effect with provider {chosen.name}: "
                     f"remove it, or use --provider {owner}"
                 )
-        return chosen.options(**wanted, **self.given)
+        return chosen.options(**requirements, **self.given)
 
 
-def with_provider_options(command: Callable[..., Returned]) -> Callable[..., Returned]:
-    """Add `--provider` and the flags of all providers to a command, which gets them as ``nodes`` (NodeWords)."""
-    flags = {name: flag for each in PROVIDERS for name, flag in _flags(provider_named(each).options).items()}
-    text = "Where nodes come from (default: droplets with a token, else local)."
+def with_provider_options(command: Callable[..., T]) -> Callable[..., T]:
+    """Add `--provider` and the flags of all providers to a command, which receives them as ``nodes``."""
+    classes = map(provider_named, PROVIDERS)
+    flags = {name: flag for cls in classes for name, flag in _build_flags(cls.options).items()}
+    help_text = "Node provider (default: digitalocean if a token is set, otherwise local)."
     names = Literal[tuple(PROVIDERS)]  # type: ignore[valid-type]
-    flags = {"provider": _flag("provider", names, text), **flags}
+    flags = {"provider": _build_flag("provider", names, help_text), **flags}
 
     @wraps(command)
-    def extended(*args: Any, **words: Any) -> Returned:
-        said = {name: words.pop(name, None) for name in flags}
-        provider = said.pop("provider")
-        given = {name: value for name, value in said.items() if value is not None}
-        return command(*args, **words, nodes=NodeWords(provider=provider, given=given))
+    def wrapper(*args: Any, **kwargs: Any) -> T:
+        values = {name: kwargs.pop(name, None) for name in flags}
+        provider = values.pop("provider")
+        given = {name: value for name, value in values.items() if value is not None}
+        return command(*args, **kwargs, nodes=NodeWords(provider=provider, given=given))
 
-    # typer reads both, and texts of options only from annotations that are resolved.
+    # typer reads both the signature and the annotations, and needs the annotations resolved.
     signature, hints = inspect.signature(command), get_type_hints(command, include_extras=True)
-    own = [
-        each.replace(annotation=hints.get(name, each.annotation))
-        for name, each in signature.parameters.items()
+    parameters = [
+        parameter.replace(annotation=hints.get(name, parameter.annotation))
+        for name, parameter in signature.parameters.items()
         if name != "nodes"
     ]
-    extended.__signature__ = signature.replace(parameters=[*own, *flags.values()])  # type: ignore[attr-defined]
-    extended.__annotations__ = {**hints, **{name: flag.annotation for name, flag in flags.items()}}
-    return extended
+    wrapper.__signature__ = signature.replace(parameters=[*parameters, *flags.values()])  # type: ignore[attr-defined]
+    wrapper.__annotations__ = {**hints, **{name: flag.annotation for name, flag in flags.items()}}
+    return wrapper
 
 
-def _flags(options: type[NodeOptions]) -> dict[str, inspect.Parameter]:
-    """The annotated fields of a provider's options."""
-    found = {}
+def _build_flags(options: type[NodeOptions]) -> dict[str, inspect.Parameter]:
+    flags = {}
     hints = get_type_hints(options, include_extras=True)
     for field in fields(options):
         if get_origin(hints[field.name]) is Annotated:
-            kind, text = get_args(hints[field.name])
+            kind, help_text = get_args(hints[field.name])
             if field.default is not None:
-                text = f"{text.removesuffix('.')} (default: {field.default})."
-            found[field.name] = _flag(field.name, kind, text)
-    return found
+                help_text = f"{help_text.removesuffix('.')} (default: {field.default})."
+            flags[field.name] = _build_flag(field.name, kind, help_text)
+    return flags
 
 
-def _flag(name: str, kind: Any, text: str) -> inspect.Parameter:
-    """As typer takes it. None: not given."""
-    option = typer.Option(f"--{name.replace('_', '-')}", help=text)
+def _build_flag(name: str, kind: Any, help_text: str) -> inspect.Parameter:
+    option = typer.Option(f"--{name.replace('_', '-')}", help=help_text)
     return inspect.Parameter(
         name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[kind | None, option]
     )

@@ -1,4 +1,4 @@
-"""Stored results to people: `lab summary`, `diff`, `export`, `judge`."""
+"""Subcommands that read stored results: `lab summary`, `diff`, `export` and `judge`."""
 
 from __future__ import annotations
 
@@ -10,10 +10,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from lab.cli import console
-from lab.cli import legacy as earlier
+from lab.cli import console, legacy
 from lab.cli.progress import sanitize, write_stderr
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError, sha256_text
 
 if TYPE_CHECKING:
     from lab.claims.history import ClaimFile
@@ -23,14 +22,12 @@ if TYPE_CHECKING:
     from lab.results.reading import Reading
     from lab.results.store import Attempt, Store
 
-ResultsOption = Annotated[Path | None, typer.Option("--results", help="Folder of results (default: the experiment's).")]
+ResultsOption = Annotated[Path | None, typer.Option("--results", help="Results folder (default: the experiment's).")]
 JunitOption = Annotated[
-    Path | None, typer.Option("--junit", metavar="FILE", help="Also write the claims as tests (JUnit XML).")
+    Path | None, typer.Option("--junit", metavar="FILE", help="Also write the verdicts as JUnit XML.")
 ]
 FolderArgument = Annotated[Path | None, typer.Argument(help="The experiment: a folder with CLAIM.md and manifests/.")]
-FolderOption = Annotated[
-    Path | None, typer.Option("--experiment", help="Folder of the experiment (default: this one).")
-]
+FolderOption = Annotated[Path | None, typer.Option("--experiment", help="Experiment folder (default: current folder).")]
 
 
 def _read_attempts(experiment: Experiment, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
@@ -64,8 +61,7 @@ def _warn(text: str) -> None:
     write_stderr(f"warning: {sanitize(text)}\n")
 
 
-def _read(experiment: Experiment, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
-    """The findings of the stored results, by environment."""
+def _read_findings(experiment: Experiment, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
     return _select(experiment, *_read_attempts(experiment, store, migrate=migrate))
 
 
@@ -81,26 +77,25 @@ def _select(experiment: Experiment, file: ClaimFile, readings: Sequence[Reading]
             claims=file.claims,
             stages=by_name,
             labels=experiment.labels,
-            changed=_changed(experiment, group),
+            changed=_find_changed_pods(experiment, group),
         )
         for group in selection.groups
     ]
     return findings, selection
 
 
-def _changed(experiment: Experiment, group: Group) -> dict[str, list[str]]:
-    """By stage the pods whose manifests are no longer those that were measured."""
-    from lab.core.model import sha256_text
+def _find_changed_pods(experiment: Experiment, group: Group) -> dict[str, list[str]]:
+    """Return, by stage, the pods whose manifests changed after they were measured."""
     from lab.stages import by_name
 
-    found = {}
+    changed = {}
     for stage, comparison in group.comparisons.items():
-        then = comparison.attempts[0].stamp.inputs
-        now = {name: text for name, text in by_name[stage].manifests(experiment).items() if name in experiment.pods}
-        names = [name for name, text in now.items() if then.get(f"manifest/{name}", "") not in ("", sha256_text(text))]
-        if names:
-            found[stage] = names
-    return found
+        inputs = comparison.attempts[0].stamp.inputs
+        manifests = by_name[stage].manifests(experiment)
+        digests = {name: sha256_text(text) for name, text in manifests.items() if name in experiment.pods}
+        if names := [name for name in digests if inputs.get(f"manifest/{name}", "") not in ("", digests[name])]:
+            changed[stage] = names
+    return changed
 
 
 def _open(folder: Path | None, results: Path | None) -> tuple[Experiment, Store]:
@@ -112,8 +107,8 @@ def _open(folder: Path | None, results: Path | None) -> tuple[Experiment, Store]
 
 
 def write_summary(experiment: Experiment, store: Store, junit: Path | None = None) -> str:
-    """Write ``summary.md``, and its claims as tests if somebody wants them; the result in a sentence."""
-    return _write_reports(experiment, store, *_read(experiment, store, migrate=True), junit)
+    """Write ``summary.md`` and optionally JUnit XML. Return a one-sentence result."""
+    return _write_reports(experiment, store, *_read_findings(experiment, store, migrate=True), junit)
 
 
 def _write_reports(
@@ -125,38 +120,38 @@ def _write_reports(
     store.root.mkdir(parents=True, exist_ok=True)
     if upgrade := upgrade_text(selection.attempts, experiment):
         (store.root / "upgrade.md").write_text(upgrade, encoding="utf-8")
-    (store.root / "summary.md").write_text(summary.render(findings, selection, _notes(store)), encoding="utf-8")
+    (store.root / "summary.md").write_text(summary.render(findings, selection, _read_notes(store)), encoding="utf-8")
     if junit and findings:
         _write(junit, ci.junit(findings[0]))
     return f"{summary_sentence(findings[0]) if findings else 'No results yet.'} More: {store.root / 'summary.md'}"
 
 
 def upgrade_text(attempts: Sequence[Reading], experiment: Experiment) -> str:
-    """Tables of the upgrades among some attempts, each with what was run, to paste into an enhancement's answer."""
+    """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
     from lab.stages.steps import upgrade
 
     text = ""
-    for each in attempts:
-        table = upgrade.upgrade_table(each.observation, experiment.labels) if each.stage == "steps" else ""
+    for attempt in attempts:
+        table = upgrade.upgrade_table(attempt.observation, experiment.labels) if attempt.stage == "steps" else ""
         if table:
-            text += f"{table}From {each.cell.label}, run {each.run_id}, inputs {each.stamp.digest[:12]}.\n"
+            text += f"{table}From {attempt.cell.label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
     return text
 
 
 def verdicts_of(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
-    """Every verdict, for programs."""
+    """Return all verdicts as JSON objects."""
     return [
         {
-            "cell": each.cell.label,
-            "stage": each.stage,
+            "cell": attempt.cell.label,
+            "stage": attempt.stage,
             "claim": verdict.claim,
             "outcome": verdict.outcome.value,
             "reason": verdict.reason,
             "claim_digest": verdict.claim_digest,
-            "run": each.run_id,
+            "run": attempt.run_id,
         }
-        for each in attempts
-        for verdict in each.verdicts
+        for attempt in attempts
+        for verdict in attempt.verdicts
     ]
 
 
@@ -165,7 +160,7 @@ def _write(file: Path, text: str) -> None:
     file.write_text(text, encoding="utf-8")
 
 
-def _notes(store: Store) -> str:
+def _read_notes(store: Store) -> str:
     notes = store.root / "notes.md"
     return notes.read_text(encoding="utf-8") if notes.exists() else ""
 
@@ -178,20 +173,20 @@ def summary(
         bool, typer.Option("--check", help="Write nothing; exit code 1 if summary.md is out of date.")
     ] = False,
     html: Annotated[
-        Path | None, typer.Option("--html", metavar="FILE", help="One page with every number's raw line.")
+        Path | None, typer.Option("--html", metavar="FILE", help="Write an HTML report that links to the raw output.")
     ] = None,
     plots: Annotated[
-        Path | None, typer.Option("--plots", metavar="FOLDER", help="Every picture as PNG and SVG.")
+        Path | None, typer.Option("--plots", metavar="FOLDER", help="Write all plots as PNG and SVG.")
     ] = None,
     junit: JunitOption = None,
     as_json: console.JsonOption = False,
 ) -> int:
-    """Write results/summary.md from the stored results, and say what they show."""
+    """Write results/summary.md from the stored results and print the conclusion."""
     from lab.report import page, pictures
     from lab.report import summary as document
 
     if check and (add or html or plots or junit):
-        raise UsageError("--check writes nothing: leave out --add, --html, --plots and --junit")
+        raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
     experiment, store = _open(folder, results)
     for other in add or ():
         from lab.claims import history
@@ -200,17 +195,17 @@ def summary(
 
         _report_stray_files(Store(other).attempts())
         if not machines.import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
-            raise UsageError(f"--add {other}: there are no results")
-    findings, selection = _read(experiment, store, migrate=not check)
+            raise UsageError(f"--add {other}: no results found")
+    findings, selection = _read_findings(experiment, store, migrate=not check)
     if check:
         path = store.root / "summary.md"
-        is_current = path.exists() and path.read_text() == document.render(findings, selection, _notes(store))
+        is_current = path.exists() and path.read_text() == document.render(findings, selection, _read_notes(store))
         console.show(f"{path} is {'up to date' if is_current else 'out of date: run `lab summary`'}.")
         return EXIT_OK if is_current else EXIT_FALSIFIED
     if not findings:
-        raise UsageError(f"{store.root} holds no results that count yet; `lab run` measures some")
+        raise UsageError(f"{store.root} has no valid results; run `lab run` first")
     if html:
-        _write(html, page.render(findings, selection, _notes(store)))
+        _write(html, page.render(findings, selection, _read_notes(store)))
     if plots:
         plots.mkdir(parents=True, exist_ok=True)
         for name, data in pictures.files(findings[0]).items():
@@ -226,19 +221,16 @@ def summary(
 
 
 def diff(
-    a: Annotated[
-        str, typer.Argument(help="A version (1.36), a folder of results, or a TOML file of published numbers.")
-    ],
-    b: Annotated[str, typer.Argument(help="The same.")],
+    a: Annotated[str, typer.Argument(help="A version (1.36), a results folder, or a TOML file of published numbers.")],
+    b: Annotated[str, typer.Argument(help="The version, folder or file to compare with.")],
     folder: FolderOption = None,
     results: ResultsOption = None,
     output: Annotated[
-        Literal["markdown", "json", "html"] | None,
-        typer.Option("--output", "-o", help="To paste into an issue, or for programs."),
+        Literal["markdown", "json", "html"] | None, typer.Option("--output", "-o", help="Output format.")
     ] = None,
     as_json: console.JsonOption = False,
 ) -> None:
-    """Say what differs between two versions, two sets of results, or results and published numbers."""
+    """Compare two versions, two sets of results, or results and published numbers."""
     from rich.markdown import Markdown
 
     from lab.report import diff as comparison
@@ -248,28 +240,22 @@ def diff(
     experiment, store = _open(folder, results)
 
     @functools.cache
-    def read(place: Path) -> Sequence[Finding]:
-        return _read(experiment, Store(place))[0]
+    def read(root: Path) -> Sequence[Finding]:
+        return _read_findings(experiment, Store(root))[0]
 
-    # They come with the experiment, also where its results are in another folder.
-    published = next(
-        (
-            path
-            for folder in (store.root, experiment.folder / "results")
-            if (path := folder / "published.toml").exists()
-        ),
-        store.root / "published.toml",
-    )
-    names = [str(published) if name == earlier.ARTICLE else name for name in (a, b)]
-    found = comparison.compare(*(comparison.side(name, store.root, read) for name in names))
+    # Published numbers ship with the experiment, even if --results points elsewhere.
+    candidates = [root / "published.toml" for root in (store.root, experiment.folder / "results")]
+    published = next(filter(Path.exists, candidates), candidates[0])
+    names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
+    differences = comparison.compare(*(comparison.side(name, store.root, read) for name in names))
     if as_json or output == "json":
-        console.show_json(found.as_json())
+        console.show_json(differences.as_json())
         return
-    text = comparison.render(found, experiment.labels)
+    text = comparison.render(differences, experiment.labels)
     if output is None:
         console.output().print(Markdown(text))
     else:
-        sys.stdout.write(page.of_markdown(found.sentence(), text) if output == "html" else text)
+        sys.stdout.write(page.of_markdown(differences.sentence(), text) if output == "html" else text)
 
 
 def export(
@@ -281,10 +267,10 @@ def export(
     from lab.report import export as table
     from lab.stages import by_name
 
-    frame = table.frame(_read(*_open(folder, results))[1], by_name)
+    frame = table.frame(_read_findings(*_open(folder, results))[1], by_name)
     target.parent.mkdir(parents=True, exist_ok=True)
     frame.to_csv(target, index=False)
-    console.show(f"{len(frame)} values are in {target}.")
+    console.show(f"Wrote {len(frame)} values to {target}.")
 
 
 def judge(
@@ -292,13 +278,13 @@ def judge(
     results: ResultsOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Write nothing, not even the summary.")] = False,
 ) -> int:
-    """Judge all stored results by today's claims. Exit code 4 if a stored file was changed."""
+    """Judge all stored results against the current claims. Exit code 4 if a stored file was changed."""
     experiment, store = _open(folder, results)
     file, readings = _read_attempts(experiment, store, migrate=not dry_run)
     rows = [
-        [verdict.outcome.value, each.place, f"{verdict.claim}: {verdict.reason}"]
-        for each in readings
-        for verdict in each.verdicts
+        [verdict.outcome.value, reading.place, f"{verdict.claim}: {verdict.reason}"]
+        for reading in readings
+        for verdict in reading.verdicts
     ]
     if rows:
         console.show_table(["verdict", "attempt", "claim"], rows)

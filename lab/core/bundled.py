@@ -1,4 +1,4 @@
-"""Where the bundled experiment and the node scripts are: inside the wheel, or at the root of a checkout."""
+"""The location of the bundled experiment and node scripts: inside the wheel, or at the root of a checkout."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Markdown in which names from manifests and output from nodes stay text."""
+"""Markdown formatting that escapes names from manifests and output from nodes."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The records that every other module speaks in, and the errors that carry an exit code.
-
-Nothing here does I/O. Units stand in the names (``timeout_s``, ``memory_mib``).
-"""
+"""Shared records, and errors with their exit codes. Names include their unit (``timeout_s``, ``memory_mib``)."""
 
 from __future__ import annotations
 
@@ -25,23 +22,21 @@ EXIT_RESULTS = 4
 EXIT_NODE = 5
 EXIT_LEFT_BEHIND = 6
 EXIT_FAULT = 70
-"""An error of the lab itself; sysexits(3) calls it EX_SOFTWARE."""
+"""A bug in the lab (EX_SOFTWARE in sysexits(3))."""
 EXIT_INTERRUPTED = 130
-
-
-_WEIGHT = (
+_EXIT_PRECEDENCE = (
     EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_FAULT, EXIT_NODE, EXIT_RESULTS, EXIT_USAGE, EXIT_FALSIFIED, EXIT_UNKNOWN,
     EXIT_OK,
 )  # fmt: skip
 
 
 def heaviest_code(codes: Iterable[int]) -> int:
-    """The one exit code of several: 130 > 6 > 70 > 5 > 4 > 2 > 1 > 3 > 0; 0 for none."""
-    return min(codes, key=_WEIGHT.index, default=EXIT_OK)
+    """Return the most severe exit code, or 0 if there are none."""
+    return min(codes, key=_EXIT_PRECEDENCE.index, default=EXIT_OK)
 
 
 def exit_code_of(outcome: str) -> int:
-    """What a verdict means for the program's exit."""
+    """Return the exit code for the outcome of a verdict."""
     return {"FALSIFIED": EXIT_FALSIFIED, "UNKNOWN": EXIT_UNKNOWN}.get(outcome, EXIT_OK)
 
 
@@ -49,31 +44,31 @@ _secrets: set[str] = set()
 
 
 def keep_secret(value: str) -> None:
-    """Never show this token or key from now on: not in messages, not in logs, not in stored texts."""
+    """Register a token or key to be masked in messages, logs and stored output."""
     _secrets.add(value)
 
 
 def masked(text: str) -> str:
-    """The text with ``***`` for every secret."""
+    """Replace every registered secret with ``***``."""
     for value in _secrets:
         text = text.replace(value, "***")
     return text
 
 
 class LabError(Exception):
-    """Base of every error that the lab reports to a person: one text, one exit code."""
+    """Base class of expected errors, which are reported as a message and an exit code."""
 
     exit_code = EXIT_NODE
 
 
 class UsageError(LabError):
-    """Bad input: a flag, a file that a person wrote, an unknown name. Says what to do instead."""
+    """An invalid flag, file or name. The message explains how to fix it."""
 
     exit_code = EXIT_USAGE
 
 
 class ResultsError(LabError):
-    """Stored results are damaged or do not belong together."""
+    """Stored results are corrupt or cannot be combined."""
 
     exit_code = EXIT_RESULTS
 
@@ -81,44 +76,39 @@ class ResultsError(LabError):
 class NodeError(LabError):
     """The provider, the connection or the installation failed."""
 
-    exit_code = EXIT_NODE
-
 
 class TransportError(NodeError):
-    """The connection to a node failed; whether the command ran is not known."""
+    """The connection to a node failed. The command may or may not have run."""
 
 
 class CommandError(NodeError):
-    """A command ended with an exit status that its caller did not expect."""
+    """A command exited with an unexpected status."""
 
 
 class WaitTimeout(NodeError):
-    """A wait passed its deadline; the text carries the last state seen."""
+    """A wait timed out. The message includes the last observed state."""
 
 
 class LeftBehind(LabError):
-    """Clean-up could not remove everything; the text carries the ids."""
+    """Cleanup could not delete all resources. The message lists their IDs."""
 
     exit_code = EXIT_LEFT_BEHIND
 
 
 class Interrupted(BaseException):
-    """A person or a signal ended the run.
-
-    No Exception, as KeyboardInterrupt is none: what goes on after an error must not take it for one.
-    """
+    """A signal stopped the run. Like KeyboardInterrupt, it is not caught by ``except Exception``."""
 
     exit_code = EXIT_INTERRUPTED
 
 
 class ParseError(LabError):
-    """Text from a node does not have the expected form; the message quotes the text."""
+    """Output from a node has an unexpected format. The message quotes it."""
 
     exit_code = EXIT_UNKNOWN
 
-    def __init__(self, what: str, text: str) -> None:
-        shown = text if len(text) <= 200 else text[:200] + "…"
-        super().__init__(f"{what}: {shown!r}")
+    def __init__(self, problem: str, text: str) -> None:
+        excerpt = text if len(text) <= 200 else text[:200] + "…"
+        super().__init__(f"{problem}: {excerpt!r}")
 
 
 class Missing(LabError):
@@ -127,11 +117,6 @@ class Missing(LabError):
     exit_code = EXIT_UNKNOWN
 
 
-VERSION_PATTERN = re.compile(
-    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
-)
-"""A release, a pre-release, or a build of one's own, whose hash follows the +."""
-
 GATED = ("apiserver", "kubelet")
 """The components that feature gates can be set for."""
 GATE_PATTERN = re.compile(r"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@(apiserver|kubelet))?$")
@@ -139,7 +124,7 @@ GATE_PATTERN = re.compile(r"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@(apiserver|k
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class Gate:
-    """One feature gate set by the user; ``component`` None means API server and kubelet alike."""
+    """A feature gate set by the user. If ``component`` is None, it applies to both API server and kubelet."""
 
     name: str
     enabled: bool
@@ -147,7 +132,7 @@ class Gate:
 
     @classmethod
     def parse(cls, text: str) -> Gate:
-        """``NAME=true|false[@apiserver|@kubelet]`` as on the command line; UsageError for anything else."""
+        """Parse ``NAME=true|false[@apiserver|@kubelet]``, or raise UsageError."""
         match = GATE_PATTERN.fullmatch(text)
         if match is None:
             raise UsageError(
@@ -163,10 +148,9 @@ class Gate:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cell:
-    """One column of the experiment: a distribution, a version, and what is changed about it.
+    """One configuration under test: a distribution, a version and feature gates.
 
-    Whoever adds another thing to change, such as a container runtime, adds it to ``changes``, ``flags`` and the two
-    forms in JSON: nobody else takes a cell apart to name, order or compare it.
+    To add a dimension, such as the container runtime, extend ``changes``, ``flags``, ``as_json`` and ``from_json``.
     """
 
     distro: str
@@ -175,8 +159,13 @@ class Cell:
 
     @property
     def minor(self) -> int:
-        """36 for ``v1.36.3``."""
-        return minor_of(self.version)
+        """The minor version: 36 for ``v1.36.3``."""
+        from lab.core.version import VERSION_PATTERN  # That module imports this one.
+
+        match = VERSION_PATTERN.fullmatch(self.version)
+        if match is None:
+            raise UsageError(f"version {self.version!r} is not of the form v1.36.3")
+        return int(match[1])
 
     @property
     def name(self) -> str:
@@ -190,50 +179,42 @@ class Cell:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """What sets it apart from the version as it is released, sorted; empty for that one."""
+        """The differences from the default configuration, sorted."""
         return tuple(sorted(map(str, self.gates)))
 
     @property
     def flags(self) -> list[str]:
-        """What tells `lab run` to measure this cell."""
-        gates = [word for gate in self.gates for word in ("--gate", str(gate))]
+        """The `lab run` flags that select this cell."""
+        gates = [arg for gate in self.gates for arg in ("--gate", str(gate))]
         return ["--distro", self.distro, "--versions", self.version, *gates]
 
     def gate(self, name: str, component: str, default: bool) -> bool:
-        """Value that ``component`` (apiserver or kubelet) was told for a gate, else ``default``."""
+        """Return the value of a feature gate configured for ``component``, or ``default``."""
         for gate in self.gates:
             if gate.name == name and gate.component in (None, component):
                 return gate.enabled
         return default
 
     def with_change(self, change: str) -> Cell:
-        """The cell that another version, or a gate such as ``NAME=false``, makes of this one."""
+        """Return a copy with another version, or with a feature gate such as ``NAME=false``."""
         if "=" in change:
             gate = Gate.parse(change)
-            return replace(self, gates=(*(each for each in self.gates if each.name != gate.name), gate))
+            return replace(self, gates=(*(other for other in self.gates if other.name != gate.name), gate))
         return replace(self, version=change)
 
     def as_json(self) -> JSON:
-        """Plain form for stamp.json."""
+        """Serialize for stamp.json."""
         return {"distro": self.distro, "version": self.version, "gates": sorted(str(gate) for gate in self.gates)}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cell:
-        """Inverse of :meth:`as_json`."""
+        """Deserialize from stamp.json."""
         gates = tuple(Gate.parse(text) for text in data["gates"])
         return cls(distro=data["distro"], version=data["version"], gates=gates)
 
 
-def minor_of(version: str) -> int:
-    """Minor number of a Kubernetes version; UsageError when it is not ``v1.N.P``."""
-    match = VERSION_PATTERN.fullmatch(version)
-    if match is None:
-        raise UsageError(f"version {version!r} is not of the form v1.36.3")
-    return int(match[1])
-
-
 class Outcome(enum.StrEnum):
-    """What a claim came to. MISSED: the prediction was wrong, the claim is not falsified."""
+    """The result of judging a claim. MISSED means that the prediction was wrong but the claim is not falsified."""
 
     HELD = "HELD"
     MISSED = "MISSED"
@@ -253,11 +234,9 @@ class Verdict:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Environment:
-    """Where an attempt ran.
+    """The environment of an attempt. Facts that could not be read are omitted.
 
-    ``must_agree`` (provider, engine, cgroup_mode, cgroup_driver, vcpus, memory_class, control_plane): cells
-    of one comparison agree on all of it. ``shown`` (kernel, cpu_model, containerd, runc, artifact sha256 …): columns
-    and notes only. Values are text; a fact that could not be read is absent.
+    Cells are comparable only if ``must_agree`` is equal. ``shown`` is informational, such as the kernel version.
     """
 
     must_agree: Mapping[str, str] = field(default_factory=dict)
@@ -265,22 +244,22 @@ class Environment:
 
     @property
     def invalid_reasons(self) -> tuple[str, ...]:
-        """Why nothing that was measured here may ever count; empty when it may. A stand-in says that it is one."""
+        """The reasons why measurements from this environment are invalid, if any."""
         return ("it ran on a stand-in for k3s",) if "stand-in" in self.shown.get("k3s", "") else ()
 
     def as_json(self) -> JSON:
-        """Plain form for stamp.json."""
+        """Serialize for stamp.json."""
         return {"must_agree": dict(sorted(self.must_agree.items())), "shown": dict(sorted(self.shown.items()))}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Environment:
-        """Inverse of :meth:`as_json`."""
+        """Deserialize from stamp.json."""
         return cls(must_agree=dict(data["must_agree"]), shown=dict(data["shown"]))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stamp:
-    """What went into collecting one attempt. ``inputs`` maps an input's name to its sha256 or its JSON value.
+    """The inputs of an attempt. ``inputs`` maps an input's name to its sha256 or its JSON value.
 
     Names: ``stage``, ``collect_version``, ``manifest/<case>``, ``script/<file>``, ``param/<name>``.
     """
@@ -293,26 +272,26 @@ class Stamp:
         return sha256_json(dict(self.inputs))
 
     def difference(self, other: Stamp) -> list[str]:
-        """Names of the inputs whose values differ, sorted."""
+        """Return the sorted names of the inputs that differ."""
         names = set(self.inputs) | set(other.inputs)
         return sorted(name for name in names if _canonical(self.inputs, name) != _canonical(other.inputs, name))
 
 
 def _canonical(inputs: Mapping[str, Any], name: str) -> str | None:
-    """One text per value, so that 1, 1.0 and true differ here as they do in the digest; None when absent."""
+    """Serialize an input, so that 1, 1.0 and true differ as they do in the digest."""
     return canonical_json(inputs[name]) if name in inputs else None
 
 
 def canonical_json(value: Any) -> str:
-    """One text per value: sorted keys, no spaces, no NaN."""
+    """Serialize deterministically: sorted keys, no spaces, no NaN."""
     return json.dumps(value, sort_keys=True, separators=(",", ":"), ensure_ascii=False, allow_nan=False)
 
 
 def sha256_json(value: Any) -> str:
-    """sha256 (hex) of :func:`canonical_json`."""
-    return hashlib.sha256(canonical_json(value).encode()).hexdigest()
+    """Return the hex SHA-256 of a value's canonical JSON."""
+    return sha256_text(canonical_json(value))
 
 
 def sha256_text(text: str) -> str:
-    """sha256 (hex) of a text in UTF-8."""
+    """Return the hex SHA-256 of a string encoded as UTF-8."""
     return hashlib.sha256(text.encode()).hexdigest()

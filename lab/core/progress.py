@@ -6,7 +6,7 @@ from contextlib import AbstractContextManager, nullcontext
 
 
 class Display:
-    """Shows nothing; the command line has one that does. Forked processes may use it."""
+    """A display that shows nothing; the CLI subclasses it. Safe to use from forked processes."""
 
     def live(self) -> AbstractContextManager[None]:
         """Show the rows while the block runs."""

@@ -1,4 +1,4 @@
-"""Kubernetes on a node. Each distribution is a file here, of the same name."""
+"""Installs Kubernetes on a node. Each distribution is a module in this package."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ DISTROS = ("upstream", "k3s")
 
 
 def distro(name: str) -> type[Distro]:
-    """What a distribution can do, from its own file, which is imported only when it is asked for."""
-    found: type[Distro] = import_module(f"lab.kubernetes.{name}").DISTRO
-    return found
+    """Import and return the class of a distribution."""
+    cls: type[Distro] = import_module(f"lab.kubernetes.{name}").DISTRO
+    return cls
 
 
 class Kubernetes:
-    """Installs the versions of one run. ``node_scripts`` are the programs that stages run on nodes, by file name."""
+    """Installs the versions of one run. ``node_scripts`` maps the file names of node scripts to their content."""
 
     def __init__(
         self,
@@ -37,7 +37,7 @@ class Kubernetes:
         node_scripts: Mapping[str, str],
         progress: Callable[[str], None],
     ) -> None:
-        # Whoever only reads stored results needs none of the libraries behind it.
+        # Imported lazily: reading stored results does not need its dependencies.
         from lab.kubernetes.releases import Releases
 
         self._cache, self._progress = cache.absolute(), progress
@@ -45,38 +45,35 @@ class Kubernetes:
         self._distros = {name: distro(name)(self.releases, node_scripts) for name in DISTROS}
 
     def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:
-        """Obtain the programs of a cell for nodes of a provider, and refuse gates that the cell does not know.
-
-        What is laid onto the node at boot, path there to file here; for an upgrade that of several cells together.
-        """
+        """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
         if distro(cell.distro).needs_local_node and provider != "local":
-            anywhere = " or ".join(name for name in DISTROS if not distro(name).needs_local_node)
-            raise UsageError(f"{cell.distro} Kubernetes needs a local node; on {provider} take --distro {anywhere}")
+            alternatives = " or ".join(name for name in DISTROS if not distro(name).needs_local_node)
+            raise UsageError(f"{cell.distro} Kubernetes needs a local node; on {provider} use --distro {alternatives}")
         return self._distros[cell.distro].prepare(cell)
 
     def builds(self, cell: Cell) -> list[tuple[str, float]]:
-        """What has to be built here for a cell, as nothing else gives it: (name and source, CPU seconds)."""
+        """Return the builds that a cell requires, as (description, CPU seconds)."""
         products = self._distros[cell.distro].products(cell)
-        return [build for product in products if (build := self.releases.build_of(*product))]
+        return [build for product in products if (build := self.releases.plan_build(*product))]
 
     def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any] = {}) -> Cluster:
-        """Until pods can be created. ``kubelet``: settings of its configuration over the lab's own."""
+        """Install a cell and wait until pods can be created. ``kubelet`` overrides the kubelet configuration."""
         return self._distros[cell.distro].install(node, cell, kubelet)
 
     def prepare_program(self, program: Program) -> Mapping[str, Path]:
-        """An experiment's own program, as :meth:`prepare` gives those of a cell."""
-        from lab.kubernetes.program import ON_NODE, file_of
+        """Build an experiment's program if necessary. Return the local file by its path on the node."""
+        from lab.kubernetes.program import ON_NODE, ensure_executable
 
-        return {ON_NODE: file_of(program, self._cache, self._progress)}
+        return {ON_NODE: ensure_executable(program, self._cache, self._progress)}
 
     def start_program(self, program: Program, cluster: Cluster) -> None:
-        """Start it next to a kubelet, and return once it is ready."""
+        """Start an experiment's program on the node and wait until it is ready."""
         from lab.kubernetes.program import start
 
         start(program, cluster)
 
     def save_logs(self, node: Node, cluster: Cluster | None, folder: Path) -> None:
-        """What helps to explain a failure, as far as it can be had: a file says why when it cannot."""
+        """Save diagnostic logs. If a log cannot be collected, its file contains the error."""
         folder.mkdir(parents=True, exist_ok=True)
         for path in (node.folder / "console.log", *(node.folder / "control-plane").glob("*.log")):
             if path.exists():
@@ -85,13 +82,15 @@ class Kubernetes:
             "journal.log": ("journalctl", "-b", "-n", "20000", "-o", "short-unix", "--no-pager"),
             "cgroups.txt": ("systemd-cgls", "--no-pager", "--full"),
         }
-        asks = {name: partial(node.host.run, Command(argv=argv)) for name, argv in commands.items()}
+        collectors = {name: partial(node.host.run, Command(argv=argv)) for name, argv in commands.items()}
         if cluster is not None:
             for kind in ("pods", "events", "nodes"):
-                asks[f"{kind}.json"] = partial(cluster.kubectl.call, "get", kind, "-A", "-o", "json", timeout_s=20)
-        for name, ask in asks.items():
+                collectors[f"{kind}.json"] = partial(
+                    cluster.kubectl.call, "get", kind, "-A", "-o", "json", timeout_s=20
+                )
+        for name, collect in collectors.items():
             try:
-                text = ask().stdout
+                text = collect().stdout
             except LabError as error:
                 text = f"{error}\n"
             (folder / name).write_text(masked(text))

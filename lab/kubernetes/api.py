@@ -1,4 +1,4 @@
-"""The API server over one kept connection: each start of kubectl costs more than the answer."""
+"""An API server client with a persistent connection, which avoids the startup cost of kubectl."""
 
 from __future__ import annotations
 
@@ -13,29 +13,29 @@ from urllib3.util import Retry
 
 from lab.core.model import CommandError
 
-_PLACES = {
+_PATHS = {
     "Namespace": "api/v1/namespaces",
     "Pod": "api/v1/namespaces/{namespace}/pods",
     "LimitRange": "api/v1/namespaces/{namespace}/limitranges",
     "ResourceQuota": "api/v1/namespaces/{namespace}/resourcequotas",
     "RuntimeClass": "apis/node.k8s.io/v1/runtimeclasses",
 }
-"""Where objects of a kind are; for others kubectl knows the way."""
+"""API paths by kind. Other kinds are left to kubectl."""
 _RESOURCES = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
 _TIMEOUT_S = 60.0
 
 
 class Api:
-    """An API server on this machine, as the administrator whose files are in ``folder``."""
+    """A client for a local API server, using the admin credentials in ``folder``."""
 
     def __init__(self, url: str, folder: Path) -> None:
         self._url = url
         self._session = requests.Session()
-        # A proxy of the environment leads elsewhere.
+        # Ignore proxy environment variables.
         self._session.trust_env = False
         self._session.verify = f"{folder}/ca.crt"
         self._session.cert = (f"{folder}/admin.crt", f"{folder}/admin.key")
-        # A server that is started anew closes the connection; none of these requests does harm a second time.
+        # A server restart closes the connection. These requests are idempotent, so they can be retried.
         self._session.mount("https://", HTTPAdapter(max_retries=Retry(2, allowed_methods={"GET", "PATCH"})))
 
     def __enter__(self) -> Self:
@@ -45,55 +45,55 @@ class Api:
         self._session.close()
 
     def get(self, path: str) -> str:
-        """The answer to GET of a path, as it came; CommandError with the server's words when it refuses."""
-        return self._ask("GET", path)
+        """Return the response body of a GET request, or raise CommandError."""
+        return self._request("GET", path)
 
-    def listed(self, *words: str) -> dict[str, Any] | None:
-        """What ``kubectl get`` gives for these words, as far as they are known here: kinds and -A or -n NAMESPACE."""
-        kinds, where = words[0].split(","), words[1:]
-        is_list = where == ("-A",) or (len(where) == 2 and where[0] == "-n")
+    def list_objects(self, *args: str) -> dict[str, Any] | None:
+        """Emulate ``kubectl get KINDS`` with -A or -n NAMESPACE. Return None for unsupported arguments."""
+        kinds, scope = args[0].split(","), args[1:]
+        is_list = scope == ("-A",) or (len(scope) == 2 and scope[0] == "-n")
         if not is_list or any(kind not in _RESOURCES for kind in kinds):
             return None
         items = []
         for kind in kinds:
-            place = f"namespaces/{where[1]}/" if where[0] == "-n" else ""
+            prefix = f"namespaces/{scope[1]}/" if scope[0] == "-n" else ""
             resource = f"{_RESOURCES[kind].lower()}s"
-            found = json.loads(self.get(f"api/v1/{'' if resource == 'nodes' else place}{resource}"))["items"]
-            items += [{"apiVersion": "v1", "kind": _RESOURCES[kind], **item} for item in found]
+            objects = json.loads(self.get(f"api/v1/{'' if resource == 'nodes' else prefix}{resource}"))["items"]
+            items += [{"apiVersion": "v1", "kind": _RESOURCES[kind], **item} for item in objects]
         return {"items": items}
 
     def apply(self, manifest: str) -> bool:
-        """Server-side apply of every object; False, and nothing done, when it holds a kind that is not known here."""
+        """Apply all objects server-side. If any kind is unsupported, apply nothing and return False."""
         documents = [document for document in yaml.safe_load_all(manifest) if document]
-        if any(document["kind"] not in _PLACES for document in documents):
+        if any(document["kind"] not in _PATHS for document in documents):
             return False
         for document in documents:
             metadata = document["metadata"]
-            place = _PLACES[document["kind"]].format(namespace=metadata.get("namespace", "default"))
-            self._ask(
-                "PATCH", f"{place}/{metadata['name']}?fieldManager=kubectl&force=true&fieldValidation=Strict", document
+            prefix = _PATHS[document["kind"]].format(namespace=metadata.get("namespace", "default"))
+            self._request(
+                "PATCH", f"{prefix}/{metadata['name']}?fieldManager=kubectl&force=true&fieldValidation=Strict", document
             )
         return True
 
-    def _ask(self, method: str, path: str, body: Any = None) -> str:
+    def _request(self, method: str, path: str, body: Any = None) -> str:
         url = f"{self._url}/{path.lstrip('/')}"
-        kind = {"Content-Type": "application/apply-patch+yaml"} if body is not None else {}
+        headers = {"Content-Type": "application/apply-patch+yaml"} if body is not None else {}
         data = None if body is None else json.dumps(body)
         try:
-            answer = self._session.request(method, url, data=data, headers=kind, timeout=_TIMEOUT_S)
+            response = self._session.request(method, url, data=data, headers=headers, timeout=_TIMEOUT_S)
         except requests.RequestException as error:
-            raise CommandError(f"the API server does not answer: {error}") from error
-        if not answer.ok:
-            raise Refused(_message(answer))
-        return answer.text
+            raise CommandError(f"cannot reach the API server: {error}") from error
+        if not response.ok:
+            raise RejectedError(_extract_message(response))
+        return response.text
 
 
-class Refused(CommandError):
-    """The API server answered, and said no; the text is its own."""
+class RejectedError(CommandError):
+    """The API server rejected a request. The message is the server's."""
 
 
-def _message(answer: requests.Response) -> str:
+def _extract_message(response: requests.Response) -> str:
     try:
-        return str(answer.json()["message"])
+        return str(response.json()["message"])
     except (ValueError, LookupError, TypeError):
-        return f"{answer.status_code} {answer.text.strip()[-400:]}"
+        return f"{response.status_code} {response.text.strip()[-400:]}"

@@ -1,4 +1,4 @@
-"""A running Kubernetes of one node, and what every node of the lab is told."""
+"""The interfaces of a distribution and a single-node cluster, and their common kubelet configuration."""
 
 from __future__ import annotations
 
@@ -20,36 +20,35 @@ PROJECT_FOLDER = "/opt/lab"
 EVICTION_THRESHOLD = "2Gi"
 PRESSURE_TRANSITION_S = 30
 KUBELET_URL = "https://127.0.0.1:10250"
-"""On the node, with the reader's credentials."""
+"""Reachable from the node, with the reader credentials."""
 KUBELET_VERBOSITY = 3
-"""The eviction manager's observations, with its own figure of what is available, need this much."""
+"""The lowest level at which the eviction manager logs its observations of available memory."""
 
 KUBELET: Mapping[str, Any] = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
     "kind": "KubeletConfiguration",
     "cgroupDriver": "systemd",
-    # Naming one signal drops the defaults of the others: the disk is not what is measured here.
+    # Setting one eviction signal disables the defaults of the others. Disk pressure is not measured.
     "evictionHard": {"memory.available": EVICTION_THRESHOLD},
     "evictionPressureTransitionPeriod": f"{PRESSURE_TRANSITION_S}s",
     "nodeStatusUpdateFrequency": "5s",
 }
-"""The kubelet's configuration, whatever the distribution."""
+"""The kubelet configuration shared by all distributions."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
-    """A node on which pods can be created.
+    """A running single-node cluster.
 
-    ``kubelet_unit`` is the systemd unit whose journal holds the kubelet's log, ``credentials_folder`` is on the node
-    (ca.crt, reader.crt, reader.key). ``texts`` is what the components said of themselves, stored with every attempt.
-    ``plane_cpu_s`` gives the CPU seconds that each part of a control plane on this machine has used so far.
-
-    ``swap("apiserver" | "kubelet", change, settings)`` starts that side anew while the pods live on, and gives the
-    cluster as it is then. ``change`` is a version or a gate (:meth:`lab.core.model.Cell.with_change`), empty for none;
-    ``settings`` go over those that the kubelet has. "apiserver" is the whole control plane; its data stay.
-
-    ``restart_kubelet(flags)`` restarts the kubelet with extra flags. It does nothing where the kubelet is not a
-    separate process. ``restore_kubelet()`` removes those flags, if there are any.
+    Attributes:
+        kubelet_unit: The systemd unit that has the kubelet's log.
+        credentials_folder: The folder on the node with ca.crt, reader.crt and reader.key.
+        texts: Raw output describing the components, stored with every attempt.
+        swap: Restarts "apiserver" (the control plane except etcd) or "kubelet" while pods keep running. Also takes
+            a version, a feature gate or "", and kubelet configuration overrides. Returns the updated cluster.
+        plane_cpu_s: Returns the CPU seconds used by each local control plane component.
+        restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
+        restore_kubelet: Removes those flags.
     """
 
     node: Node
@@ -66,14 +65,14 @@ class Cluster:
 
 
 class Distro(ABC):
-    """A distribution of Kubernetes. Each is one file, which says with these attributes what it can do."""
+    """A Kubernetes distribution. The class attributes declare its capabilities."""
 
     version_suffix: ClassVar[str] = ""
-    """What its releases add to a version of Kubernetes, without their own number: ``+k3s``."""
+    """The suffix of its versions, without the revision number: ``+k3s``."""
     script_replacements: ClassVar[Mapping[str, tuple[str, ...]]] = {}
-    """Node programs that do the work of those that stages name."""
+    """Node scripts that replace those requested by stages."""
     has_separate_components: ClassVar[bool] = True
-    """API server and kubelet are processes of their own: each can have its own gates and be replaced alone."""
+    """Whether API server and kubelet are separate processes, with their own feature gates and versions."""
     needs_local_node: ClassVar[bool] = False
 
     def __init__(self, releases: Releases, scripts: Mapping[str, str]) -> None:
@@ -82,33 +81,33 @@ class Distro(ABC):
 
     @classmethod
     def is_release(cls, version: str) -> bool:
-        """Whether this version was published, and is no build of somebody's own, whose hash follows the ``+``."""
+        """Report whether a version is a published release. A custom build has its hash after the ``+``."""
         build = version.partition("+")[2]
         return not build or (cls.version_suffix != "" and f"+{build}".startswith(cls.version_suffix))
 
     @classmethod
     def check_gates(cls, cell: Cell) -> None:
-        """UsageError for a gate of one component where both are one process."""
+        """Reject per-component feature gates if the components share a process."""
         for gate in cell.gates:
             if gate.component is not None and not cls.has_separate_components:
                 raise UsageError(
                     f"gate {gate}: {cell.distro} runs API server and kubelet in one process with one set of gates; "
-                    f"leave out @{gate.component}, or take --distro upstream on a local node"
+                    f"omit @{gate.component}, or use --distro upstream on a local node"
                 )
 
     @abstractmethod
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
-        """What a cell is made of, with versions."""
+        """Return the products and versions that a cell needs."""
 
     @abstractmethod
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
-        """Obtain the programs of a cell, and refuse gates that it does not know: see Kubernetes.prepare."""
+        """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
 
     @abstractmethod
     def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
-        """Start it on a node, until pods can be created. ``kubelet``: settings over the lab's own."""
+        """Install a cell and wait until pods can be created. ``kubelet`` overrides the kubelet configuration."""
 
 
-def on_node(scripts: Mapping[str, str]) -> dict[str, tuple[str, int]]:
-    """The node programs, as :func:`lab.nodes.host.put_texts` takes them."""
+def place_scripts(scripts: Mapping[str, str]) -> dict[str, tuple[str, int]]:
+    """Map the node path of each script to its content and mode."""
     return {f"{PROJECT_FOLDER}/node-scripts/{name}": (text, 0o755) for name, text in scripts.items()}

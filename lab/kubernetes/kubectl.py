@@ -1,4 +1,4 @@
-"""Thin typed calls of kubectl, on whatever host the API server can be reached from."""
+"""A kubectl wrapper that runs on any host with access to the API server."""
 
 from __future__ import annotations
 
@@ -17,10 +17,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kubectl:
-    """kubectl with one kubeconfig. ``argv`` is how it is started on ``host`` (``k3s kubectl`` is two words).
-
-    ``api`` answers the frequent questions without a start of kubectl, where this machine reaches the API server itself.
-    """
+    """Runs ``argv`` (such as ``k3s kubectl``) on ``host``. If ``api`` is set, common requests use it instead."""
 
     host: Host
     argv: tuple[str, ...]
@@ -28,40 +25,40 @@ class Kubectl:
     api: Api | None = None
 
     def call(
-        self, *words: str, stdin: str = "", timeout_s: float = 60.0, check: bool = True, repeatable: bool = False
+        self, *args: str, stdin: str = "", timeout_s: float = 60.0, check: bool = True, repeatable: bool = False
     ) -> Completed:
-        """One call with its own deadline; CommandError on failure unless ``check`` is False."""
-        argv = (*self.argv, f"--kubeconfig={self.kubeconfig}", f"--request-timeout={timeout_s:g}s", *words)
+        """Run kubectl. Raise CommandError on failure unless ``check`` is False."""
+        argv = (*self.argv, f"--kubeconfig={self.kubeconfig}", f"--request-timeout={timeout_s:g}s", *args)
         return self.host.run(
             Command(argv=argv, stdin=stdin, timeout_s=timeout_s + 10, check=check, repeatable=repeatable)
         )
 
-    def get(self, *words: str) -> dict[str, Any]:
-        """``kubectl get … -o json`` as a dict; ParseError when the answer is no JSON object."""
-        found = self.api.listed(*words) if self.api else None
-        return as_object(self.get_text(*words)) if found is None else found
+    def get(self, *args: str) -> dict[str, Any]:
+        """Return the parsed output of ``kubectl get … -o json``."""
+        listing = self.api.list_objects(*args) if self.api else None
+        return parse_object(self.get_text(*args)) if listing is None else listing
 
-    def get_text(self, *words: str) -> str:
-        """``kubectl get … -o json`` as it came."""
-        return self.call("get", *words, "-o", "json", repeatable=True).stdout
+    def get_text(self, *args: str) -> str:
+        """Return the raw output of ``kubectl get … -o json``."""
+        return self.call("get", *args, "-o", "json", repeatable=True).stdout
 
     def raw(self, path: str) -> str:
-        """GET of an API path, such as ``/readyz`` or ``/metrics``."""
+        """Get an API path, such as ``/readyz`` or ``/metrics``."""
         return self.api.get(path) if self.api else self.call("get", "--raw", path, repeatable=True).stdout
 
     def apply(self, manifest: str) -> None:
-        """Server-side apply, which is safe to repeat."""
+        """Apply a manifest server-side, which is idempotent."""
         if self.api and self.api.apply(manifest):
             return
         self.call("apply", "--server-side", "--force-conflicts", "-f", "-", stdin=manifest, repeatable=True)
 
     def create(self, manifest: str, *, dry_run: bool = False, check: bool = True) -> Completed:
-        """Create; ``dry_run`` goes through admission on the server and stores nothing, so only that may be repeated."""
-        words = ["create", "-f", "-", *(["--dry-run=server"] if dry_run else []), "-o", "name"]
-        return self.call(*words, stdin=manifest, check=check, repeatable=dry_run)
+        """Create objects. A dry run passes through admission but stores nothing, so only it is retried."""
+        args = ["create", "-f", "-", *(["--dry-run=server"] if dry_run else []), "-o", "name"]
+        return self.call(*args, stdin=manifest, check=check, repeatable=dry_run)
 
     def wait_ready(self, since: str, deadline: Deadline) -> None:
-        """Wait until pods can be created: a node that said so after ``since`` (its own clock), and their accounts."""
+        """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock."""
         self.apply(f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n")
 
         def probe() -> tuple[bool | None, str]:
@@ -88,40 +85,40 @@ class Kubectl:
     def request_deletion(self, namespace: str, names: Sequence[str]) -> None:
         """Delete pods gracefully, so that they stay listed until the kubelet has stopped their containers."""
         pods = [f"pod/{name}" for name in names]
-        words = ("-n", namespace, "--ignore-not-found", "--grace-period=1", "--wait=false")
-        # Those that are gone are passed over, so a second time does no harm.
-        self.call("delete", *pods, *words, repeatable=True)
+        args = ("-n", namespace, "--ignore-not-found", "--grace-period=1", "--wait=false")
+        # --ignore-not-found makes a retry safe.
+        self.call("delete", *pods, *args, repeatable=True)
 
     def wait_deleted(self, namespace: str, names: Sequence[str], deadline: Deadline) -> None:
         """Wait until the API server no longer lists these pods."""
 
-        def gone() -> tuple[bool | None, str]:
-            left = [item["metadata"]["name"] for item in self.get("pods", "-n", namespace)["items"]]
-            still = sorted(set(left) & set(names))
-            return (None if still else True), f"still there: {', '.join(still)}"
+        def probe() -> tuple[bool | None, str]:
+            existing = [item["metadata"]["name"] for item in self.get("pods", "-n", namespace)["items"]]
+            remaining = sorted(set(existing) & set(names))
+            return (None if remaining else True), f"remaining: {', '.join(remaining)}"
 
-        wait_until(f"pods to go: {', '.join(names)}", gone, deadline, interval_s=0.2)
+        wait_until(f"pods to be deleted: {', '.join(names)}", probe, deadline, interval_s=0.2)
 
     def wait_running(self, namespace: str, names: Sequence[str], deadline: Deadline) -> dict[str, Any]:
-        """Wait until every pod runs with all its containers ready; returns the pod list as read."""
+        """Wait until the pods are running with all containers ready, and return the pod list."""
 
         def probe() -> tuple[dict[str, Any] | None, str]:
-            found = self.get("pods", "-n", namespace)
-            pods = {item["metadata"]["name"]: item for item in found["items"]}
+            listing = self.get("pods", "-n", namespace)
+            pods = {item["metadata"]["name"]: item for item in listing["items"]}
             states = {name: pod_state(pods.get(name)) for name in names}
-            dead = {name: state for name, state in states.items() if state.startswith(("Failed", "Succeeded"))}
-            if dead:
-                raise NodeError(f"pods ended instead of running: {dead}")
+            terminated = {name: state for name, state in states.items() if state.startswith(("Failed", "Succeeded"))}
+            if terminated:
+                raise NodeError(f"pods terminated unexpectedly: {terminated}")
             if all(state == "Running" for state in states.values()):
-                return found, ""
-            late = [name for name, state in states.items() if state != "Running"]
-            return None, ", ".join(f"{name} {states[name]}{_no_node(pods.get(name))}" for name in late)
+                return listing, ""
+            pending = [name for name, state in states.items() if state != "Running"]
+            return None, ", ".join(f"{name} {states[name]}{_explain_unschedulable(pods.get(name))}" for name in pending)
 
         return wait_until(f"pods to run: {', '.join(names)}", probe, deadline, interval_s=0.2)
 
 
-def as_object(text: str) -> dict[str, Any]:
-    """JSON text to a dict; ParseError quoting the text otherwise."""
+def parse_object(text: str) -> dict[str, Any]:
+    """Parse a JSON object, or raise ParseError."""
     try:
         value = json.loads(text)
     except ValueError as error:
@@ -131,14 +128,13 @@ def as_object(text: str) -> dict[str, Any]:
     return value
 
 
-def _no_node(pod: dict[str, Any] | None) -> str:
-    """Why the scheduler has found no node for a pod, to follow its state."""
+def _explain_unschedulable(pod: dict[str, Any] | None) -> str:
     conditions = (pod or {}).get("status", {}).get("conditions", [])
     return "".join(f" ({entry['message']})" for entry in conditions if entry.get("reason") == "Unschedulable")
 
 
 def pod_state(pod: dict[str, Any] | None) -> str:
-    """One word or a short reason: ``Running`` only when every container is ready."""
+    """Summarize a pod's status. It is ``Running`` only if every container is ready."""
     if pod is None:
         return "absent"
     status = pod.get("status", {})
@@ -150,6 +146,4 @@ def pod_state(pod: dict[str, Any] | None) -> str:
         return f"Failed ({status.get('reason') or status.get('message') or 'no reason'})"
     states = [entry.get("state", {}) for entry in containers]
     waiting = [state["waiting"].get("reason", "") for state in states if "waiting" in state]
-    if phase == "Running":
-        return f"not ready {' '.join(waiting)}".strip()
-    return f"{phase} {' '.join(waiting)}".strip()
+    return " ".join(["not ready" if phase == "Running" else phase, *waiting]).strip()

@@ -1,8 +1,4 @@
-"""Certificates of one control plane, for as long as its node lives.
-
-Kubernetes goes by common name and organization: ``system:node:NAME`` in ``system:nodes`` is a kubelet, and who is in
-``system:masters`` may do anything.
-"""
+"""Certificates for one control plane."""
 
 from __future__ import annotations
 
@@ -15,52 +11,50 @@ import trustme
 
 from lab.core.model import keep_secret
 
-HOLDERS: Mapping[str, tuple[str, str]] = {
+SUBJECTS: Mapping[str, tuple[str, str]] = {
     "apiserver": ("kube-apiserver", "system:masters"),
     "admin": ("lab-admin", "system:masters"),
     "scheduler": ("system:kube-scheduler", "lab"),
     "controller-manager": ("system:kube-controller-manager", "lab"),
     "kubelet": ("system:node:node", "system:nodes"),
 }
-"""Who has a certificate: common name and organization."""
+"""Common name and organization of each certificate, which Kubernetes uses as user and group."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pki:
-    """PEM texts by file name: ``ca.crt``, ``HOLDER.crt`` and ``HOLDER.key``, ``sa.key`` for the tokens of pods."""
+    """PEM files by name: ``ca.crt``, ``SUBJECT.crt``, ``SUBJECT.key``, and ``sa.key`` for service account tokens."""
 
     texts: Mapping[str, str]
 
     @classmethod
     def make(cls, *addresses: str) -> Pki:
-        """A new authority; every server of it answers on loopback and at ``addresses``."""
+        """Create a CA and certificates that are valid for loopback and ``addresses``."""
         authority = trustme.CA()
         texts = {"ca.crt": authority.cert_pem.bytes().decode()}
-        for holder, (name, group) in HOLDERS.items():
+        for subject, (name, group) in SUBJECTS.items():
             pair = authority.issue_cert("localhost", "127.0.0.1", *addresses, common_name=name, organization_name=group)
-            texts[f"{holder}.crt"] = pair.cert_chain_pems[0].bytes().decode()
-            texts[f"{holder}.key"] = pair.private_key_pem.bytes().decode()
+            texts[f"{subject}.crt"] = pair.cert_chain_pems[0].bytes().decode()
+            texts[f"{subject}.key"] = pair.private_key_pem.bytes().decode()
+            keep_secret(texts[f"{subject}.key"])
         texts["sa.key"] = texts["apiserver.key"]
-        for name, text in texts.items():
-            if name.endswith(".key"):
-                keep_secret(text)
         return cls(texts)
 
-    def kubeconfig(self, url: str, holder: str) -> str:
-        """How a holder reaches the API server; JSON is YAML. A secret."""
+    def kubeconfig(self, url: str, subject: str) -> str:
+        """Return a kubeconfig for a subject. It contains the private key."""
 
-        def text(name: str) -> str:
+        def encode(name: str) -> str:
             return base64.b64encode(self.texts[name].encode()).decode()
 
-        cluster = {"server": url, "certificate-authority-data": text("ca.crt")}
-        user = {"client-certificate-data": text(f"{holder}.crt"), "client-key-data": text(f"{holder}.key")}
+        cluster = {"server": url, "certificate-authority-data": encode("ca.crt")}
+        user = {"client-certificate-data": encode(f"{subject}.crt"), "client-key-data": encode(f"{subject}.key")}
         return json.dumps(
             {
                 "apiVersion": "v1",
                 "kind": "Config",
                 "clusters": [{"name": "lab", "cluster": cluster}],
-                "users": [{"name": holder, "user": user}],
-                "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": holder}}],
+                "users": [{"name": subject, "user": user}],
+                "contexts": [{"name": "lab", "context": {"cluster": "lab", "user": subject}}],
                 "current-context": "lab",
             }
         )

@@ -1,4 +1,4 @@
-"""An experiment's own program on its nodes: built here when it is a Go module, started there before the pods."""
+"""Builds an experiment's program if it is a Go module, and starts it on the node before the pods."""
 
 from __future__ import annotations
 
@@ -19,41 +19,43 @@ UNIT = "lab-program"
 READY_S = 120
 
 
-def file_of(program: Program, cache: Path, progress: Callable[[str], None]) -> Path:
-    """What goes to the nodes. A module is built once for each state of its sources; UsageError when it cannot be."""
+def ensure_executable(program: Program, cache: Path, progress: Callable[[str], None]) -> Path:
+    """Return the executable. A Go module is built and cached by source digest; failure raises UsageError."""
     if not program.is_module:
         return program.path
 
-    def so_far(said: str) -> str:
-        return f"building {program.name}: {said.count(chr(10))} packages so far"
+    def describe_progress(output: str) -> str:
+        return f"building {program.name}: {output.count(chr(10))} packages so far"
 
     target = cache / "programs" / f"{program.path.name}-{program.digest()[:12]}"
     target.parent.mkdir(parents=True, exist_ok=True)
     with FileLock(f"{target}.lock"):
         if not target.exists():
-            go, new = build.find_go(cache, progress), target.with_suffix(".new")
-            progress(f"building {program.name} (once; the first time it takes some minutes)")
-            # The module stays as it is: its files are part of the stamp.
+            go, partial = build.find_go(cache, progress), target.with_suffix(".new")
+            progress(f"building {program.name} (the first build takes a few minutes)")
+            # The build must not modify the module: its files are part of the stamp.
             flags = ["-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", build.NO_DEBUGGING]
             try:
-                build.run([go, "build", "-v", *flags, "-o", str(new), "."], program.path, progress, so_far)
+                build.run(
+                    [go, "build", "-v", *flags, "-o", str(partial), "."], program.path, progress, describe_progress
+                )
             except NodeError as error:
                 raise UsageError(f"[node] program {program.path}: {error}") from error
-            new.rename(target)
+            partial.rename(target)
     return target
 
 
 def start(program: Program, cluster: Cluster) -> None:
-    """Start it, and wait until it says that it is ready; NodeError with its last words when it ends or never does."""
-    settings = {"KUBECONFIG": f"{cluster.credentials_folder}/kubelet.kubeconfig", "NODE_NAME": NODE}
+    """Start the program and wait for its readiness notification. On failure, raise NodeError with the log tail."""
+    env = {"KUBECONFIG": f"{cluster.credentials_folder}/kubelet.kubeconfig", "NODE_NAME": NODE}
     host = cluster.node.host
     argv = (
         "systemd-run", "--quiet", f"--unit={UNIT}", "--service-type=notify",
-        # A shell script says it through another program, systemd-notify.
+        # A shell script notifies from a child process, systemd-notify.
         "--property=NotifyAccess=all", f"--property=TimeoutStartSec={READY_S}",
-        *(f"--setenv={name}={value}" for name, value in settings.items()), ON_NODE,
+        *(f"--setenv={name}={value}" for name, value in env.items()), ON_NODE,
     )  # fmt: skip
     if host.run(Command(argv=argv, timeout_s=READY_S + 60, check=False)).exit_status != 0:
         journal = ("journalctl", "-u", UNIT, "-n", "20", "-o", "cat", "--no-pager")
-        said = host.run(Command(argv=journal, repeatable=True)).stdout.strip()
-        raise NodeError(f"{program.name} did not get ready on {host.name}; its last words:\n{said}")
+        output = host.run(Command(argv=journal, repeatable=True)).stdout.strip()
+        raise NodeError(f"{program.name} did not become ready on {host.name}; log tail:\n{output}")

@@ -1,4 +1,4 @@
-"""What really runs on a node: nothing that was sent is taken for granted."""
+"""Reads the effective configuration back from a node and verifies it."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from typing import TYPE_CHECKING, Any
 
 from lab.core.model import GATED, Cell, Environment, NodeError
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.kubectl import Kubectl, as_object
+from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.node_facts import NodeFacts, parse_node_facts
-from lab.kubernetes.settings import check_gates_took, check_taken, gate_lines
+from lab.kubernetes.settings import check_config_applied, check_gates_applied, filter_gate_metrics
 from lab.nodes.contract import Node
 from lab.nodes.host import Command
 
 if TYPE_CHECKING:
-    from lab.kubernetes.releases import Programs
+    from lab.kubernetes.releases import Binaries
 
 
-def ask_node(node: Node, script: str) -> NodeFacts:
-    """What a node is, by a node program that says it."""
+def collect_facts(node: Node, script: str) -> NodeFacts:
+    """Run a facts script on the node and parse its output."""
     command = Command(argv=("sh", f"{PROJECT_FOLDER}/node-scripts/{script}"), timeout_s=120, repeatable=True)
     return parse_node_facts(node.host.run(command).stdout)
 
@@ -28,17 +28,16 @@ def read_back(
     node: Node,
     kubectl: Kubectl,
     cells: Mapping[str, Cell],
-    told: Mapping[str, Any],
+    config: Mapping[str, Any],
     *,
     facts: NodeFacts,
     credentials: str,
     control_plane: str,
-    programs: Programs,
+    binaries: Binaries,
 ) -> tuple[Environment, dict[str, str]]:
-    """Environment and texts of a :class:`lab.kubernetes.contract.Cluster`.
+    """Return a cluster's environment and the raw output that describes it.
 
-    NodeError when API server or kubelet are not of the version, the gates or the settings that they were told:
-    ``cells`` by component, ``told`` is the kubelet's configuration, ``programs`` has the kubelet.
+    Raise NodeError if it differs from ``cells`` (by component), the kubelet's ``config`` or ``binaries``.
     """
     argv = (
         "curl", "--silent", "--show-error", "--fail", "--write-out", "\\n", "--cacert", f"{credentials}/ca.crt",
@@ -48,19 +47,19 @@ def read_back(
     configz, _, kubelet_metrics = node.host.run(Command(argv=argv, repeatable=True)).stdout.partition("\n")
     metrics = {"apiserver": kubectl.raw("/metrics"), "kubelet": kubelet_metrics}
     version = kubectl.raw("/version")
-    for component, found in (("apiserver", as_object(version)["gitVersion"]), ("kubelet", facts.kubelet)):
-        # What follows the + is a build's own.
-        if found.partition("+")[0] != cells[component].version.partition("+")[0]:
-            raise NodeError(f"the {component} says that it is {found}, asked for was {cells[component].version}")
-        check_gates_took(cells[component], component, metrics[component])
-    if facts.kubelet_sha256 not in programs.sha256.values():
-        raise NodeError(f"{programs.folder} holds another kubelet than the node: was it built anew meanwhile?")
-    check_taken(node.id, told, configz)
+    for component, actual in (("apiserver", parse_object(version)["gitVersion"]), ("kubelet", facts.kubelet)):
+        # Ignore build metadata.
+        if actual.partition("+")[0] != cells[component].version.partition("+")[0]:
+            raise NodeError(f"the {component} reports version {actual}, expected {cells[component].version}")
+        check_gates_applied(cells[component], component, metrics[component])
+    if facts.kubelet_sha256 not in binaries.sha256.values():
+        raise NodeError(f"the kubelet in {binaries.folder} differs from the node's; was it rebuilt during the run?")
+    check_config_applied(node.id, config, configz)
     must_agree = {
         "provider": node.provider,
         "engine": node.facts.get("engine", "none"),
         "cgroup_mode": facts.cgroup_mode,
-        "cgroup_driver": str(as_object(configz)["kubeletconfig"].get("cgroupDriver", "not reported")),
+        "cgroup_driver": str(parse_object(configz)["kubeletconfig"].get("cgroupDriver", "not reported")),
         "vcpus": str(facts.cpus),
         "memory_class": f"{node.facts.get('memory_mib', str(facts.memory_kib // 1024))} MiB",
         "control_plane": control_plane,
@@ -74,13 +73,13 @@ def read_back(
         "image": node.facts.get("image", ""),
         "kubelet": facts.kubelet,
         "kubelet_sha256": facts.kubelet_sha256,
-        "artifact_origin": programs.origin,
+        "artifact_origin": binaries.origin,
     }
     texts = {
         "node-facts.txt": facts.text,
         "configz.json": f"{configz}\n",
         "apiserver-version.json": f"{version}\n",
-        "binaries.json": json.dumps(programs.sha256, indent=1) + "\n",
-        **{f"gates-{component}.txt": gate_lines(metrics[component], cells[component]) for component in GATED},
+        "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
+        **{f"gates-{component}.txt": filter_gate_metrics(metrics[component], cells[component]) for component in GATED},
     }
     return Environment(must_agree=must_agree, shown={name: value for name, value in shown.items() if value}), texts

@@ -1,6 +1,6 @@
-"""Upstream Kubernetes for local nodes: the kubelet in the node, everything else on this machine's loopback.
+"""Upstream Kubernetes for local nodes.
 
-There it costs the node nothing. All of it ends with the node, whose mark its processes carry.
+The control plane runs on this machine's loopback, so that it uses none of the node's resources. It stops with the node.
 """
 
 from __future__ import annotations
@@ -18,12 +18,12 @@ import requests
 
 from lab.core.model import GATED, Cell, NodeError
 from lab.kubernetes.api import Api
-from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, on_node
+from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.pki import Pki
-from lab.kubernetes.readback import ask_node, read_back
-from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Product, Programs, Releases
-from lab.kubernetes.settings import check_known, gates_flag, gates_of, kubelet_config
+from lab.kubernetes.readback import collect_facts, read_back
+from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
+from lab.kubernetes.settings import build_kubelet_config, check_gates_exist, format_gate_flags, gates_of
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, LocalHost, free_ports, put_texts, wait_until
 from lab.nodes.local import processes
@@ -72,31 +72,33 @@ class Upstream(Distro):
 
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        programs = self._releases.get(KUBERNETES, cell.version)
+        binaries = self._releases.get(KUBERNETES, cell.version)
         self._releases.get(ETCD, KNOWN["etcd"])
-        for component, program in (("apiserver", "kube-apiserver"), ("kubelet", "kubelet")):
+        for component, binary in (("apiserver", "kube-apiserver"), ("kubelet", "kubelet")):
             if gates_of(cell, component):
-                check_known(cell, component, LocalHost().run(Command(argv=(str(programs[program]), "--help"))).stdout)
-        return {kubelet_on_node(cell): programs["kubelet"].resolve()}
+                check_gates_exist(
+                    cell, component, LocalHost().run(Command(argv=(str(binaries[binary]), "--help"))).stdout
+                )
+        return {locate_kubelet(cell): binaries["kubelet"].resolve()}
 
     def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        running = Running(node, self._releases, cell, kubelet)
-        running.start_store()
-        running.start_plane()
-        # The API server takes its seconds, in which the node gets on.
-        running.start_kubelet({**on_node(self._scripts), **running.node_texts()})
-        running.finish_plane()
-        return running.cluster()
+        installation = Running(node, self._releases, cell, kubelet)
+        installation.start_store()
+        installation.start_plane()
+        # Set up the node while the API server starts.
+        installation.start_kubelet({**place_scripts(self._scripts), **installation.render_node_files()})
+        installation.finish_plane()
+        return installation.cluster()
 
 
-def kubelet_on_node(cell: Cell) -> str:
-    """Where a version's kubelet is on a node; an upgrade needs several."""
+def locate_kubelet(cell: Cell) -> str:
+    """Return the kubelet's path on the node. It includes the version because an upgrade needs several."""
     return f"{PROJECT_FOLDER}/kubelets/{cell.version}"
 
 
 class Running:
-    """One control plane with its node, for ``cell``. ``cells`` says what API server and kubelet are by now."""
+    """A control plane and its node. ``cells`` tracks the current configuration of API server and kubelet."""
 
     def __init__(self, node: Node, releases: Releases, cell: Cell, kubelet: Mapping[str, Any]) -> None:
         self.node = node
@@ -104,7 +106,7 @@ class Running:
         self.cells = dict.fromkeys(GATED, cell)
         self._releases = releases
         self._settings = kubelet
-        self._parts: dict[str, subprocess.Popen[bytes]] = {}
+        self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._folder = node.folder / "control-plane"
         self._folder.mkdir(mode=0o700)
         self._since = ""
@@ -112,18 +114,14 @@ class Running:
         assert node.controller_address is not None
         self._keys = Pki.make(node.controller_address)
         (self._port,) = free_ports(1)
-        texts = {
-            **self._keys.texts,
-            **{
-                f"{holder}.kubeconfig": self._keys.kubeconfig(f"https://127.0.0.1:{self._port}", holder)
-                for holder in ("admin", "scheduler", "controller-manager")
-            },
-        }
+        texts = dict(self._keys.texts)
+        for subject in ("admin", "scheduler", "controller-manager"):
+            texts[f"{subject}.kubeconfig"] = self._keys.kubeconfig(f"https://127.0.0.1:{self._port}", subject)
         for name, text in texts.items():
             (self._folder / name).write_text(text)
 
-    def node_texts(self) -> dict[str, tuple[str, int]]:
-        """Settings and credentials of the node: path to (text, mode)."""
+    def render_node_files(self) -> dict[str, tuple[str, int]]:
+        """Return the node's configuration files and credentials, as (content, mode) by path."""
         keys = self._keys
         config = keys.kubeconfig(f"https://{self.node.controller_address}:{self._port}", "kubelet")
         return {
@@ -136,75 +134,75 @@ class Running:
         }
 
     def start_store(self) -> None:
-        """Start etcd, on a socket in the node's folder, where the processes of a node work."""
+        """Start etcd on a Unix socket in the node's folder, the working directory of all its processes."""
         self._start(
             "etcd", self._releases.get(ETCD, KNOWN["etcd"])["etcd"], "--name=lab", f"--data-dir={self._folder}/etcd",
-            # The data live as long as the node; waiting for the disk would only slow the API server down.
+            # The data is deleted with the node, so fsync would only slow down the API server.
             "--unsafe-no-fsync", "--log-level=error", "--listen-client-urls=unix://etcd:0",
             "--listen-peer-urls=unix://peer:0", "--advertise-client-urls=http://localhost:1",
             "--initial-advertise-peer-urls=http://localhost:2", "--initial-cluster=lab=http://localhost:2",
         )  # fmt: skip
 
     def start_plane(self) -> None:
-        """Start the API server, in place of the control plane that runs."""
-        for name in [name for name in self._parts if name != "etcd"]:
-            part = self._parts.pop(name)
-            part.kill()
-            part.wait()
-        here = self._folder
+        """Stop the control plane, except etcd, and start the API server."""
+        for name in [name for name in self._processes if name != "etcd"]:
+            process = self._processes.pop(name)
+            process.kill()
+            process.wait()
+        folder = self._folder
         self._start(
-            "apiserver", self._programs["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={self._port}",
-            "--etcd-servers=unix://etcd:0", f"--client-ca-file={here}/ca.crt",
-            f"--tls-cert-file={here}/apiserver.crt", f"--tls-private-key-file={here}/apiserver.key",
-            f"--kubelet-client-certificate={here}/admin.crt", f"--kubelet-client-key={here}/admin.key",
-            f"--service-account-key-file={here}/sa.key", f"--service-account-signing-key-file={here}/sa.key",
+            "apiserver", self._binaries["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={self._port}",
+            "--etcd-servers=unix://etcd:0", f"--client-ca-file={folder}/ca.crt",
+            f"--tls-cert-file={folder}/apiserver.crt", f"--tls-private-key-file={folder}/apiserver.key",
+            f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
+            f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
             "--anonymous-auth=false", "--authorization-mode=AlwaysAllow", "--profiling=false",
-            *gates_flag(self.cells["apiserver"], "apiserver"),
+            *format_gate_flags(self.cells["apiserver"], "apiserver"),
         )  # fmt: skip
 
     def finish_plane(self) -> None:
-        """Wait for the API server, and start what gives up without it."""
-        here = self._folder
+        """Wait for the API server, then start the components that would exit without it."""
+        folder = self._folder
 
         def probe() -> tuple[bool | None, str]:
             self.check_alive()
             try:
-                answer = requests.get(
+                response = requests.get(
                     f"https://127.0.0.1:{self._port}/readyz",
-                    verify=f"{here}/ca.crt",
-                    cert=(f"{here}/admin.crt", f"{here}/admin.key"),
+                    verify=f"{folder}/ca.crt",
+                    cert=(f"{folder}/admin.crt", f"{folder}/admin.key"),
                     timeout=5,
                 )
             except requests.RequestException as error:
                 return None, str(error)
-            return (True if answer.ok else None), answer.text
+            return (True if response.ok else None), response.text
 
         wait_until("the API server", probe, Deadline.after(START_S), interval_s=0.1)
         self._start(
-            "scheduler", self._programs["kube-scheduler"], f"--kubeconfig={here}/scheduler.kubeconfig",
+            "scheduler", self._binaries["kube-scheduler"], f"--kubeconfig={folder}/scheduler.kubeconfig",
             "--leader-elect=false", "--secure-port=0",
         )  # fmt: skip
         self._start(
-            "controller-manager", self._programs["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
-            f"--kubeconfig={here}/controller-manager.kubeconfig", f"--controllers={','.join(CONTROLLERS)}",
-            f"--root-ca-file={here}/ca.crt", f"--service-account-private-key-file={here}/sa.key",
+            "controller-manager", self._binaries["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
+            f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(CONTROLLERS)}",
+            f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
         )  # fmt: skip
 
     @property
-    def _programs(self) -> Programs:
+    def _binaries(self) -> Binaries:
         return self._releases.get(KUBERNETES, self.cells["apiserver"].version)
 
-    def _start(self, name: str, program: Path, *words: str) -> None:
+    def _start(self, name: str, binary: Path, *args: str) -> None:
         log = self._folder / f"{name}.log"
-        # Memory for CPU time, a fifth of a start: these live for minutes.
+        # These processes are short-lived: trading memory for CPU time saves a fifth of the startup cost.
         env = {"GOGC": "400"}
-        self._parts[name] = processes.start([str(program), *words], folder=self.node.folder, log=log, env=env)
+        self._processes[name] = processes.start([str(binary), *args], folder=self.node.folder, log=log, env=env)
 
     def start_kubelet(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
-        """Start the kubelet, in place of the one that runs. ``texts``: other files that the node needs for it."""
-        put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._config()), 0o600)})
-        argv = ("sh", f"{PROJECT_FOLDER}/node-scripts/kubelet_start.sh", kubelet_on_node(self.cells["kubelet"]))
+        """Write the kubelet configuration and the files in ``texts``, then start or restart the kubelet."""
+        put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._build_config()), 0o600)})
+        argv = ("sh", f"{PROJECT_FOLDER}/node-scripts/kubelet_start.sh", locate_kubelet(self.cells["kubelet"]))
         self._since = self.node.host.run(Command(argv=(*argv, *self._kubelet_flags), timeout_s=START_S)).stdout.strip()
 
     def restart_kubelet(self, kubectl: Kubectl, flags: Sequence[str]) -> None:
@@ -213,8 +211,8 @@ class Running:
         self.start_kubelet()
         kubectl.wait_ready(self._since, Deadline.after(START_S))
 
-    def _config(self) -> dict[str, Any]:
-        return kubelet_config(self.cells["kubelet"], KUBELET, self._settings)
+    def _build_config(self) -> dict[str, Any]:
+        return build_kubelet_config(self.cells["kubelet"], KUBELET, self._settings)
 
     def swap(self, component: str, change: str, kubelet: Mapping[str, Any]) -> Cluster:
         """See :class:`lab.kubernetes.contract.Cluster`."""
@@ -224,35 +222,35 @@ class Running:
             self.finish_plane()
         else:
             self._settings = {**self._settings, **kubelet}
-            program = self._releases.get(KUBERNETES, cell.version)["kubelet"].resolve()
-            self.node.host.put({kubelet_on_node(cell): program}, mode=0o755)
+            binary = self._releases.get(KUBERNETES, cell.version)["kubelet"].resolve()
+            self.node.host.put({locate_kubelet(cell): binary}, mode=0o755)
             self.start_kubelet()
         return self.cluster()
 
     def cluster(self) -> Cluster:
-        """What runs now, as soon as pods can be created."""
-        programs = self._programs
+        """Wait until pods can be created and return the cluster."""
+        binaries = self._binaries
         kubectl = Kubectl(
             host=LocalHost(),
-            argv=(str(programs["kubectl"]), f"--cache-dir={self._folder}/cache"),
+            argv=(str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache"),
             kubeconfig=f"{self._folder}/admin.kubeconfig",
             api=Api(f"https://127.0.0.1:{self._port}", self._folder),
         )
         with ThreadPoolExecutor() as pool:
-            # The node has time for its two seconds of facts while it is waited for.
-            asked = pool.submit(ask_node, self.node, "node_facts.sh")
+            # Collecting facts takes two seconds, so overlap it with the wait.
+            future = pool.submit(collect_facts, self.node, "node_facts.sh")
             kubectl.wait_ready(self._since, Deadline.after(START_S))
-            facts = asked.result()
+            facts = future.result()
         kubelet = self._releases.get(KUBERNETES, self.cells["kubelet"].version)
         environment, texts = read_back(
             self.node,
             kubectl,
             self.cells,
-            self._config(),
+            self._build_config(),
             facts=facts,
             credentials=CREDENTIALS,
             control_plane="controller",
-            programs=replace(programs, sha256={**programs.sha256, "kubelet": kubelet.sha256["kubelet"]}),
+            binaries=replace(binaries, sha256={**binaries.sha256, "kubelet": kubelet.sha256["kubelet"]}),
         )
         return Cluster(
             node=self.node,
@@ -269,17 +267,17 @@ class Running:
         )
 
     def check_alive(self) -> None:
-        """NodeError with the log's end when a part of the control plane has ended."""
-        for name, part in self._parts.items():
-            if part.poll() is not None:
+        """Raise NodeError with the log tail if a control plane component has exited."""
+        for name, process in self._processes.items():
+            if process.poll() is not None:
                 text = (self._folder / f"{name}.log").read_text(errors="replace")
-                raise NodeError(f"{name} has ended; its last lines:\n{text[-1500:]}")
+                raise NodeError(f"{name} exited; log tail:\n{text[-1500:]}")
 
     def cpu_s(self) -> dict[str, float]:
-        """CPU seconds (user and system) used so far by each part, from /proc/PID/stat."""
+        """Return the user and system CPU seconds used by each component."""
         used = {}
-        for name, part in self._parts.items():
-            fields = Path(f"/proc/{part.pid}/stat").read_text().rpartition(")")[2].split()
+        for name, process in self._processes.items():
+            fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
             used[name] = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
         return used
 

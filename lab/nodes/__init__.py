@@ -1,4 +1,4 @@
-"""Machines to run on, gone afterwards. A provider is one file; this is the list of them."""
+"""The registry of providers, which create and delete nodes."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ PROVIDERS = {
     "digitalocean": "lab.nodes.digitalocean.provider",
     "local": "lab.nodes.local.provider",
 }
-"""Name to module. When nobody names a provider, the first that is asked for is taken."""
+"""Provider modules by name, in order of precedence when `--provider` is not set."""
 
 
 def provider_named(name: str) -> type[Provider]:
-    """The provider of that name, as its module gives it."""
-    found: type[Provider] = import_module(PROVIDERS[name]).PROVIDER
-    return found
+    """Import and return the class of a provider."""
+    cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER
+    return cls

@@ -1,4 +1,4 @@
-"""What every provider does: lend a node for the length of a block, and remove what earlier runs left."""
+"""The provider interface: provision, list and delete nodes."""
 
 from __future__ import annotations
 
@@ -15,10 +15,9 @@ from lab.nodes.ssh import SshHost
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeOptions:
-    """What kind of node the experiment wants.
+    """The node size that an experiment requires.
 
-    A provider adds its own settings in a subclass. A field of the form ``name: Annotated[type, "help"] = default`` is a
-    flag of `lab run`.
+    Providers add options in a subclass. A field ``name: Annotated[type, "help"] = default`` becomes a `lab run` flag.
     """
 
     vcpus: int = 2
@@ -29,11 +28,11 @@ class NodeOptions:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
-    """A machine that answers over SSH; one that still boots lets the first command wait.
+    """A machine reachable over SSH. If it is still booting, the first command blocks.
 
-    ``folder`` holds what this machine keeps about it, and is gone with it. ``facts`` are engine (kvm, user-mode, or
-    what systemd-detect-virt says), vcpus, memory_mib and image. ``controller_address`` is where the node reaches this
-    machine's loopback, ``cpu_s`` the CPU seconds of this machine that it has used; both are None for a node elsewhere.
+    ``folder`` holds its local state. ``facts`` has engine (kvm, user-mode or the output of systemd-detect-virt), vcpus,
+    memory_mib and image. A local node reaches this machine's loopback at ``controller_address``, and ``cpu_s`` returns
+    the host CPU seconds it has used. Both are None for remote nodes.
     """
 
     id: str
@@ -47,7 +46,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRecord:
-    """One node in a list. ``state`` is for people; ``is_left_over``: nobody uses it, and its time is over."""
+    """An entry of `lab nodes`. ``state`` is for display; ``is_left_over`` means that `lab gc` deletes the node."""
 
     id: str
     provider: str
@@ -56,21 +55,20 @@ class NodeRecord:
 
 
 class Provider(ABC):
-    """Makes and removes nodes. Each is one file, named in :data:`lab.nodes.PROVIDERS`."""
+    """Creates and deletes nodes. Register subclasses in :data:`lab.nodes.PROVIDERS`."""
 
     name: ClassVar[str]
     options: ClassVar[type[NodeOptions]] = NodeOptions
     needs: ClassVar[str] = ""
-    """An option without which there is no node; when it is given, it chooses this provider."""
+    """The name of a required option. Setting it selects this provider."""
     is_local: ClassVar[bool] = False
-    """Nodes run on this machine: a control plane can run next to them, and they share its CPUs."""
+    """Whether nodes run on this machine, where they share its CPUs and can use a local control plane."""
     several: ClassVar[bool] = True
-    """Whether several nodes can run at the same time."""
+    """Whether nodes can run in parallel."""
 
     def __init__(
         self, cache: Path, artifacts: Path | None, options: NodeOptions, progress: Callable[[str], None]
     ) -> None:
-        """``artifacts`` is a folder with programs that need not be downloaded or built."""
         self._cache = cache.absolute()
         self._artifacts = artifacts
         self._options = options
@@ -78,51 +76,51 @@ class Provider(ABC):
 
     @classmethod
     def is_default(cls) -> bool:
-        """Whether the environment chooses this provider when the command line does not."""
+        """Report whether the environment selects this provider when no flag does."""
         return False
 
     @abstractmethod
     def check(self) -> None:
-        """UsageError or NodeError says what is missing and what to do, before anything is downloaded or paid."""
+        """Check prerequisites before any download or cost. Raise UsageError or NodeError with a fix."""
 
     def doctor(self) -> list[tuple[str, str, str]]:
-        """Whether nodes can be made, for `lab doctor`: (what, its state, what to do about it or nothing)."""
+        """Return the checks of `lab doctor` as (name, state, fix). The fix is empty if the check passed."""
         return []
 
     def builds(self) -> list[tuple[str, float]]:
-        """What has to be built here before the first node: (name and source, CPU seconds)."""
+        """Return the builds required before the first node, as (description, CPU seconds)."""
         return []
 
     def prepare(self) -> None:
-        """Download and build what nodes boot from, so that :meth:`node` only boots."""
+        """Download or build the image and kernel, so that :meth:`node` only has to boot."""
         return
 
     def engine(self) -> str | None:
-        """What the next node will run on, as its facts call it; None when only the node knows."""
+        """Return the virtualization engine of the next node, or None if it is unknown before boot."""
         return None
 
     def hourly_price(self) -> Decimal:
-        """US dollars for one node and hour; 0 where nothing is charged."""
+        """Return the price of a node in US dollars per hour."""
         return Decimal(0)
 
     @abstractmethod
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> AbstractContextManager[Node]:
-        """A node with ``files`` (target path to local program) on it.
+        """Provision a node with ``files``, which maps paths on the node to local executables.
 
-        It is gone on every way out of the block, unless ``keep()`` then says that it stays until ``expires_s`` (Unix
-        time). LeftBehind names what would not go.
+        On exit the node is deleted, or kept until the Unix time ``expires_s`` if ``keep()`` is true.
+        Raise LeftBehind if deletion fails.
         """
 
     @abstractmethod
-    def records(self) -> list[NodeRecord]:
-        """Every node of this provider, whoever made it."""
+    def list_nodes(self) -> list[NodeRecord]:
+        """List the nodes of this provider, including those of other runs."""
 
     @abstractmethod
     def ssh_argv(self, node_id: str) -> list[str]:
-        """OpenSSH's command line to a node; UsageError names those that there are."""
+        """Return the ssh command line for a node. Raise UsageError if the node is not found."""
 
     @abstractmethod
-    def down(self, node_id: str) -> None:
-        """Remove a node, also one in use; UsageError names those that there are."""
+    def delete_node(self, node_id: str) -> None:
+        """Delete a node, even if it is in use. Raise UsageError if the node is not found."""

@@ -1,7 +1,6 @@
-"""What this machine keeps about a node: a folder that is locked by the process that uses the node.
+"""Local node state: one folder per node, locked by the process that uses it.
 
-The kernel frees the lock with the process, however that ends; so a folder whose lock is free is nobody's, and goes
-with `lab gc` unless it was kept and its time is not over.
+The kernel releases the lock when the process dies. `lab gc` deletes unlocked nodes unless they are kept and unexpired.
 """
 
 from __future__ import annotations
@@ -16,24 +15,43 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import asdict
 from pathlib import Path
+from typing import ClassVar
 
 from lab.core.model import UsageError
-from lab.nodes.contract import NodeRecord
+from lab.nodes.contract import NodeRecord, Provider
 from lab.nodes.ssh import Address
 
 KEPT, ADDRESS = "kept-until", "address.json"
 LEFT_OVER = "left over (lab gc removes it)"
 
 
-def new_id(name: str) -> str:
-    """``name`` in the letters that host names and tags allow, with an ending that nobody else has."""
+class FolderProvider(Provider):
+    """A provider that stores the state of its nodes in ``subfolder`` of the cache."""
+
+    subfolder: ClassVar[str]
+
+    @property
+    def _folders(self) -> Path:
+        return self._cache / self.subfolder
+
+    def list_nodes(self) -> list[NodeRecord]:
+        """List the nodes created from this machine."""
+        return [_describe(folder, self.name) for folder in _list_folders(self._folders)]
+
+    def ssh_argv(self, node_id: str) -> list[str]:
+        """Return the ssh command line for a node created from this machine."""
+        return load_address(find(self._folders, node_id)).argv()
+
+
+def generate_id(name: str) -> str:
+    """Return ``name`` with a random suffix, using only characters valid in host names and tags."""
     slug = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:48].rstrip("-")
     return f"{slug}-{secrets.token_hex(3)}"
 
 
 @contextmanager
-def claimed(parent: Path, node_id: str) -> Iterator[Path]:
-    """A new folder for a node, locked until the block ends."""
+def create_locked(parent: Path, node_id: str) -> Iterator[Path]:
+    """Create a node's folder and lock it until the block exits."""
     folder = parent / node_id
     folder.mkdir(mode=0o700, parents=True)
     descriptor = os.open(folder, os.O_RDONLY)
@@ -45,12 +63,12 @@ def claimed(parent: Path, node_id: str) -> Iterator[Path]:
 
 
 def keep(folder: Path, until_s: float) -> None:
-    """Let `lab gc` leave the node alone until then (Unix time)."""
+    """Protect the node from `lab gc` until the given Unix time."""
     (folder / KEPT).write_text(str(until_s))
 
 
 def is_in_use(folder: Path) -> bool:
-    """Whether a living process holds the folder."""
+    """Report whether a process holds the folder's lock."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
@@ -61,45 +79,34 @@ def is_in_use(folder: Path) -> bool:
     return False
 
 
-def kept_until(folder: Path) -> float:
-    """Unix time; 0 for a node that was not kept."""
-    file = folder / KEPT
-    return float(file.read_text()) if file.exists() else 0.0
-
-
 def save_address(folder: Path, address: Address) -> None:
-    """Write down how to reach the node, for `lab ssh`."""
+    """Save the node's SSH address for `lab ssh`."""
     (folder / ADDRESS).write_text(json.dumps(asdict(address), default=str))
 
 
-def address_of(folder: Path) -> Address:
-    """How to reach the node; UsageError while it is still being made."""
+def load_address(folder: Path) -> Address:
+    """Load the node's SSH address. Raise UsageError if the node is still being created."""
     if not (folder / ADDRESS).exists():
-        raise UsageError(f"node {folder.name} does not answer yet")
+        raise UsageError(f"node {folder.name} is not reachable yet")
     data = json.loads((folder / ADDRESS).read_text())
     paths = {name: data[name] and Path(data[name]) for name in ("identity", "known_hosts")}
     return Address(**{**data, **paths})
 
 
 def find(parent: Path, node_id: str) -> Path:
-    """One folder; UsageError names those that there are."""
-    known = {folder.name: folder for folder in _all(parent)}
+    """Return a node's folder, or raise UsageError."""
+    known = {folder.name: folder for folder in _list_folders(parent)}
     if node_id not in known:
-        raise UsageError(f"no node {node_id!r}; there are: {', '.join(known) or 'none'} (see `lab nodes`)")
+        raise UsageError(f"node {node_id!r} not found; known nodes: {', '.join(known) or 'none'} (see `lab nodes`)")
     return known[node_id]
 
 
-def records(parent: Path, provider: str) -> list[NodeRecord]:
-    """The folders as entries of a list."""
-    return [_record(folder, provider) for folder in _all(parent)]
-
-
-def _record(folder: Path, provider: str) -> NodeRecord:
-    left_s = kept_until(folder) - time.time()
-    is_left_over = left_s <= 0 and not is_in_use(folder)
-    state = LEFT_OVER if is_left_over else f"kept for {left_s / 3600:.1f} h more" if left_s > 0 else "in use"
+def _describe(folder: Path, provider: str) -> NodeRecord:
+    remaining_s = float((folder / KEPT).read_text()) - time.time() if (folder / KEPT).exists() else 0.0
+    is_left_over = remaining_s <= 0 and not is_in_use(folder)
+    state = LEFT_OVER if is_left_over else f"kept for {remaining_s / 3600:.1f} h more" if remaining_s > 0 else "in use"
     return NodeRecord(id=folder.name, provider=provider, state=state, is_left_over=is_left_over)
 
 
-def _all(parent: Path) -> list[Path]:
+def _list_folders(parent: Path) -> list[Path]:
     return sorted(parent.iterdir()) if parent.is_dir() else []

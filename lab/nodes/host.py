@@ -1,8 +1,4 @@
-"""A machine that runs commands, and waiting with a deadline.
-
-``Host`` is the protocol that the SSH layer, the controller itself and the fakes of the tests fulfil. A command is an
-argv list, never a shell string; its deadline covers the whole call.
-"""
+"""Command execution on a host, and polling with a deadline."""
 
 from __future__ import annotations
 
@@ -26,7 +22,7 @@ from typing import IO, Protocol, TypeVar
 from lab.core.model import CommandError, NodeError, WaitTimeout
 
 NOT_FOUND, NOT_EXECUTABLE = 127, 126
-"""What a shell gives for a program that is missing or cannot be run (POSIX, Shell Command Language, 2.8.2)."""
+"""Shell exit statuses for a missing or non-executable command (POSIX, Shell Command Language, 2.8.2)."""
 
 log = logging.getLogger(__name__)
 
@@ -35,7 +31,7 @@ T = TypeVar("T")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Command:
-    """What to run. ``repeatable`` allows a retry after a lost connection; ``check`` makes a non-zero exit an error."""
+    """A command. ``repeatable`` allows a retry after a lost connection; ``check`` makes a non-zero exit an error."""
 
     argv: tuple[str, ...]
     stdin: str | bytes = ""
@@ -43,21 +39,20 @@ class Command:
     repeatable: bool = False
     check: bool = True
 
-    def input(self) -> bytes:
-        """``stdin`` as it is sent."""
+    def encode_stdin(self) -> bytes:
+        """Return ``stdin`` as bytes."""
         return self.stdin.encode() if isinstance(self.stdin, str) else self.stdin
 
-    def shown(self) -> str:
-        """Paste-ready text; stdin is left out, since it may hold credentials."""
+    def format(self) -> str:
+        """Return the shell-quoted command line. It omits stdin, which may contain credentials."""
         return shlex.join(self.argv)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Completed:
-    """What a command gave. ``exit_status`` is the command's own; a lost connection raises TransportError instead.
+    """The result of a command. Output is decoded as UTF-8, with invalid bytes replaced and line endings preserved.
 
-    As in a shell, it is 128 and the signal's number after a signal, and 127 when there is no such program. Both streams
-    are UTF-8 with a replacement character for what is not; line ends are as they came.
+    As in a shell, ``exit_status`` is 128 + N after signal N, and 127 if the command was not found.
     """
 
     exit_status: int
@@ -74,7 +69,7 @@ class Host(Protocol):
         """Short name for messages."""
 
     def run(self, command: Command) -> Completed:
-        """Run to the end. CommandError on an unexpected exit, WaitTimeout at the deadline, TransportError otherwise."""
+        """Run a command to completion. Raise CommandError, WaitTimeout or TransportError on failure."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,86 +80,66 @@ class Deadline:
 
     @classmethod
     def after(cls, seconds: float) -> Deadline:
-        """The point ``seconds`` from now."""
+        """Return the deadline ``seconds`` from now."""
         return cls(time.monotonic() + seconds)
 
     def remaining_s(self) -> float:
-        """Seconds left; never negative."""
+        """Return the remaining seconds, or 0 if the deadline has passed."""
         return max(0.0, self.at_s - time.monotonic())
 
 
 def wait_until(
-    what: str,
-    probe: Callable[[], tuple[T | None, str]],
-    deadline: Deadline,
-    *,
-    interval_s: float = 0.5,
+    description: str, probe: Callable[[], tuple[T | None, str]], deadline: Deadline, *, interval_s: float = 0.5
 ) -> T:
-    """Call ``probe`` until its first item is not None, and return that item.
+    """Poll ``probe``, which returns (value, state), until the value is not None, and return the value.
 
-    ``probe`` gives (value or None, text of the state seen). WaitTimeout carries the last state. The probe runs at least
-    once, and once more after the last sleep.
+    The probe runs at least once, and again at the deadline. WaitTimeout includes the last state.
     """
     while True:
         value, state = probe()
         if value is not None:
             return value
         if deadline.remaining_s() <= 0:
-            raise WaitTimeout(f"gave up waiting for {what}; last seen: {state or 'nothing'}")
+            raise WaitTimeout(f"timed out waiting for {description}; last state: {state or 'unknown'}")
         time.sleep(min(interval_s, deadline.remaining_s()))
 
 
-def failure_text(host: str, command: Command, completed: Completed) -> str:
-    """Message of a CommandError: where, what, exit status, both streams (their ends)."""
-    parts = [f"{host}: exit {completed.exit_status}: {command.shown()}"]
-    for label, text in (("stdout", completed.stdout), ("stderr", completed.stderr)):
-        if text.strip():
-            parts.append(f"{label}: {text.strip()[-2000:]}")
-    return "\n".join(parts)
+def finish_command(host: str, command: Command, started: float, status: int, out: bytes, err: bytes) -> Completed:
+    """Log and decode a command's result. Raise CommandError with the output tail if a checked command failed."""
+    seconds = time.monotonic() - started
+    log.debug("%s: exit %d in %.2f s: %s", host, status, seconds, command.format())
+    streams = {"stdout": out.decode(errors="replace"), "stderr": err.decode(errors="replace")}
+    if command.check and status != 0:
+        tails = [f"{name}: {text.strip()[-2000:]}" for name, text in streams.items() if text.strip()]
+        raise CommandError("\n".join([f"{host}: exit {status}: {command.format()}", *tails]))
+    return Completed(exit_status=status, seconds=seconds, **streams)
 
 
 class LocalHost:
-    """This machine itself, as an ordinary user."""
+    """Runs commands on this machine as the current user."""
 
     name = "this machine"
 
     def run(self, command: Command) -> Completed:
-        """See :class:`Host`. The child's whole process group ends at the deadline."""
+        """Run a command. Its process group is killed on a timeout or an interrupt."""
         started = time.monotonic()
         try:
-            status, out, err = _run_here(command)
+            status, out, err = _run_locally(command)
         except subprocess.TimeoutExpired as error:
-            raise WaitTimeout(f"{self.name}: no end within {command.timeout_s:g} s: {command.shown()}") from error
+            raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}") from error
         except (FileNotFoundError, PermissionError) as error:
             status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_EXECUTABLE
             out, err = b"", f"{command.argv[0]}: {error.strerror}\n".encode()
         except OSError as error:
             raise NodeError(f"{self.name}: cannot run {command.argv[0]}: {error.strerror or error}") from error
-        seconds = time.monotonic() - started
-        log.debug("%s: exit %d in %.2f s: %s", self.name, status, seconds, command.shown())
-        completed = Completed(
-            exit_status=status,
-            stdout=out.decode(errors="replace"),
-            stderr=err.decode(errors="replace"),
-            seconds=seconds,
-        )
-        if command.check and completed.exit_status != 0:
-            raise CommandError(failure_text(self.name, command, completed))
-        return completed
+        return finish_command(self.name, command, started, status, out, err)
 
 
-def _run_here(command: Command) -> tuple[int, bytes, bytes]:
-    """Exit status as in a shell, and both streams; the command's group is killed when this is left early."""
-    child = subprocess.Popen(
-        command.argv,
-        stdin=subprocess.PIPE,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.PIPE,
-        start_new_session=True,
-    )
-    with child:
+def _run_locally(command: Command) -> tuple[int, bytes, bytes]:
+    pipe = subprocess.PIPE
+    with subprocess.Popen(command.argv, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True) as child:
         try:
-            out, err = child.communicate(command.input(), timeout=command.timeout_s)
+            out, err = child.communicate(command.encode_stdin(), timeout=command.timeout_s)
         except BaseException:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(child.pid, signal.SIGKILL)
@@ -173,7 +148,7 @@ def _run_here(command: Command) -> tuple[int, bytes, bytes]:
 
 
 def hash_of(path: Path) -> str:
-    """sha256 of a file."""
+    """Return the hex SHA-256 of a file."""
     with path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
 
@@ -182,7 +157,7 @@ UNPACK = ("tar", "--extract", "--directory=/", "--unlink-first", "--no-same-owne
 
 
 def pack(out: IO[bytes], texts: Mapping[str, tuple[str, int]], files: Mapping[str, Path], *, mode: int = 0o755) -> None:
-    """Write a tar for the root of a node: absolute target path to (text, mode), and to a local file."""
+    """Write a tar archive of ``texts`` (content, mode) and local ``files``, both keyed by their path on the node."""
     with tarfile.open(fileobj=out, mode="w") as tar:
         for target, (text, text_mode) in texts.items():
             entry = tarfile.TarInfo(target.lstrip("/"))
@@ -196,22 +171,21 @@ def pack(out: IO[bytes], texts: Mapping[str, tuple[str, int]], files: Mapping[st
 
 
 def put_texts(host: Host, texts: Mapping[str, tuple[str, int]], *, timeout_s: float = 60.0) -> None:
-    """Write small files in one round trip: absolute target path to (text, mode). No text stands in a process list."""
-    packed = io.BytesIO()
-    pack(packed, texts, {})
-    host.run(Command(argv=UNPACK, stdin=packed.getvalue(), timeout_s=timeout_s, repeatable=True))
+    """Write small files, as (content, mode) by path, in one round trip. Content never appears in a process list."""
+    archive = io.BytesIO()
+    pack(archive, texts, {})
+    host.run(Command(argv=UNPACK, stdin=archive.getvalue(), timeout_s=timeout_s, repeatable=True))
 
 
 def free_ports(count: int) -> list[int]:
-    """Different TCP ports on loopback that are free now, for servers that are started at once.
+    """Return distinct TCP ports that are currently free on loopback.
 
-    From below the range that the kernel gives to connections (ip_local_port_range), and by chance: nodes that start
-    side by side do not choose the same.
+    They are below the ephemeral range (ip_local_port_range), and random so that parallel nodes rarely collide.
     """
-    found: list[int] = []
-    while len(found) < count:
+    ports: list[int] = []
+    while len(ports) < count:
         port = random.randrange(20000, 32000)
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
-            found += [port] if port not in found else []
-    return found
+            ports += [port] if port not in ports else []
+    return ports

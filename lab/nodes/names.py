@@ -1,6 +1,6 @@
-"""The name of all that belongs to one droplet: whose it is and when it expires, decided before anything is made. Pure.
+"""Names of cloud resources, which encode the node ID and the expiry.
 
-Droplet, firewall, key and tag carry the same name, ``nlab-<node id>-x<Unix seconds>``; nothing else is ever removed.
+Droplet, firewall, key and tag share the name ``nlab-<node id>-x<Unix seconds>``. The lab never deletes other resources.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _NAME = re.compile(r"nlab-([a-z0-9-]*[a-z0-9])-x([1-9][0-9]{9})")
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class CloudName:
-    """``expires_s`` is in whole Unix seconds."""
+    """A resource name. ``expires_s`` is a Unix time."""
 
     node_id: str
     expires_s: int
@@ -24,11 +24,11 @@ class CloudName:
 
     @property
     def expiry(self) -> str:
-        """The expiry for people, in UTC."""
+        """The expiry formatted in UTC."""
         return f"{datetime.fromtimestamp(self.expires_s, UTC):%Y-%m-%d %H:%M} UTC"
 
 
 def parse(text: str) -> CloudName | None:
-    """The name, or None for one that is not ours."""
+    """Parse a resource name. Return None if it does not belong to the lab."""
     match = _NAME.fullmatch(text)
     return None if match is None else CloudName(node_id=match[1], expires_s=int(match[2]))

@@ -1,9 +1,9 @@
 #!/bin/sh
-# Take k3s and everything else that the lab brought off a host, pods included. Can be run again at any point.
+# Remove k3s, its pods and the lab's files from a host. Idempotent.
 set -u
 cgroups=/sys/fs/cgroup
 
-# Each step has its time: one that hangs must not keep the others from being done.
+# Each step has a timeout, so that one that hangs does not block the rest.
 timeout -k 5 60 systemctl stop k3s
 # Pods outlive the unit.
 for group in "$cgroups"/kubepods.slice "$cgroups"/system.slice/k3s.service; do
@@ -20,7 +20,7 @@ for tool in iptables ip6tables; do
     ! command -v $tool-save >/dev/null ||
         timeout -k 5 30 $tool-save | grep -iv -e KUBE- -e CNI- -e flannel | timeout -k 5 30 $tool-restore
 done
-# Sets of the network policies, which can go once no rule names them. k3s has its own ipset.
+# Network policy ipsets can be destroyed once no rule references them. k3s bundles ipset.
 PATH=$PATH:/var/lib/rancher/k3s/data/current/bin:/var/lib/rancher/k3s/data/current/bin/aux
 ! command -v ipset >/dev/null ||
     timeout -k 5 30 ipset list -name | grep -e KUBE- | xargs -r -n 1 timeout -k 5 30 ipset destroy
@@ -29,4 +29,4 @@ rm -rf /etc/systemd/system/k3s.service /etc/rancher /var/lib/rancher /var/lib/ku
     /var/lib/cni/networks/cbr0 /var/log/pods /var/log/containers /opt/lab
 systemctl daemon-reload
 left=$(ls -d /etc/rancher /var/lib/rancher /var/lib/kubelet /opt/lab 2>/dev/null)
-[ -z "$left" ] || { echo "still there: $left"; exit 1; }
+[ -z "$left" ] || { echo "could not remove: $left"; exit 1; }

@@ -1,6 +1,6 @@
-"""Commands and files over SSH with paramiko, to a host whose key is known before the first connection.
+"""Commands and file uploads over SSH, with strict host key checking.
 
-The libraries are imported where they are used: `lab run --help` reads the providers' options, and needs none of them.
+paramiko and cryptography are imported lazily, because `lab run --help` imports the providers.
 """
 
 from __future__ import annotations
@@ -19,28 +19,28 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.core.model import CommandError, NodeError, TransportError, WaitTimeout, keep_secret
-from lab.nodes.host import UNPACK, Command, Completed, Deadline, failure_text, hash_of, pack, wait_until
+from lab.core.model import NodeError, TransportError, WaitTimeout, keep_secret
+from lab.nodes.host import UNPACK, Command, Completed, Deadline, finish_command, hash_of, pack, wait_until
 
 if TYPE_CHECKING:
     import paramiko
 
 log = logging.getLogger(__name__)
-# paramiko logs every refused attempt of a booting node with a traceback; its errors reach us as exceptions.
+# paramiko logs a traceback for every refused connection to a booting node. It also raises these errors.
 logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 CONNECT_S = 20.0
-LINK_S = 30
-"""How long sent bytes may stay unanswered before the kernel ends the connection: paramiko itself finds no dead peer."""
+TCP_TIMEOUT_S = 30
+"""The timeout for unacknowledged TCP data. paramiko does not detect a dead peer."""
 UPLOAD_S = 1800.0
-"""For programs of 75 MB, which a slow line takes minutes for. A dead one is found by LINK_S."""
-PAUSES_S = (1.0, 5.0, 15.0)
-"""Before a repeatable command is tried again after a lost connection."""
+"""Long enough for 75 MB binaries on a slow link. The TCP timeout detects a dead link sooner."""
+RETRY_DELAYS_S = (1.0, 5.0, 15.0)
+"""Delays between retries of a repeatable command after a lost connection."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Address:
-    """Where a node answers. ``identity`` and ``known_hosts`` None mean the user's own keys and known hosts."""
+    """The SSH address of a node. ``identity`` and ``known_hosts`` default to the user's own."""
 
     host: str
     port: int = 22
@@ -50,11 +50,11 @@ class Address:
 
     @property
     def known_as(self) -> str:
-        """How known_hosts files name this place (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
+        """The address as written in known_hosts (sshd(8), SSH_KNOWN_HOSTS FILE FORMAT)."""
         return self.host if self.port == 22 else f"[{self.host}]:{self.port}"
 
     def argv(self) -> list[str]:
-        """OpenSSH's command line to this place."""
+        """Return the ssh command line for this address."""
         argv = ["ssh", "-p", str(self.port), "-o", "StrictHostKeyChecking=yes"]
         if self.identity is not None:
             argv += ["-i", str(self.identity), "-o", "IdentitiesOnly=yes"]
@@ -65,27 +65,27 @@ class Address:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class KeyPair:
-    """An ed25519 pair in OpenSSH's form; the private half is masked wherever the lab shows something."""
+    """An Ed25519 key pair in OpenSSH format. The private key is masked in all output."""
 
     private: str
     public: str
 
     @classmethod
     def make(cls) -> KeyPair:
-        """A fresh one."""
+        """Generate a key pair."""
         from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
         key = Ed25519PrivateKey.generate()
-        form = (serialization.PrivateFormat.OpenSSH, serialization.NoEncryption())
-        private = key.private_bytes(serialization.Encoding.PEM, *form).decode()
+        encoding = (serialization.PrivateFormat.OpenSSH, serialization.NoEncryption())
+        private = key.private_bytes(serialization.Encoding.PEM, *encoding).decode()
         keep_secret(private)
         public = key.public_key().public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
         return cls(private=private, public=public.decode())
 
 
 def known_address(folder: Path, host: str, port: int, login: KeyPair, host_key: KeyPair) -> Address:
-    """A new node's address, with both keys written down in its folder: only ``host_key`` is accepted there."""
+    """Save the login key and pin the host key in a new node's folder, and return its address."""
     address = Address(host=host, port=port, identity=folder / "id_ed25519", known_hosts=folder / "known_hosts")
     (folder / "id_ed25519").touch(mode=0o600)
     (folder / "id_ed25519").write_text(login.private)
@@ -93,25 +93,24 @@ def known_address(folder: Path, host: str, port: int, login: KeyPair, host_key: 
     return address
 
 
-def _refuse_unknown() -> paramiko.MissingHostKeyPolicy:
-    """Refuses a host of which no key is known; one that shows another key is refused by paramiko itself."""
+def _build_host_key_policy() -> paramiko.MissingHostKeyPolicy:
+    """Return a policy that rejects unknown hosts before login. paramiko itself rejects a changed key."""
     import paramiko
 
-    class Refuse(paramiko.MissingHostKeyPolicy):
+    class RejectUnknown(paramiko.MissingHostKeyPolicy):
         def missing_host_key(self, client: paramiko.SSHClient, hostname: str, key: paramiko.PKey) -> None:
-            """Called before any login."""
             raise NodeError(
-                f"no host key of {hostname} is known; connect once with `ssh`, and compare the fingerprint that it "
+                f"the host key of {hostname} is unknown; connect once with `ssh`, and compare the fingerprint that it "
                 f"shows ({key.fingerprint}) with the machine's own"
             )
 
-    return Refuse()
+    return RejectUnknown()
 
 
 class SshHost:
-    """One lasting connection to one node. With ``become`` every command runs as root by sudo.
+    """A persistent SSH connection. With ``become``, commands run as root through sudo.
 
-    ``wait_booted`` is called once, before the first connection: what needs no node yet can be done while it boots.
+    ``wait_booted`` is deferred until the first connection, so that other work can overlap with the boot.
     """
 
     def __init__(
@@ -124,46 +123,46 @@ class SshHost:
         self._client: paramiko.SSHClient | None = None
 
     def connect(self) -> None:
-        """Open the connection now. NodeError when the host's key is not the known one, TransportError otherwise."""
+        """Connect. Raise NodeError for an unknown or changed host key, and TransportError for other failures."""
         import paramiko
 
         self.close()
         if self._wait_booted is not None:
             self._wait_booted()
             self._wait_booted = None
-        place, client = self.address, paramiko.SSHClient()
-        client.load_system_host_keys(None if place.known_hosts is None else str(place.known_hosts))
-        client.set_missing_host_key_policy(_refuse_unknown())
+        address, client = self.address, paramiko.SSHClient()
+        client.load_system_host_keys(None if address.known_hosts is None else str(address.known_hosts))
+        client.set_missing_host_key_policy(_build_host_key_policy())
         try:
-            sock = socket.create_connection((place.host, place.port), CONNECT_S)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, LINK_S * 1000)
+            sock = socket.create_connection((address.host, address.port), CONNECT_S)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
             client.connect(
-                place.host,
-                place.port,
-                place.user,
-                key_filename=None if place.identity is None else str(place.identity),
-                allow_agent=place.identity is None,
-                look_for_keys=place.identity is None,
+                address.host,
+                address.port,
+                address.user,
+                key_filename=None if address.identity is None else str(address.identity),
+                allow_agent=address.identity is None,
+                look_for_keys=address.identity is None,
                 sock=sock,
                 timeout=CONNECT_S,
                 banner_timeout=CONNECT_S,
                 auth_timeout=CONNECT_S,
             )
             self._client = client
-            self._transport().set_keepalive(10)
+            self._get_transport().set_keepalive(10)
         except paramiko.BadHostKeyException as error:
             raise NodeError(
-                f"{self.name} at {place.known_as} shows another host key than the known one: this may be another "
-                "machine, or someone in between. Nothing was sent"
+                f"{self.name} at {address.known_as}: host key mismatch. This may be a different machine or a "
+                "man-in-the-middle attack; nothing was sent"
             ) from error
         except (paramiko.SSHException, OSError, EOFError) as error:
-            raise TransportError(f"{self.name} at {place.known_as}: {type(error).__name__}: {error}") from error
+            raise TransportError(f"{self.name} at {address.known_as}: {type(error).__name__}: {error}") from error
         finally:
             if self._client is None:
                 client.close()
 
     def wait_ready(self, deadline: Deadline, interval_s: float) -> None:
-        """Try to connect until it works."""
+        """Retry connecting until it succeeds or the deadline passes."""
 
         def probe() -> tuple[bool | None, str]:
             try:
@@ -175,67 +174,56 @@ class SshHost:
         wait_until(f"ssh on {self.name}", probe, deadline, interval_s=interval_s)
 
     def close(self) -> None:
-        """End the connection; the next command opens a new one."""
+        """Close the connection; the next command opens a new one."""
         if self._client is not None:
             self._client.close()
             self._client = None
 
     def run(self, command: Command) -> Completed:
-        """See :class:`lab.nodes.host.Host`. A ``repeatable`` command runs again after a lost connection."""
+        """Run a command. A ``repeatable`` command is retried after a lost connection."""
         started = time.monotonic()
-        status, out, err = self._repeated(command)
-        completed = Completed(
-            exit_status=status,
-            stdout=out.decode(errors="replace"),
-            stderr=err.decode(errors="replace"),
-            seconds=time.monotonic() - started,
-        )
-        log.debug("%s: exit %d in %.2f s: %s", self.name, status, completed.seconds, command.shown())
-        if command.check and status != 0:
-            raise CommandError(failure_text(self.name, command, completed))
-        return completed
+        return finish_command(self.name, command, started, *self._run_with_retries(command))
 
     def put(self, files: Mapping[str, Path], *, mode: int = 0o644, timeout_s: float = 300.0) -> None:
-        """Copy files there, target path to local file; what is there already (by sha256) is not sent again."""
+        """Upload local files, keyed by remote path. Skip those whose SHA-256 already matches."""
         digests = {target: hash_of(source) for target, source in files.items()}
-        there = self._digests(digests, timeout_s)
-        wanted = {target: digest for target, digest in digests.items() if there.get(target) != digest}
-        if not wanted:
+        remote = self._hash_files(digests, timeout_s)
+        outdated = {target: digest for target, digest in digests.items() if remote.get(target) != digest}
+        if not outdated:
             return
-        packed = io.BytesIO()
-        pack(packed, {}, {target: files[target] for target in wanted}, mode=mode)
-        self.run(Command(argv=UNPACK, stdin=packed.getvalue(), timeout_s=timeout_s, repeatable=True))
-        if self._digests(wanted, timeout_s) != wanted:
-            raise NodeError(f"{self.name}: not all of {', '.join(wanted)} arrived as they were sent")
+        archive = io.BytesIO()
+        pack(archive, {}, {target: files[target] for target in outdated}, mode=mode)
+        self.run(Command(argv=UNPACK, stdin=archive.getvalue(), timeout_s=timeout_s, repeatable=True))
+        if self._hash_files(outdated, timeout_s) != outdated:
+            raise NodeError(f"{self.name}: checksum mismatch after uploading {', '.join(outdated)}")
 
-    def _digests(self, targets: Mapping[str, str], timeout_s: float) -> dict[str, str]:
+    def _hash_files(self, targets: Mapping[str, str], timeout_s: float) -> dict[str, str]:
         command = Command(argv=("sha256sum", "--", *targets), timeout_s=timeout_s, repeatable=True, check=False)
         lines = [line.split("  ", 1) for line in self.run(command).stdout.splitlines()]
         return {target: digest for digest, target in lines}
 
-    def _repeated(self, command: Command) -> tuple[int, bytes, bytes]:
-        """The one place that tries again: what may be repeated, after a lost connection."""
-        for pause_s in PAUSES_S if command.repeatable else ():
+    def _run_with_retries(self, command: Command) -> tuple[int, bytes, bytes]:
+        for delay_s in RETRY_DELAYS_S if command.repeatable else ():
             try:
-                return self._once(command)
+                return self._run_once(command)
             except TransportError as error:
-                log.info("%s; trying again", error)
-                time.sleep(pause_s)
-        return self._once(command)
+                log.info("%s; retrying", error)
+                time.sleep(delay_s)
+        return self._run_once(command)
 
-    def _once(self, command: Command) -> tuple[int, bytes, bytes]:
-        """Exit status and both streams. At the deadline the connection is closed, which ends every wait in here."""
+    def _run_once(self, command: Command) -> tuple[int, bytes, bytes]:
+        """Return exit status, stdout and stderr. A timeout closes the connection, which unblocks all reads."""
         import paramiko
 
         argv = [*self._sudo, "timeout", "-k", "5", str(math.ceil(command.timeout_s) + 5)]
         deadline = Deadline.after(command.timeout_s)
-        channel = self._channel()
-        timer = threading.Timer(command.timeout_s, self._transport().close)
+        channel = self._open_channel()
+        timer = threading.Timer(command.timeout_s, self._get_transport().close)
         timer.start()
         try:
-            # With something after it the login shell stays, and turns the end by a signal into a status.
+            # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
             channel.exec_command(f"{shlex.join([*argv, *command.argv])}; exit $?")
-            status, out, err = _exchange(channel, command.input())
+            status, out, err = _exchange(channel, command.encode_stdin())
         except (paramiko.SSHException, OSError, EOFError):
             status = -1
         finally:
@@ -243,41 +231,41 @@ class SshHost:
         if status >= 0:
             return status, out, err
         if deadline.remaining_s() <= 0:
-            raise WaitTimeout(f"{self.name}: no end within {command.timeout_s:g} s: {command.shown()}")
-        raise TransportError(f"{self.name}: connection lost in: {command.shown()}")
+            raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
+        raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
 
-    def _channel(self) -> paramiko.Channel:
-        """A channel on the connection that there is, else on a new one: nothing of a command was sent yet."""
+    def _open_channel(self) -> paramiko.Channel:
+        """Open a channel, reconnecting if necessary. This is safe because the command has not been sent yet."""
         import paramiko
 
         if self._client is not None:
             with contextlib.suppress(paramiko.SSHException, OSError, EOFError):
-                return self._transport().open_session(timeout=CONNECT_S)
+                return self._get_transport().open_session(timeout=CONNECT_S)
         self.connect()
         try:
-            return self._transport().open_session(timeout=CONNECT_S)
+            return self._get_transport().open_session(timeout=CONNECT_S)
         except (paramiko.SSHException, OSError, EOFError) as error:
-            raise TransportError(f"{self.name}: no channel: {error}") from error
+            raise TransportError(f"{self.name}: cannot open an SSH channel: {error}") from error
 
-    def _transport(self) -> paramiko.Transport:
+    def _get_transport(self) -> paramiko.Transport:
         transport = None if self._client is None else self._client.get_transport()
         if transport is None:
-            raise TransportError(f"{self.name}: the connection is gone")
+            raise TransportError(f"{self.name}: the connection is closed")
         return transport
 
 
 def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, bytes]:
-    """Exit status and both streams; a command that fills a stream nobody reads would not end.
+    """Send stdin and return exit status, stdout and stderr. Both streams are read concurrently to avoid a deadlock.
 
-    Threads, as select() on a channel can sleep for ever: paramiko 5.1 loses wake-ups when both streams are busy.
+    Uses threads because select() on a channel can hang: paramiko 5.1 loses wake-ups when both streams are busy.
     """
-    # Closed first, which ends the reading threads on every way out.
+    # The channel closes first, which always unblocks the reader threads.
     with ThreadPoolExecutor(2) as readers, contextlib.closing(channel):
         out = readers.submit(channel.makefile("rb").read)
         err = readers.submit(channel.makefile_stderr("rb").read)
-        # A command may end without reading all of its input.
+        # A command may exit without reading all of its input.
         with contextlib.suppress(OSError), channel.makefile_stdin("wb") as file:
             file.write(stdin)
-        status, said = channel.recv_exit_status(), (out.result(), err.result())
-        # Without an end of the output the connection was lost after the exit status came.
-        return (status if channel.eof_received else -1, *said)
+        status, streams = channel.recv_exit_status(), (out.result(), err.result())
+        # A missing EOF means that the connection was lost after the exit status arrived.
+        return (status if channel.eof_received else -1, *streams)

@@ -65,7 +65,7 @@ def test_an_installation_that_pip_does_not_know_is_no_fault(monkeypatch):
         raise importlib.metadata.PackageNotFoundError(name)
 
     monkeypatch.setattr(installed, "distribution", unknown)
-    assert "node-lab[run]" in installed.install_line()
+    assert "node-lab[run]" in installed.format_install_command()
 
 
 def test_a_shell_can_ask_how_a_word_goes_on(capfd, monkeypatch):

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core import model
-from lab.core.model import Cell, Gate, Stamp, UsageError, heaviest_code, minor_of
+from lab.core.model import Cell, Gate, Stamp, UsageError, heaviest_code
 
 NAMES = st.builds(str.__add__, st.sampled_from("AZaz"), st.text("AZaz09", max_size=8))
 GATES = st.builds(Gate, name=NAMES, enabled=st.booleans(), component=st.sampled_from([None, "apiserver", "kubelet"]))
@@ -62,7 +62,7 @@ def test_another_cell_has_another_folder(one, other):
 @pytest.mark.parametrize("text", ["", "1.36.3", "v1.36", "v2.0.0", "v1.36.x", "v1.36.3+rke2r1", "v1.36.3\n"])
 def test_what_is_no_version_is_refused(text):
     with pytest.raises(UsageError):
-        minor_of(text)
+        _ = Cell(distro="upstream", version=text).minor
 
 
 @given(INPUTS, INPUTS)

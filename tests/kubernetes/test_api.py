@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.kubernetes.api import Api, Refused
+from lab.kubernetes.api import Api, RejectedError
 
 REFUSAL = {"kind": "Status", "message": 'Pod "web" is invalid: spec: too small'}
 
@@ -55,21 +55,21 @@ def api(server, tmp_path):
 
 
 def test_lists_are_those_of_kubectl_over_one_connection(server, api):
-    found = api.listed("nodes,serviceaccounts", "-A")
+    found = api.list_objects("nodes,serviceaccounts", "-A")
 
     assert [item["kind"] for item in found["items"]] == ["Node", "ServiceAccount"]
-    api.listed("pods", "-n", "lab")
+    api.list_objects("pods", "-n", "lab")
     assert server.asked[-1][1] == "/api/v1/namespaces/lab/pods"
     assert len({client for _, _, client in server.asked}) == 1
 
 
 def test_what_only_kubectl_can_do_is_left_to_it(server, api):
-    assert api.listed("pod", "web", "-n", "lab") is None
+    assert api.list_objects("pod", "web", "-n", "lab") is None
     assert not api.apply("{kind: Namespace, metadata: {name: a}}\n---\n{kind: Gadget, metadata: {name: b}}")
     assert server.asked == []
 
 
 def test_a_refusal_is_in_the_words_of_the_server(api):
     assert api.apply("{kind: Namespace, metadata: {name: a}}")
-    with pytest.raises(Refused, match="too small"):
+    with pytest.raises(RejectedError, match="too small"):
         api.apply("{kind: Pod, metadata: {name: web, namespace: a}}")

@@ -86,7 +86,7 @@ def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_p
         )
         assert "lab/before" in node.host.run(Command(argv=("python3", "-c", program))).stdout
 
-        with pytest.raises(NodeError, match=r"(?s)driver\.sh did not get ready on .*no device for node"):
+        with pytest.raises(NodeError, match=r"(?s)driver\.sh did not become ready on .*no device for node"):
             kubernetes.start_program(driver, cluster)
 
         kubernetes.save_logs(node, cluster, tmp_path)

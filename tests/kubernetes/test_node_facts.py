@@ -7,7 +7,7 @@ import re
 import pytest
 
 from lab.core.model import ParseError
-from lab.kubernetes.node_facts import feature_gates, parse_node_facts, sections
+from lab.kubernetes.node_facts import feature_gates, parse_node_facts, split_sections
 from tests.captures_helper import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]
@@ -41,12 +41,12 @@ def test_facts_and_gates_of_a_real_node(version):
 def test_every_cut_is_noticed():
     for length in range(len(REAL) - 1):
         with pytest.raises(ParseError):
-            sections(REAL[:length])
+            split_sections(REAL[:length])
 
 
 @pytest.mark.parametrize("name", NEEDED)
 def test_a_section_that_is_empty_or_of_a_failed_command_is_named(name):
-    for body in ("", "sh: 1: not found\n(exit 127)", f"{sections(REAL)[name]}\n(exit 1)"):
+    for body in ("", "sh: 1: not found\n(exit 127)", f"{split_sections(REAL)[name]}\n(exit 1)"):
         with pytest.raises(ParseError, match=f"section {name}:"):
             parse_node_facts(with_section(name, body))
 

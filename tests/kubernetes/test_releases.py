@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import lzma
+import socket
 import tarfile
 import threading
 from functools import partial
@@ -11,7 +12,8 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.core.model import NodeError, UsageError, minor_of
+from lab.core.model import NodeError, UsageError
+from lab.core.version import Version
 from lab.kubernetes import build, k3s
 from lab.kubernetes.releases import COMPONENTS, ETCD, KUBERNETES, Releases, find_version
 
@@ -30,9 +32,13 @@ def mirror(tmp_path):
 
 @pytest.fixture(autouse=True)
 def off_the_network(monkeypatch):
-    for product in (KUBERNETES, ETCD, k3s.RELEASE):
-        monkeypatch.setenv(f"LAB_{product.name.upper()}_MIRROR", "http://127.0.0.1:9")
     monkeypatch.setattr(build, "find_go", unbuilt)
+    # A bound socket that does not listen refuses connections.
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        for product in (KUBERNETES, ETCD, k3s.RELEASE):
+            monkeypatch.setenv(f"LAB_{product.name.upper()}_MIRROR", f"http://127.0.0.1:{closed.getsockname()[1]}")
+        yield
 
 
 def unbuilt(*_):
@@ -53,17 +59,17 @@ def test_versions_as_people_write_them():
 
 def test_the_newest_release_of_a_minor_that_is_not_known_is_asked_for(mirror, monkeypatch):
     folder, address = mirror
-    with pytest.raises(UsageError, match=r"stable-1.38.txt cannot be reached.*known are v1"):
+    with pytest.raises(UsageError, match=r"stable-1.38.txt cannot be reached.*known releases: v1"):
         find_version("1.38")
     monkeypatch.setenv("LAB_KUBERNETES_MIRROR", address)
-    with pytest.raises(UsageError, match=r"no release of v1.38 yet.*answered 404"):
+    with pytest.raises(UsageError, match=r"no release of v1.38 yet.*returned 404"):
         find_version("1.38")
     (folder / "stable-1.38.txt").write_text("v1.38.4\n")
     assert find_version("1.38") == "v1.38.4"
     assert find_version("v1.38", "k3s") == "v1.38.4+k3s1"
     # A network that wants a log-in answers everything with its own page.
     (folder / "stable-1.38.txt").write_text("<html>Please log in")
-    with pytest.raises(UsageError, match="holds '<html>Please log in'"):
+    with pytest.raises(UsageError, match="returned '<html>Please log in'"):
         find_version("1.38")
 
 
@@ -81,7 +87,8 @@ def test_a_packed_program_is_every_component_and_stays_in_the_cache(tmp_path):
 
 def test_what_cannot_be_had_says_why_for_each_source(tmp_path):
     with pytest.raises(
-        NodeError, match=r"(?s)v1.36.9 could not be had.*known are.*artifacts: no folder.*download: .*build:"
+        NodeError,
+        match=r"(?s)v1.36.9 could not be downloaded or built.*known releases.*artifacts: no folder.*download: .*build:",
     ):
         releases(tmp_path).get(KUBERNETES, "v1.36.9")
 
@@ -125,17 +132,17 @@ def test_every_product_is_taken_from_its_mirror(tmp_path, mirror, monkeypatch):
 def test_only_what_nothing_else_gives_is_announced_as_a_build(tmp_path, mirror, monkeypatch):
     folder, address = mirror
     version = "v1.38.1"
-    name, seconds = releases(tmp_path).build_of(KUBERNETES, version)
+    name, seconds = releases(tmp_path).plan_build(KUBERNETES, version)
     assert version in name
     assert seconds > 60
     programs = folder / version / "bin" / "linux" / "amd64"
     programs.mkdir(parents=True)
     (programs / "kubelet").write_text("program")
     monkeypatch.setenv("LAB_KUBERNETES_MIRROR", address)
-    assert releases(tmp_path).build_of(KUBERNETES, version) is None
-    assert releases(tmp_path).build_of(KUBERNETES, "v1.38.2") is not None
+    assert releases(tmp_path).plan_build(KUBERNETES, version) is None
+    assert releases(tmp_path).plan_build(KUBERNETES, "v1.38.2") is not None
     (tmp_path / "hyperkube-v1.38.2-linux-amd64").write_text("program")
-    assert releases(tmp_path, tmp_path).build_of(KUBERNETES, "v1.38.2") is None
+    assert releases(tmp_path, tmp_path).plan_build(KUBERNETES, "v1.38.2") is None
 
 
 def test_a_build_says_how_far_it_is(tmp_path, monkeypatch):
@@ -148,7 +155,7 @@ def test_a_build_says_how_far_it_is(tmp_path, monkeypatch):
         if text == "50 %":
             (tmp_path / "seen").touch()
 
-    output = build.run(["sh", "-c", script], tmp_path, progress, lambda said: f"{build.percent(said)} %")
+    output = build.run(["sh", "-c", script], tmp_path, progress, lambda said: f"{build.estimate_percent(said)} %")
     assert output == "done\n"
     assert seen[-1] == "50 %"
 
@@ -159,7 +166,7 @@ def test_half_a_download_is_not_in_the_way_of_a_build(tmp_path, monkeypatch):
         raise NodeError("the network is gone")
 
     monkeypatch.setattr(Releases, "_fetch", half)
-    monkeypatch.setattr(build, "kubernetes", lambda version, target, *_: target.write_text("built"))
+    monkeypatch.setattr(build, "build_kubernetes", lambda version, target, *_: target.write_text("built"))
     assert releases(tmp_path).get(KUBERNETES, "v1.36.9")["kubelet"].read_text() == "built"
 
 
@@ -167,17 +174,17 @@ def test_each_build_of_ones_own_is_a_version_of_its_own(tmp_path):
     folder = tmp_path / "_output" / "bin"
     folder.mkdir(parents=True)
     with pytest.raises(UsageError, match="make WHAT='cmd/kube-apiserver "):
-        releases(tmp_path).own(folder)
+        releases(tmp_path).register_build(folder)
     for name in COMPONENTS:
         (folder / name).write_text("#!/bin/sh\necho Kubernetes v1.38.0-alpha.0.5+1a2b3c-dirty\n")
         (folder / name).chmod(0o755)
     first = releases(tmp_path).version(str(folder))
     assert first.startswith("v1.38.0-alpha.0.5+")
-    assert minor_of(first) == 38
+    assert Version.parse(first).minor == 38
     assert releases(tmp_path).get(KUBERNETES, first)["kubelet"].resolve() == folder / "kubelet"
     with (folder / "kubelet").open("a") as file:
         file.write("# changed\n")
-    assert releases(tmp_path).own(folder) != first
+    assert releases(tmp_path).register_build(folder) != first
 
 
 def test_go_mod_of_the_one_program():
@@ -217,4 +224,4 @@ replace (
 	k8s.io/api => k8s.io/api v0.35.12
 )
 """
-    assert build.go_mod(text, "v1.35.12").split() == expected.split()
+    assert build.render_go_mod(text, "v1.35.12").split() == expected.split()

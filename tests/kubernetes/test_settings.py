@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.core.model import Cell, Gate, NodeError
-from lab.kubernetes.settings import check_gates_took, check_taken, gates_of, kubelet_config
+from lab.kubernetes.settings import build_kubelet_config, check_config_applied, check_gates_applied, gates_of
 
 
 def cell(*gates, version="v1.37.1"):
@@ -30,22 +30,22 @@ def test_gates_that_depend_on_one_that_is_off_go_off_with_it():
 
 def test_a_gate_that_did_not_take_is_an_error():
     metrics = 'kubernetes_feature_enabled{name="MemoryQoS",stage="ALPHA"} 0\n'
-    check_gates_took(cell("MemoryQoS=false"), "kubelet", metrics)
-    with pytest.raises(NodeError, match="MemoryQoS=True, but its metrics say False"):
-        check_gates_took(cell("MemoryQoS=true"), "kubelet", metrics)
-    with pytest.raises(NodeError, match="metrics say None"):
-        check_gates_took(cell("Other=true"), "kubelet", metrics)
+    check_gates_applied(cell("MemoryQoS=false"), "kubelet", metrics)
+    with pytest.raises(NodeError, match="MemoryQoS=True, but its metrics report False"):
+        check_gates_applied(cell("MemoryQoS=true"), "kubelet", metrics)
+    with pytest.raises(NodeError, match="metrics report None"):
+        check_gates_applied(cell("Other=true"), "kubelet", metrics)
 
 
 def test_the_kubelet_must_have_taken_every_setting():
-    told = kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
+    told = build_kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
     found = {name: value for name, value in told.items() if name not in ("apiVersion", "kind")}
     # As a kubelet writes it: durations in full, and what it was not told.
     found |= {"syncFrequency": "5m0s", "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"}, "port": 1}
-    check_taken("node", told, json.dumps({"kubeletconfig": found}))
+    check_config_applied("node", told, json.dumps({"kubeletconfig": found}))
     found["maxPods"] = 110
     with pytest.raises(NodeError, match="maxPods is 110, not 30"):
-        check_taken("node", told, json.dumps({"kubeletconfig": found}))
+        check_config_applied("node", told, json.dumps({"kubeletconfig": found}))
     # It ignores a name that it does not know.
     with pytest.raises(NodeError, match="maxPod is None, not 1"):
-        check_taken("node", {"maxPod": 1}, json.dumps({"kubeletconfig": found}))
+        check_config_applied("node", {"maxPod": 1}, json.dumps({"kubeletconfig": found}))

@@ -23,9 +23,9 @@ def nodes(tmp_path, monkeypatch):
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("LAB_CACHE", str(tmp_path))
     parent = tmp_path / "nodes"
-    with folders.claimed(parent, "used"):
+    with folders.create_locked(parent, "used"):
         for name, kept_s in (("kept", 3600), ("left", -1)):
-            with folders.claimed(parent, name) as folder:
+            with folders.create_locked(parent, name) as folder:
                 folders.keep(folder, time.time() + kept_s)
         yield lambda: sorted(folder.name for folder in parent.iterdir())
 
@@ -45,7 +45,7 @@ def test_what_will_not_go_is_exit_code_6(nodes, monkeypatch, capsys):
     def down(self, node_id):
         raise LeftBehind(f"{node_id} will not go")
 
-    monkeypatch.setattr(LocalProvider, "down", down)
+    monkeypatch.setattr(LocalProvider, "delete_node", down)
     assert main(["gc"]) == EXIT_LEFT_BEHIND
     assert "left will not go" in capsys.readouterr().err
     assert nodes() == ["kept", "left", "used"]

@@ -21,7 +21,7 @@ def test_a_wait_gives_its_value():
 
 
 def test_a_wait_that_fails_tells_the_last_state():
-    with pytest.raises(WaitTimeout, match="gave up waiting for the node; last seen: NotReady"):
+    with pytest.raises(WaitTimeout, match="timed out waiting for the node; last state: NotReady"):
         wait_until("the node", lambda: (None, "NotReady"), Deadline.after(0.05), interval_s=0.01)
 
 

@@ -46,22 +46,22 @@ def test_what_was_installed_is_removed(lent, node, capsys):
         assert "can reinstall" in capsys.readouterr().out
         install(mine.host)
     assert node.host.run(Command(argv=("ls", "/opt/lab", "/etc/rancher"), check=False)).exit_status == 2
-    assert lent.records() == []
+    assert lent.list_nodes() == []
 
 
 def test_a_host_with_kubernetes_is_refused_until_the_labs_own_is_collected(lent, node):
     with borrowed(lent, keep=True) as mine:
         install(mine.host)
-    with pytest.raises(NodeError, match=r"a Kubernetes already .*/etc/rancher"), borrowed(lent):
+    with pytest.raises(NodeError, match=r"Kubernetes is already installed .*/etc/rancher"), borrowed(lent):
         pytest.fail("it was not refused")
-    assert [(record.id, record.is_left_over) for record in lent.records()] == [(mine.id, True)]
-    lent.down(mine.id)
+    assert [(record.id, record.is_left_over) for record in lent.list_nodes()] == [(mine.id, True)]
+    lent.delete_node(mine.id)
     with borrowed(lent):
         pass
 
 
 def test_an_address_that_is_none():
-    with pytest.raises(UsageError, match="give"):
+    with pytest.raises(UsageError, match="expected"):
         OwnHostProvider(Path("/nowhere"), None, HostOptions(), print).check()
 
 
@@ -71,7 +71,7 @@ def test_an_alias_of_ssh_is_no_address(tmp_path, monkeypatch):
 
     monkeypatch.setattr(socket, "create_connection", unknown)
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), print)
-    with pytest.raises(UsageError, match=r"--host lab: .*give its address"), borrowed(provider):
+    with pytest.raises(UsageError, match=r"--host lab: .*use its address"), borrowed(provider):
         pytest.fail("there is no node")
 
 
@@ -79,9 +79,9 @@ def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeyp
     host, progress = Mock(), Mock()
     host.run.return_value.stdout = ""
     monkeypatch.setattr(own_host, "_connect", lambda _: host)
-    monkeypatch.setattr(own_host, "_facts", lambda _: {})
+    monkeypatch.setattr(own_host, "_read_facts", lambda _: {})
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), progress)
     with interrupt_on_signal(), borrowed(provider):
         progress.side_effect = SystemExit(1)
         host.run.side_effect = lambda _: signal.raise_signal(signal.SIGTERM)
-    assert provider.records() == []
+    assert provider.list_nodes() == []

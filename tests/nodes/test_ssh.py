@@ -81,8 +81,8 @@ def test_texts_have_their_modes(node):
 def test_another_host_key_is_refused_before_anything_is_sent(node, tmp_path):
     stranger = tmp_path / "known_hosts"
     stranger.write_text(f"{node.host.address.known_as} {KeyPair.make().public}\n")
-    with pytest.raises(NodeError, match="another host key"):
+    with pytest.raises(NodeError, match="host key mismatch"):
         SshHost(replace(node.host.address, known_hosts=stranger), "node").connect()
     stranger.write_text("")
-    with pytest.raises(NodeError, match=r"no host key of .* is known"):
+    with pytest.raises(NodeError, match=r"host key of .* is unknown"):
         SshHost(replace(node.host.address, known_hosts=stranger), "node").connect()

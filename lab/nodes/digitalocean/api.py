@@ -17,47 +17,46 @@ from urllib3.util import Retry
 
 from lab.core.model import JSON, NodeError, UsageError
 
-END_POINTS = ("LAB_DIGITALOCEAN_API", "DIGITALOCEAN_END_POINT")
-"""Variables with the address of another API than the real one. The first that is set wins."""
-REAL = "https://api.digitalocean.com/v2/"
+ENDPOINT_VARIABLES = ("LAB_DIGITALOCEAN_API", "DIGITALOCEAN_END_POINT")
+"""Environment variables that override the API endpoint, in order of precedence."""
+DEFAULT_ENDPOINT = "https://api.digitalocean.com/v2/"
 CALL_S, CREATE_S = 20.0, 60.0
-"""How long an answer may take. Whoever gives up on a create has to search for what it may have made."""
-NOT_FOUND, TOO_MANY = 404, 429
+"""Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
+NOT_FOUND, TOO_MANY_REQUESTS = 404, 429
 
 
 def end_point() -> str:
-    """Where the API is. UsageError for an address that is none: the real account must not be taken instead."""
-    variable = next((name for name in END_POINTS if os.environ.get(name)), "")
-    address = os.environ[variable] if variable else REAL
+    """Return the API endpoint. An invalid override raises UsageError and never falls back to the real API."""
+    variable = next((name for name in ENDPOINT_VARIABLES if os.environ.get(name)), "")
+    address = os.environ[variable] if variable else DEFAULT_ENDPOINT
     if urlsplit(address).scheme not in ("http", "https") or not urlsplit(address).netloc:
-        raise UsageError(f"{variable}={address}: give an address such as http://127.0.0.1:8080/v2/")
+        raise UsageError(f"{variable}={address}: expected a URL such as http://127.0.0.1:8080/v2/")
     return address.rstrip("/") + "/"
 
 
 class ApiError(NodeError):
-    """The API answered with an error. ``status`` is that of HTTP."""
+    """An error response, with its HTTP status."""
 
     def __init__(self, text: str, status: int) -> None:
         super().__init__(text)
         self.status = status
 
     @property
-    def is_refusal(self) -> bool:
-        """Nothing was done; after an error of the server something may have been."""
+    def is_client_error(self) -> bool:
+        """Whether the request was rejected without effect. After a server error, it may have had one."""
         return 400 <= self.status < 500
 
     @property
-    def is_about_the_token(self) -> bool:
-        """The token is wrong, or lacks a scope: asking again does not help."""
+    def is_auth_error(self) -> bool:
+        """Whether the token is invalid or lacks a scope, so that a retry cannot succeed."""
         return self.status in (401, 403)
 
 
 class _Retry(Retry):
-    """Reads and deletes are repeated while the API is busy; a create only if it was refused for its rate limit."""
+    """Retries GET and DELETE on transient errors, and POST only when rate limited."""
 
     def is_retry(self, method: str, status_code: int, has_retry_after: bool = False) -> bool:
-        """Called for each answer."""
-        return status_code == TOO_MANY or super().is_retry(method, status_code, has_retry_after)
+        return status_code == TOO_MANY_REQUESTS or super().is_retry(method, status_code, has_retry_after)
 
 
 class _Manager(digitalocean.Manager):  # type: ignore[misc]
@@ -66,13 +65,13 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
     def __init__(self, token: str, timeout_s: float, retries: int) -> None:
         super().__init__(token=token, end_point=end_point())
         self._timeout_s = timeout_s
-        # As a function, for a .netrc would replace a plain header.
+        # Use an auth callback, because .netrc would override a plain header.
         self._session.auth = self._authorize
         retry = _Retry(
             retries,
             backoff_factor=1,
             allowed_methods={"GET", "DELETE"},
-            status_forcelist=(TOO_MANY, 500, 502, 503, 504),
+            status_forcelist=(TOO_MANY_REQUESTS, 500, 502, 503, 504),
             raise_on_status=False,
         )
         for scheme in ("https://", "http://"):
@@ -105,14 +104,14 @@ def _describe(method: str, path: str) -> str:
     return f"DigitalOcean, {method} {path.partition('?')[0]}"
 
 
-def _unexpected(method: str, path: str, expected: str) -> NodeError:
+def _build_response_error(method: str, path: str, expected: str) -> NodeError:
     return NodeError(
-        f"{_describe(method, path)}: expected {expected} in the response; check your proxy and {END_POINTS[0]}"
+        f"{_describe(method, path)}: expected {expected} in the response; check your proxy and {ENDPOINT_VARIABLES[0]}"
     )
 
 
 class Client:
-    """One account. ``key`` names the field of a response that holds the resource or the list."""
+    """A client for one account. ``key`` is the response field that holds the resource or list."""
 
     def __init__(self, token: str, *, timeout_s: float = CALL_S, retries: int = 5) -> None:
         self._manager = _Manager(token, timeout_s, retries)
@@ -121,20 +120,20 @@ class Client:
         try:
             data = self._manager.get_data(path, type=method, params=params)
         except requests.RequestException as error:
-            raise NodeError(f"{_describe(method, path)}: no answer: {type(error).__name__}: {error}") from error
+            raise NodeError(f"{_describe(method, path)}: request failed: {type(error).__name__}: {error}") from error
         except (digitalocean.Error, AttributeError) as error:
             # The library raises AttributeError for JSON that is not an object.
-            raise _unexpected(method, path, "a JSON object") from error
+            raise _build_response_error(method, path, "a JSON object") from error
         return data if isinstance(data, dict) else {}
 
     def _call_for_resource(self, method: str, path: str, key: str, params: JSON | None = None) -> JSON:
         resource = self._call(method, path, params).get(key)
         if not isinstance(resource, dict):
-            raise _unexpected(method, path, f"the field {key!r}")
+            raise _build_response_error(method, path, f"the field {key!r}")
         return resource
 
     def create(self, path: str, key: str, **body: Any) -> JSON:
-        """Create a resource. After an error other than a refusal it may exist nevertheless."""
+        """Create a resource. It may exist even after an error, unless that was a 4xx response."""
         return self._call_for_resource(POST, path, key, body)
 
     def find(self, path: str, key: str) -> JSON | None:
@@ -154,14 +153,14 @@ class Client:
             # Without an explicit page the library follows the `next` link, which may leave the configured endpoint.
             data = self._call(GET, path, {"page": page, "per_page": 200})
             if key not in data and data.get("meta") != {"total": 0}:
-                raise _unexpected(GET, path, f"the field {key!r}")
+                raise _build_response_error(GET, path, f"the field {key!r}")
             resources += data.get(key) or []
             if not data.get("links", {}).get("pages", {}).get("next"):
                 return resources
             page += 1
 
     def delete(self, path: str) -> bool:
-        """Ask for the end of something; False when the API says that there is no such thing (any more)."""
+        """Request deletion of a resource. Return False if the API returns 404."""
         try:
             self._call(DELETE, path)
         except ApiError as error:

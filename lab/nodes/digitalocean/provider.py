@@ -1,7 +1,6 @@
-"""Droplets of DigitalOcean, behind a firewall that lets in SSH from one place, and gone afterwards.
+"""The DigitalOcean provider: temporary droplets behind a firewall that allows SSH from one address range.
 
-All that belongs to a droplet carries one name (:mod:`lab.nodes.names`). What is asked of the API is written down first
-(:mod:`lab.nodes.digitalocean.resources`), so that it is found again after a lost answer, a Ctrl-C or a kill.
+Requests are recorded before they are sent, so that resources can be found after a lost response, Ctrl-C or SIGKILL.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 from lab.core.model import JSON, LabError, LeftBehind, NodeError, UsageError, WaitTimeout, keep_secret
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
-from lab.nodes.contract import Node, NodeOptions, NodeRecord, Provider
+from lab.nodes.contract import Node, NodeOptions, NodeRecord
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
@@ -32,46 +31,43 @@ if TYPE_CHECKING:
     from lab.nodes.digitalocean.resources import Resources
 
 TOKENS = ("DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN")
-FIRST_CALL_S = 5.0
-"""For each answer before anything exists: nobody wants to wait for a cloud that is away."""
+PREFLIGHT_S = 5.0
+"""The request timeout before any resource exists. It is short to fail fast if the API is unreachable."""
 RESOURCES = "resources.json"
 CREATE_S, SSH_S, BOOT_S = 300.0, 300.0, 600.0
 POLL_S = 3.0
-WHAT_IS_MY_ADDRESS = ("https://api.ipify.org", "https://checkip.amazonaws.com", "https://ipv4.icanhazip.com")
+PUBLIC_IP_SERVICES = ("https://api.ipify.org", "https://checkip.amazonaws.com", "https://ipv4.icanhazip.com")
 EVERYWHERE = {"addresses": ["0.0.0.0/0", "::/0"]}
-WIDEST = 8
-"""The shortest prefix that --allow-from takes."""
+MIN_PREFIX_LENGTH = 8
+"""The shortest prefix that --allow-from accepts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DropletOptions(NodeOptions):
-    """What kind of droplet, and who may reach it."""
+    """Droplet and firewall options."""
 
-    size: Annotated[str, "Size of a droplet."] = "g-2vcpu-8gb"
-    region: Annotated[str, "Region of a droplet."] = "fra1"
-    image: Annotated[str, "Image of a droplet."] = "ubuntu-24-04-x64"
-    allow_from: Annotated[str | None, "Address or range that may reach a droplet (default: your address)."] = None
+    size: Annotated[str, "Droplet size."] = "g-2vcpu-8gb"
+    region: Annotated[str, "Droplet region."] = "fra1"
+    image: Annotated[str, "Droplet image."] = "ubuntu-24-04-x64"
+    allow_from: Annotated[str | None, "IP address or CIDR allowed to reach a droplet (default: your public IP)."] = None
 
 
-class DropletProvider(Provider):
-    """Makes droplets with the account of the token in the environment."""
+class DropletProvider(folders.FolderProvider):
+    """Creates droplets using the API token in the environment."""
 
     name = "digitalocean"
+    subfolder = "droplets"
     options = DropletOptions
     _options: DropletOptions
     _size: JSON | None = None
 
     @classmethod
     def is_default(cls) -> bool:
-        """See :class:`lab.nodes.contract.Provider`."""
-        return bool(_token())
+        """Report whether a token is set."""
+        return bool(_read_token())
 
-    @property
-    def _folders(self) -> Path:
-        return self._cache / "droplets"
-
-    def _client(self, **options: Any) -> Client:
-        token = _token()
+    def _build_client(self, **options: Any) -> Client:
+        token = _read_token()
         if not token:
             raise UsageError("no token for DigitalOcean: set DIGITALOCEAN_TOKEN")
         from lab.nodes.digitalocean.api import Client
@@ -80,79 +76,77 @@ class DropletProvider(Provider):
         return Client(token, **options)
 
     def check(self) -> None:
-        """See :class:`lab.nodes.contract.Provider`."""
+        """Validate the size, the region, the allowed range and the account's droplet limit."""
         self._find_size()
-        self._allowed_range()
+        self._resolve_allowed_range()
         self._check_account()
 
     def hourly_price(self) -> Decimal:
         """See :class:`lab.nodes.contract.Provider`."""
         return Decimal(str(self._find_size()["price_hourly"]))
 
-    def _first_client(self) -> Client:
-        return self._client(timeout_s=FIRST_CALL_S, retries=0)
+    def _build_preflight_client(self) -> Client:
+        return self._build_client(timeout_s=PREFLIGHT_S, retries=0)
 
     def _find_size(self) -> JSON:
-        """What the API says of the size. UsageError when it is not sold, or too small for the experiment."""
+        """Look up the droplet size. Raise UsageError if it is unavailable or too small for the experiment."""
         if self._size is None:
             options = self._options
-            sizes = {size["slug"]: size for size in self._first_client().all("sizes", "sizes")}
-            enough = sorted(
+            sizes = {size["slug"]: size for size in self._build_preflight_client().all("sizes", "sizes")}
+            suitable = sorted(
                 (size["price_hourly"], slug)
                 for slug, size in sizes.items()
-                if size["available"] and options.region in size["regions"] and _is_enough(size, options)
+                if size["available"] and options.region in size["regions"] and _is_large_enough(size, options)
             )
-            others = f"in {options.region} there are {', '.join(slug for _, slug in enough[:8]) or 'none'}"
-            found = sizes.get(options.size)
-            if found is None:
-                raise UsageError(f"--size {options.size}: there is no such size; {others}")
-            if not found["available"] or options.region not in found["regions"]:
-                regions = ", ".join(found["regions"]) if found["available"] else "no region"
-                raise UsageError(f"--region {options.region}: this account gets {options.size} in {regions}; {others}")
-            if not _is_enough(found, options):
+            alternatives = (
+                f"suitable sizes in {options.region}: {', '.join(slug for _, slug in suitable[:8]) or 'none'}"
+            )
+            size = sizes.get(options.size)
+            if size is None:
+                raise UsageError(f"--size {options.size}: unknown size; {alternatives}")
+            if not size["available"] or options.region not in size["regions"]:
+                regions = ", ".join(size["regions"]) if size["available"] else "no region"
+                raise UsageError(f"--region {options.region}: {options.size} is available in {regions}; {alternatives}")
+            if not _is_large_enough(size, options):
                 raise UsageError(
-                    f"--size {options.size}: the experiment wants {options.vcpus} CPUs and {options.memory_mib} MiB; "
-                    f"{others}"
+                    f"--size {options.size}: the experiment needs {options.vcpus} CPUs and {options.memory_mib} MiB; "
+                    f"{alternatives}"
                 )
-            self._size = found
+            self._size = size
         return self._size
 
     def _check_account(self) -> str:
-        """How many droplets there are, and may be; UsageError when there can be no more."""
+        """Describe the account's droplet usage. Raise UsageError if it cannot create another droplet."""
         from lab.nodes.digitalocean.api import ApiError
 
-        client = self._first_client()
+        client = self._build_preflight_client()
         count = len(client.all("droplets", "droplets"))
         try:
             account = client.find("account", "account")
         except ApiError as error:
-            if not error.is_about_the_token:
+            if not error.is_auth_error:
                 raise
             account = None
         if account is None:
-            return f"{count} droplets (without the scope account:read their limit is unknown)"
+            return f"{count} droplets (the limit is unknown without the account:read scope)"
         if account["status"] == "locked":
-            raise UsageError(f"the account at DigitalOcean is locked: {account.get('status_message')}")
+            raise UsageError(f"the DigitalOcean account is locked: {account.get('status_message')}")
         if count >= account["droplet_limit"]:
             raise UsageError(
-                f"the account at DigitalOcean has {count} droplets of {account['droplet_limit']} that it may have: "
-                "remove one (`lab gc` removes what the lab left), or ask for a higher limit"
+                f"the DigitalOcean account has reached its droplet limit ({count} of {account['droplet_limit']}): "
+                "delete a droplet (`lab gc` deletes the lab's leftovers), or request a higher limit"
             )
         return f"{count} of {account['droplet_limit']} droplets"
 
-    def _allowed_range(self) -> str:
-        """Who may reach SSH, as the firewall takes it."""
-        given = self._options.allow_from or _own_address()
+    def _resolve_allowed_range(self) -> str:
+        """Return the CIDR from which the firewall allows SSH."""
+        source = self._options.allow_from or _detect_public_ip()
         try:
-            network = ipaddress.IPv4Network(given, strict=False)
+            network = ipaddress.IPv4Network(source, strict=False)
         except ValueError as error:
-            raise UsageError(
-                f"--allow-from {given}: give an IPv4 address, or a range such as 203.0.113.0/24"
-            ) from error
-        if network.prefixlen < WIDEST:
-            raise UsageError(
-                f"--allow-from {given}: that is most of the internet; give a range of /{WIDEST} or smaller"
-            )
+            raise UsageError(f"--allow-from {source}: use an IPv4 address or a CIDR such as 203.0.113.0/24") from error
+        if network.prefixlen < MIN_PREFIX_LENGTH:
+            raise UsageError(f"--allow-from {source}: the range is too wide; use /{MIN_PREFIX_LENGTH} or narrower")
         return str(network)
 
     @contextmanager
@@ -160,11 +154,11 @@ class DropletProvider(Provider):
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> Iterator[Node]:
         """See :class:`lab.nodes.contract.Provider`."""
-        mark = CloudName(node_id=folders.new_id(name), expires_s=int(expires_s))
-        with folders.claimed(self._folders, mark.node_id) as folder:
+        cloud_name = CloudName(node_id=folders.generate_id(name), expires_s=int(expires_s))
+        with folders.create_locked(self._folders, cloud_name.node_id) as folder:
             node = None
             try:
-                node = self._make(folder, mark)
+                node = self._create(folder, cloud_name)
                 node.host.put(files, mode=0o755, timeout_s=UPLOAD_S)
                 yield node
             finally:
@@ -174,70 +168,68 @@ class DropletProvider(Provider):
                     if node is not None and keep():
                         folders.keep(folder, expires_s)
                     else:
-                        self._remove(mark)
+                        self._remove(cloud_name)
 
-    def _resources(self, mark: CloudName) -> Resources:
+    def _load_resources(self, cloud_name: CloudName) -> Resources:
         from lab.nodes.digitalocean.resources import Resources
 
-        return Resources(self._client(), mark, self._folders / mark.node_id / RESOURCES)
+        return Resources(self._build_client(), cloud_name, self._folders / cloud_name.node_id / RESOURCES)
 
-    def _make(self, folder: Path, mark: CloudName) -> Node:
-        """In an order in which the droplet is never open to others: tag, firewall for the tag, key, droplet."""
+    def _create(self, folder: Path, cloud_name: CloudName) -> Node:
+        """Create tag, firewall, key and droplet in that order, so that the droplet is never exposed."""
         from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
 
-        allowed, options, size = self._allowed_range(), self._options, self._find_size()
-        mine = self._resources(mark)
-        mine.begin()
-        mine.make(TAG)
+        allowed, options, size = self._resolve_allowed_range(), self._options, self._find_size()
+        resources = self._load_resources(cloud_name)
+        resources.begin()
+        resources.create(TAG)
         ssh = {"protocol": "tcp", "ports": "22", "sources": {"addresses": [allowed]}}
-        # Without rules nothing would get out either.
-        out = [{"protocol": protocol, "ports": "1-65535", "destinations": EVERYWHERE} for protocol in ("tcp", "udp")]
-        firewall = mine.make(FIREWALL, tags=[mine.name], inbound_rules=[ssh], outbound_rules=out)
+        # A firewall without outbound rules blocks all egress.
+        outbound = [{"protocol": name, "ports": "1-65535", "destinations": EVERYWHERE} for name in ("tcp", "udp")]
+        firewall_id = resources.create(FIREWALL, tags=[resources.name], inbound_rules=[ssh], outbound_rules=outbound)
         host_key, login = KeyPair.make(), KeyPair.make()
-        key = mine.make(KEY, public_key=login.public)
-        # There is none yet: this shows whether the token may remove droplets, before one costs money.
-        mine.client.delete(f"droplets?tag_name={mine.name}")
+        key = resources.create(KEY, public_key=login.public)
+        # No droplet has this tag yet. This verifies that the token can delete droplets before one costs money.
+        resources.client.delete(f"droplets?tag_name={resources.name}")
         self._progress(
-            f"making droplet {mine.name} ({options.size}, {options.region}, ${size['price_hourly']:.3f} an hour), "
-            f"expires {mark.expiry}"
+            f"creating droplet {resources.name} ({options.size}, {options.region}, "
+            f"${size['price_hourly']:.3f} an hour), expires {cloud_name.expiry}"
         )
-        droplet = mine.make(
+        droplet_id = resources.create(
             DROPLET, region=options.region, size=options.size, image=options.image,
-            ssh_keys=[key], tags=[mine.name], user_data=user_data(host_key), with_droplet_agent=False,
+            ssh_keys=[key], tags=[resources.name], user_data=user_data(host_key), with_droplet_agent=False,
         )  # fmt: skip
 
         def probe() -> tuple[str | None, str]:
-            found = mine.client.find(f"droplets/{droplet}", "droplet") or {}
-            networks = found.get("networks", {}).get("v4", [])
+            droplet = resources.client.find(f"droplets/{droplet_id}", "droplet") or {}
+            networks = droplet.get("networks", {}).get("v4", [])
             public = [network["ip_address"] for network in networks if network["type"] == "public"]
-            # The firewall itself is ready before there is a droplet.
-            guards = mine.client.all(f"droplets/{droplet}/firewalls", "firewalls")
-            is_guarded = any(
-                guard["id"] == firewall and guard["status"] == "succeeded" and not guard["pending_changes"]
-                for guard in guards
+            # Query the droplet's firewalls: the firewall alone reports success before the droplet exists.
+            firewalls = resources.client.all(f"droplets/{droplet_id}/firewalls", "firewalls")
+            is_protected = any(
+                firewall["id"] == firewall_id and firewall["status"] == "succeeded" and not firewall["pending_changes"]
+                for firewall in firewalls
             )
-            is_ready = found.get("status") == "active" and public and is_guarded
+            is_ready = droplet.get("status") == "active" and public and is_protected
             return (public[0] if is_ready else None), (
-                f"droplet {found.get('status', 'not there')}, its firewall {'' if is_guarded else 'not '}applied"
+                f"droplet {droplet.get('status', 'not found')}, its firewall {'' if is_protected else 'not '}applied"
             )
 
-        place = wait_until(f"droplet {mine.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
-        address = known_address(folder, place, 22, login, host_key)
+        ip = wait_until(f"droplet {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
+        address = known_address(folder, ip, 22, login, host_key)
         folders.save_address(folder, address)
         host = SshHost(address, folder.name)
-        self._progress(f"{folder.name} is at {place}; waiting for the end of its first boot")
+        self._progress(f"{folder.name} is at {ip}; waiting for it to boot")
         try:
             host.wait_ready(Deadline.after(SSH_S), interval_s=POLL_S)
         except WaitTimeout as error:
             raise NodeError(
-                f"{error}. The firewall lets in {allowed} alone: behind a proxy, a VPN or a shared address SSH may "
-                "come from another one; name it, or a range, with --allow-from"
+                f"{error}. The firewall allows only {allowed}. Behind a proxy, VPN or NAT, SSH may come from "
+                "another address; set it with --allow-from"
             ) from error
-        # 2: done, with errors that it got over.
-        wait = Command(
-            argv=("cloud-init", "status", "--wait", "--long"), timeout_s=BOOT_S, repeatable=True, check=False
-        )
-        booted = host.run(wait)
+        argv = ("cloud-init", "status", "--wait", "--long")
+        booted = host.run(Command(argv=argv, timeout_s=BOOT_S, repeatable=True, check=False))
+        # Status 2 means that cloud-init finished with recoverable errors.
         if booted.exit_status not in (0, 2):
             raise NodeError(f"{host.name}: cloud-init failed: {booted.stdout[-600:]}")
         engine = host.run(Command(argv=("systemd-detect-virt", "--vm"), repeatable=True, check=False)).stdout.strip()
@@ -249,89 +241,84 @@ class DropletProvider(Provider):
         }
         return Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts)
 
-    def _remove(self, mark: CloudName) -> None:
-        """All that carries the name; then what this machine keeps about it."""
+    def _remove(self, cloud_name: CloudName) -> None:
+        """Delete the cloud resources, then the local state."""
         cause = sys.exception()
         try:
-            self._resources(mark).remove()
+            self._load_resources(cloud_name).remove()
         except LeftBehind as error:
-            # What went wrong first is what the user has to know.
-            before = f"{cause}\n" if isinstance(cause, LabError) else ""
-            raise LeftBehind(f"{before}{error}. `lab down {mark.node_id}` tries again") from error
-        shutil.rmtree(self._folders / mark.node_id, ignore_errors=True)
+            # Report the original error first.
+            prefix = f"{cause}\n" if isinstance(cause, LabError) else ""
+            raise LeftBehind(f"{prefix}{error}. Retry with `lab down {cloud_name.node_id}`") from error
+        shutil.rmtree(self._folders / cloud_name.node_id, ignore_errors=True)
 
-    def _marks(self) -> list[CloudName]:
-        """Of everything that may be there: by tag, by droplet, and by what this machine has asked for."""
-        client = self._client()
-        found = [thing["name"] for path in ("tags", "droplets") for thing in client.all(path, path)]
-        found += [json.loads(file.read_text())["name"] for file in self._folders.glob(f"*/{RESOURCES}")]
-        return sorted({mark for name in found if (mark := names.parse(name)) is not None})
+    def _list_names(self) -> list[CloudName]:
+        """List the lab's resource names from tags, droplets and locally recorded requests."""
+        client = self._build_client()
+        candidates = [resource["name"] for path in ("tags", "droplets") for resource in client.all(path, path)]
+        candidates += [json.loads(file.read_text())["name"] for file in self._folders.glob(f"*/{RESOURCES}")]
+        return sorted({cloud_name for name in candidates if (cloud_name := names.parse(name)) is not None})
 
-    def records(self) -> list[NodeRecord]:
-        """See :class:`lab.nodes.contract.Provider`: those of the account, whichever machine made them.
+    def list_nodes(self) -> list[NodeRecord]:
+        """List the lab's nodes in the account. Those that expired, or whose local run died, are left over."""
+        local = super().list_nodes()
+        if not _read_token():
+            return [replace(record, state="created from here; DIGITALOCEAN_TOKEN is not set") for record in local]
+        abandoned = {record.id for record in local if record.is_left_over}
+        records = []
+        for cloud_name in self._list_names():
+            is_left_over = cloud_name.expires_s < time.time() or cloud_name.node_id in abandoned
+            state = folders.LEFT_OVER if is_left_over else f"expires {cloud_name.expiry}"
+            records.append(
+                NodeRecord(id=cloud_name.node_id, provider=self.name, state=state, is_left_over=is_left_over)
+            )
+        return records
 
-        Left over is what has expired, and at once what a dead run of this machine made.
-        """
-        here = folders.records(self._folders, self.name)
-        if not _token():
-            return [replace(record, state="made from here; DIGITALOCEAN_TOKEN is not set") for record in here]
-        dead = {record.id for record in here if record.is_left_over}
-        found = []
-        for mark in self._marks():
-            is_left_over = mark.expires_s < time.time() or mark.node_id in dead
-            state = folders.LEFT_OVER if is_left_over else f"expires {mark.expiry}"
-            found.append(NodeRecord(id=mark.node_id, provider=self.name, state=state, is_left_over=is_left_over))
-        return found
-
-    def ssh_argv(self, node_id: str) -> list[str]:
-        """See :class:`lab.nodes.contract.Provider`; only from the machine that made it."""
-        return folders.address_of(folders.find(self._folders, node_id)).argv()
-
-    def down(self, node_id: str) -> None:
+    def delete_node(self, node_id: str) -> None:
         """See :class:`lab.nodes.contract.Provider`."""
-        marks = {mark.node_id: mark for mark in self._marks()}
-        if node_id not in marks:
-            raise UsageError(f"no droplet {node_id!r}; there are: {', '.join(marks) or 'none'}")
-        self._remove(marks[node_id])
+        cloud_names = {cloud_name.node_id: cloud_name for cloud_name in self._list_names()}
+        if node_id not in cloud_names:
+            raise UsageError(f"droplet {node_id!r} not found; known droplets: {', '.join(cloud_names) or 'none'}")
+        self._remove(cloud_names[node_id])
 
     def doctor(self) -> list[tuple[str, str, str]]:
         """See :class:`lab.nodes.contract.Provider`."""
-        if not _token():
+        if not _read_token():
             return [("cloud", "no token: nodes are local", "")]
         from lab.nodes.digitalocean.api import ApiError
         from lab.nodes.digitalocean.resources import KINDS
 
-        client, lacking = self._first_client(), []
+        client, missing_scopes = self._build_preflight_client(), []
         try:
             price = self.hourly_price()
             for kind in KINDS:
                 try:
                     client.all(kind.path, kind.entries)
                 except ApiError as error:
-                    if not error.is_about_the_token:
+                    if not error.is_auth_error:
                         raise
-                    lacking.append(f"{kind.entry}:read")
-            if lacking:
-                raise UsageError(f"the token lacks the scopes {', '.join(lacking)}")
-            room = self._check_account()
+                    missing_scopes.append(f"{kind.entry}:read")
+            if missing_scopes:
+                raise UsageError(f"the token lacks the scopes {', '.join(missing_scopes)}")
+            usage = self._check_account()
         except LabError as error:
             return [("cloud", str(error), "see docs/nodes.md, or unset DIGITALOCEAN_TOKEN: local nodes are free")]
-        where = f"{self._options.size} in {self._options.region}, ${price:.3f} an hour"
-        return [("cloud", f"the token works: nodes are droplets ({where}); the account has {room}", "")]
+        offer = f"{self._options.size} in {self._options.region}, ${price:.3f} an hour"
+        return [("cloud", f"the token works: nodes are droplets ({offer}); the account has {usage}", "")]
 
 
-def _is_enough(size: JSON, options: DropletOptions) -> bool:
+def _is_large_enough(size: JSON, options: DropletOptions) -> bool:
     return bool(size["vcpus"] >= options.vcpus and size["memory"] >= options.memory_mib)
 
 
 def user_data(host_key: KeyPair) -> str:
-    """What the droplet is told at its first boot: its host key, so that it is known before the first connection.
+    """Return cloud-init user data that sets the host key, so that it is known before the first connection.
 
-    User data stay readable on the node; the key is worth nothing once it is gone.
+    User data stays readable on the droplet, but the key is used for this droplet only.
     """
     import yaml
 
-    # Upgrades at the first boot take CPU and restart services in the middle of a measurement.
+    # Automatic upgrades would use CPU and restart services during a measurement.
     upgrades = ("apt-daily.timer", "apt-daily-upgrade.timer", "unattended-upgrades.service")
     config: JSON = {
         "ssh_keys": {"ed25519_private": host_key.private, "ed25519_public": host_key.public},
@@ -344,25 +331,24 @@ def user_data(host_key: KeyPair) -> str:
     return "#cloud-config\n" + yaml.safe_dump(config)
 
 
-def _token() -> str:
+def _read_token() -> str:
     return next((os.environ[name] for name in TOKENS if os.environ.get(name)), "")
 
 
-def _own_address() -> str:
-    """This machine's address as the internet sees it."""
+def _detect_public_ip() -> str:
     import requests
 
     with requests.Session() as session:
-        # SSH takes no proxy either.
+        # Bypass proxies, as SSH does.
         session.trust_env = False
-        for service in filter(None, (os.environ.get("LAB_PUBLIC_ADDRESS_URL"), *WHAT_IS_MY_ADDRESS)):
+        for service in filter(None, (os.environ.get("LAB_PUBLIC_ADDRESS_URL"), *PUBLIC_IP_SERVICES)):
             try:
-                answer = session.get(service, timeout=FIRST_CALL_S)
-                answer.raise_for_status()
-                return str(ipaddress.IPv4Address(answer.text.strip()))
+                response = session.get(service, timeout=PREFLIGHT_S)
+                response.raise_for_status()
+                return str(ipaddress.IPv4Address(response.text.strip()))
             except (requests.RequestException, ValueError):
                 continue
-    raise NodeError("no service says what this machine's public address is; give it with --allow-from ADDRESS")
+    raise NodeError("cannot detect this machine's public IP address; set it with --allow-from ADDRESS")
 
 
 PROVIDER = DropletProvider

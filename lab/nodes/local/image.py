@@ -1,7 +1,4 @@
-"""The image of local nodes: a Debian root file system with containerd and runc, built once into the user's cache.
-
-``rootfs/`` holds the files that it adds to Debian's packages. The image is known by the sha256 of all that goes in.
-"""
+"""The local node image: Debian with containerd, runc and the files in ``rootfs/``, cached by a hash of its inputs."""
 
 from __future__ import annotations
 
@@ -23,18 +20,18 @@ PACKAGES = (
 )  # fmt: skip
 BUILD_CPU_S = 60.0
 BUILD_TOOLS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", **APT_TOOLS}
-USERS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
+ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image:
-    """``disk.raw``, which is only ever read, and what QEMU boots it with: ``vmlinuz`` and ``initrd``."""
+    """A folder with the read-only ``disk.raw``, and ``vmlinuz`` and ``initrd`` for QEMU."""
 
     folder: Path
 
     @property
     def digest(self) -> str:
-        """Identity of what went into it."""
+        """The hash of the image's inputs."""
         return self.folder.name
 
     @property
@@ -44,24 +41,24 @@ class Image:
 
 
 def build_tools() -> Mapping[str, str]:
-    """Programs that building an image takes, with their packages."""
-    return BUILD_TOOLS if os.geteuid() == 0 else BUILD_TOOLS | USERS_BUILD_TOOLS
+    """Return the tools required to build the image, mapped to their packages."""
+    return BUILD_TOOLS if os.geteuid() == 0 else BUILD_TOOLS | ROOTLESS_BUILD_TOOLS
 
 
 def cached(cache: Path) -> Image:
-    """Where today's image is, once it is built."""
-    return Image(folder=cache / "images" / _digest())
+    """Return the image's location in the cache. It may not be built yet."""
+    return Image(folder=cache / "images" / _hash_inputs())
 
 
 def ensure(cache: Path, progress: Callable[[str], None]) -> Image:
-    """The image, built first when it is not in the cache yet."""
+    """Return the image, building it if it is not cached."""
     import filelock
 
     image = cached(cache)
     image.folder.parent.mkdir(parents=True, exist_ok=True)
     with filelock.FileLock(f"{image.folder}.lock"):
         if not image.folder.exists():
-            progress(f"building the image of local nodes (Debian {SUITE}, once; about a minute)")
+            progress(f"building the local node image (Debian {SUITE}, once; about a minute)")
             _build(image.folder.absolute())
     return image
 
@@ -70,18 +67,18 @@ def _build(target: Path) -> None:
     log = target.with_name(f"{target.name}.log")
     log.unlink(missing_ok=True)
     with tempfile.TemporaryDirectory(dir=target.parent) as name:
-        files, root, made = Path(name, "files.tar"), Path(name, "root.tar"), Path(name, "image")
+        files, root, output = Path(name, "files.tar"), Path(name, "root.tar"), Path(name, "image")
         with tarfile.open(files, "w") as tar:
-            tar.add(HERE / "rootfs", ".", filter=_owned_by_root)
+            tar.add(HERE / "rootfs", ".", filter=_set_root_owner)
         run_tool(
             [
                 "mmdebstrap",
                 "--variant=minbase",
-                # A testing suite's Release file may be past its date on a mirror that is slow to follow.
+                # The Release file of a testing suite may have expired on a lagging mirror.
                 '--aptopt=Acquire::Check-Valid-Until "false"',
                 *(f"--dpkgopt=path-exclude=/usr/share/{part}/*" for part in ("doc", "man", "locale")),
                 f"--include={','.join(PACKAGES)}",
-                # Before the other packages, so that the kernel's makes its initrd as we want it.
+                # Unpack before the kernel package is installed, so that its initrd uses this configuration.
                 f"--essential-hook=tar-in {files} /",
                 '--customize-hook=chroot "$1" sh /usr/local/sbin/lab-setup',
                 SUITE,
@@ -90,23 +87,23 @@ def _build(target: Path) -> None:
             ],
             log,
         )
-        made.mkdir()
-        # fakeroot keeps the owners of the files for an ordinary user.
+        output.mkdir()
+        # fakeroot preserves file ownership for an unprivileged user.
         fakeroot = [] if os.geteuid() == 0 else ["fakeroot"]
-        run_tool([*fakeroot, "sh", str(HERE / "image.sh"), str(root), str(made)], log)
-        made.rename(target)
+        run_tool([*fakeroot, "sh", str(HERE / "image.sh"), str(root), str(output)], log)
+        output.rename(target)
 
 
-def _owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
+def _set_root_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
     entry.uid = entry.gid = 0
     entry.uname = entry.gname = "root"
     entry.mode = 0o755 if entry.isdir() else 0o644
     return entry
 
 
-def _digest() -> str:
-    found = hashlib.sha256(f"{SUITE} {PACKAGES}".encode())
+def _hash_inputs() -> str:
+    digest = hashlib.sha256(f"{SUITE} {PACKAGES}".encode())
     for file in [HERE / "image.sh", *sorted((HERE / "rootfs").rglob("*"))]:
         if file.is_file():
-            found.update(f"{file.relative_to(HERE)}\n".encode() + file.read_bytes())
-    return found.hexdigest()[:12]
+            digest.update(f"{file.relative_to(HERE)}\n".encode() + file.read_bytes())
+    return digest.hexdigest()[:12]

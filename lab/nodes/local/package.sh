@@ -1,9 +1,9 @@
 #!/bin/sh
-# package.sh SOURCE PACKAGE: a Debian package into this folder, from a line of sources.list. linux-source is a name for
-# the newest package of that kind.
+# Usage: package.sh SOURCE PACKAGE. Download a package from a sources.list entry into the current folder.
+# linux-source resolves to the newest kernel source package.
 set -e
 
-# Package lists of its own leave this machine's as they are: they may be of another release.
+# Use separate package lists: this machine's may belong to another release.
 mkdir -p apt/lists/partial apt/cache/archives/partial
 echo "$1" >apt/sources.list
 cat >apt/apt.conf <<END

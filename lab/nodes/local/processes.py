@@ -1,4 +1,4 @@
-"""Processes on this machine that belong to a node's folder, found by a mark in their environment."""
+"""Local processes that belong to a node, identified by an environment variable."""
 
 from __future__ import annotations
 
@@ -16,18 +16,13 @@ MARK = "LAB_NODE_FOLDER"
 KILLED_S = 30.0
 
 _children: dict[Path, list[subprocess.Popen[bytes]]] = {}
-"""Those that this process has started, by folder: they stay as zombies until they are waited for."""
+"""Child processes by node folder, kept so that they can be reaped."""
 
 
 def start(
-    argv: Sequence[str],
-    *,
-    folder: Path,
-    log: Path,
-    env: Mapping[str, str] | None = None,
-    pass_fds: Sequence[int] = (),
+    argv: Sequence[str], *, folder: Path, log: Path, env: Mapping[str, str] | None = None, pass_fds: Sequence[int] = ()
 ) -> subprocess.Popen[bytes]:
-    """Start a process in a session of its own, which goes with the node at ``folder``; output goes to ``log``."""
+    """Start a process of the node at ``folder`` in a new session, and append its output to ``log``."""
     with log.open("ab") as output:
         child = subprocess.Popen(
             argv,
@@ -44,18 +39,18 @@ def start(
 
 
 def end(folder: Path) -> None:
-    """End all that was started for a node, with SIGKILL: Linux as a program panics at SIGTERM, and then spins."""
+    """Kill all processes of a node. Uses SIGKILL, because User-Mode Linux panics and spins on SIGTERM."""
 
     def probe() -> tuple[bool | None, str]:
-        living = _marked(folder)
-        for pid in living:
+        pids = _marked(folder)
+        for pid in pids:
             with contextlib.suppress(ProcessLookupError):
-                # The group, since helpers of Linux as a program carry no mark.
+                # Kill the group: User-Mode Linux's helper processes lack the environment variable.
                 os.killpg(os.getpgid(pid), signal.SIGKILL)
-        return (None if living else True), f"processes {living}"
+        return (None if pids else True), f"processes {pids}"
 
     try:
-        wait_until("their end", probe, Deadline.after(KILLED_S), interval_s=0.05)
+        wait_until("its processes to exit", probe, Deadline.after(KILLED_S), interval_s=0.05)
         for child in _children.pop(folder, []):
             child.wait(KILLED_S)
     except (WaitTimeout, subprocess.TimeoutExpired) as error:
@@ -63,23 +58,23 @@ def end(folder: Path) -> None:
 
 
 def _marked(folder: Path) -> list[int]:
-    wanted = os.fsencode(f"{MARK}={folder.resolve()}")
-    found = []
-    for place in Path("/proc").glob("[0-9]*"):
-        # Another user's, or gone; a zombie has no environment.
+    marker = os.fsencode(f"{MARK}={folder.resolve()}")
+    pids = []
+    for proc in Path("/proc").glob("[0-9]*"):
+        # The process may have exited or belong to another user. A zombie has no environment.
         with contextlib.suppress(OSError):
-            if wanted in (place / "environ").read_bytes().split(b"\0"):
-                found.append(int(place.name))
-    return found
+            if marker in (proc / "environ").read_bytes().split(b"\0"):
+                pids.append(int(proc.name))
+    return pids
 
 
-def group_cpu_s(leader: int) -> float:
-    """CPU seconds that a process group has used so far, with those of its members that have ended."""
+def read_group_cpu_s(leader: int) -> float:
+    """Return the CPU seconds used by a process group, including reaped children."""
     ticks = 0
-    for place in Path("/proc").glob("[0-9]*"):
+    for proc in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            # Fields from the third on (proc_pid_stat(5)): a name may hold anything.
-            fields = (place / "stat").read_text(errors="replace").rpartition(")")[2].split()
+            # Skip the PID and the command name, which may contain any character (proc_pid_stat(5)).
+            fields = (proc / "stat").read_text(errors="replace").rpartition(")")[2].split()
             if int(fields[2]) == leader:
                 ticks += sum(map(int, fields[11:15]))
     return ticks / os.sysconf("SC_CLK_TCK")

@@ -35,7 +35,7 @@ class Machine:
 
     def wait_ready(self, deadline, interval_s):
         if not self.answers:
-            raise WaitTimeout("gave up waiting for ssh")
+            raise WaitTimeout("timed out waiting for ssh")
 
     def run(self, command):
         status = self.cloud_init if command.argv[0] == "cloud-init" else 0
@@ -83,7 +83,7 @@ def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, clou
         assert cloud.unguarded < 0
         assert node.facts == {"engine": "kvm", "vcpus": "2", "memory_mib": "8192", "image": "ubuntu-24-04-x64"}
         assert node.host.address.host == "203.0.113.7"
-        assert [record.id for record in provider.records()] == [node.id]
+        assert [record.id for record in provider.list_nodes()] == [node.id]
         assert provider.ssh_argv(node.id)[-1] == "root@203.0.113.7"
     posts = [(path, body) for method, path, body in cloud.calls if method == "POST"]
     assert [path for path, _ in posts] == ["tags", "firewalls", "account/keys", "droplets"]
@@ -110,7 +110,7 @@ def test_a_droplet_that_failed_to_start_does_not_stay(tmp_path, cloud, monkeypat
 
 def test_when_ssh_does_not_answer_the_firewall_is_suspected(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(Machine, "answers", False)
-    with pytest.raises(NodeError, match=r"lets in 198\.51\.100\.4/32 alone.*--allow-from"), borrowed(make(tmp_path)):
+    with pytest.raises(NodeError, match=r"allows only 198\.51\.100\.4/32.*--allow-from"), borrowed(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
@@ -164,19 +164,19 @@ def test_a_droplet_is_asked_to_go_until_it_is_gone(tmp_path, cloud, habits):
 
 
 def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypatch):
-    monkeypatch.setattr(resources, "GONE_S", 0.05)
+    monkeypatch.setattr(resources, "DELETE_S", 0.05)
     provider = make(tmp_path)
     cloud.deaf = 1_000_000
     with pytest.raises(LeftBehind, match=r"droplet 104: .*cost money.*lab down v1-36-5"), borrowed(provider) as node:
         pass
     assert all(cloud.things.values()), "the droplet keeps its firewall"
-    assert [(record.id, record.is_left_over) for record in provider.records()] == [(node.id, True)]
+    assert [(record.id, record.is_left_over) for record in provider.list_nodes()] == [(node.id, True)]
     cloud.deaf = 0
-    monkeypatch.setattr(resources, "GONE_S", 60)
-    provider.down(node.id)
+    monkeypatch.setattr(resources, "DELETE_S", 60)
+    provider.delete_node(node.id)
     assert is_empty(cloud)
     with pytest.raises(UsageError):
-        provider.down(node.id)
+        provider.delete_node(node.id)
 
 
 @pytest.mark.parametrize("scope", ["tag:create", "firewall:create", "ssh_key:create", "droplet:create"])
@@ -216,38 +216,38 @@ def test_garbage_is_what_has_expired_and_is_ours(tmp_path, cloud):
         pass
     # Another machine finds it as well.
     provider = make(tmp_path / "b")
-    assert {record.id: record.is_left_over for record in provider.records()} == {old.id: True, young.id: False}
-    provider.down(old.id)
+    assert {record.id: record.is_left_over for record in provider.list_nodes()} == {old.id: True, young.id: False}
+    provider.delete_node(old.id)
     for path, things in cloud.things.items():
         assert [thing["name"] for thing in things.values() if old.id in thing["name"]] == [], path
         assert [thing["name"] for thing in things.values() if young.id in thing["name"]], (
             f"the neighbour lost its {path}"
         )
-    provider.down(young.id)
+    provider.delete_node(young.id)
     assert [thing["name"] for things in cloud.things.values() for thing in things.values()] == ["production", "web"]
 
 
 def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, cloud, monkeypatch):
     provider = make(tmp_path)
     with borrowed(provider, keep=True) as node:
-        assert [record.is_left_over for record in provider.records()] == [False]
+        assert [record.is_left_over for record in provider.list_nodes()] == [False]
     # As kill -9 leaves it: nobody holds the folder, and nobody said that it is to be kept.
     (tmp_path / "droplets" / node.id / "kept-until").unlink()
-    assert [record.is_left_over for record in provider.records()] == [True]
+    assert [record.is_left_over for record in provider.list_nodes()] == [True]
     monkeypatch.delenv("DIGITALOCEAN_TOKEN")
-    (unseen,) = provider.records()
+    (unseen,) = provider.list_nodes()
     assert "DIGITALOCEAN_TOKEN is not set" in unseen.state
 
 
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"size": "s-9"}, "no such size; in fra1 there are g-2vcpu-8gb, g-4vcpu-16gb$"),
+        ({"size": "s-9"}, "unknown size; suitable sizes in fra1: g-2vcpu-8gb, g-4vcpu-16gb$"),
         ({"size": "g-8vcpu-32gb"}, "in nyc1"),
-        ({"region": "mars1"}, "in fra1; in mars1 there are none"),
-        ({"vcpus": 4}, "wants 4 CPUs .*there are g-4vcpu-16gb$"),
-        ({"allow_from": "0.0.0.0/0"}, "most of the internet"),
-        ({"allow_from": "home"}, "give an IPv4 address, or a range"),
+        ({"region": "mars1"}, "in fra1; suitable sizes in mars1: none"),
+        ({"vcpus": 4}, "needs 4 CPUs .*in fra1: g-4vcpu-16gb$"),
+        ({"allow_from": "0.0.0.0/0"}, "too wide"),
+        ({"allow_from": "home"}, "use an IPv4 address or a CIDR"),
     ],
     ids=str,
 )
@@ -266,7 +266,7 @@ def test_a_range_may_reach_the_droplet(tmp_path, cloud):
 def test_a_full_account_is_said_before_anything_is_made(tmp_path, cloud):
     make(tmp_path).check()
     cloud.limit = 0
-    with pytest.raises(UsageError, match="0 droplets of 0"):
+    with pytest.raises(UsageError, match=r"droplet limit \(0 of 0\)"):
         make(tmp_path).check()
     # Without the scope account:read nobody knows.
     cloud.lacking = {"account:read"}

@@ -39,7 +39,7 @@ def start_owner(cache: Path, artifacts: Path, kept_s: float) -> tuple[subprocess
 
 
 def left_over(provider) -> list[str]:
-    return [record.id for record in provider.records() if record.is_left_over]
+    return [record.id for record in provider.list_nodes() if record.is_left_over]
 
 
 def processes_of(cache: Path, node_id: str) -> list[int]:
@@ -55,7 +55,7 @@ def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
             assert node.host.run(Command(argv=("program",))).stdout == "node\n"
             assert node.cpu_s() > 0.1
             assert node.host.run(Command(argv=("swapon", "--show=SIZE", "--noheadings"))).stdout.strip() == "64M"
-        assert {record.id for record in provider.records()} >= {one.id, two.id}
+        assert {record.id for record in provider.list_nodes()} >= {one.id, two.id}
         assert left_over(provider) == [], "a node in use is no garbage"
         argv = [*provider.ssh_argv(one.id), "nproc"]
         assert subprocess.run(argv, capture_output=True, text=True, check=True).stdout == "2\n"
@@ -63,7 +63,7 @@ def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
         assert not node.folder.exists()
         assert processes_of(cache, node.id) == []
     with pytest.raises(UsageError):
-        provider.down(one.id)
+        provider.delete_node(one.id)
 
 
 def test_an_error_inside_the_block_takes_the_node_with_it(provider, cache):
@@ -79,7 +79,7 @@ def test_after_kill_9_of_its_owner_a_node_goes_with_the_garbage(provider, cache,
     owner.communicate()
     assert processes_of(cache, node_id)
     assert left_over(provider) == [node_id]
-    provider.down(node_id)
+    provider.delete_node(node_id)
     assert processes_of(cache, node_id) == []
     assert not (cache / "nodes" / node_id).exists()
 
@@ -91,7 +91,7 @@ def test_a_kept_node_stays_until_its_time_is_over(provider, cache, artifacts):
     assert subprocess.run([*provider.ssh_argv(node_id), "true"], capture_output=True, check=False).returncode == 0
     (cache / "nodes" / node_id / "kept-until").write_text(str(time.time() - 1))
     assert left_over(provider) == [node_id]
-    provider.down(node_id)
+    provider.delete_node(node_id)
     assert processes_of(cache, node_id) == []
 
 
