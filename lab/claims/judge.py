@@ -1,4 +1,4 @@
-"""Raw texts to an observation and verdicts. Pure."""
+"""Turn raw output into an observation and verdicts, without I/O."""
 
 from __future__ import annotations
 
@@ -7,32 +7,32 @@ from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.claims import language as claim_rules
+from lab.claims import language
 from lab.claims.language import Claim
 from lab.core.model import GATED, Cell, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes import distro
 from lab.kubernetes.node_facts import feature_gates, kubelet_version, told_gate
 from lab.rules import qos
+from lab.stages import Observation
 from lab.stages.contract import Stage
 
 PROBLEM = "problem.txt"
-"""Raw text that says why a collection ended early."""
+"""The raw file that explains why collection ended early."""
 LATER = "the claim was written in this form after the measurement: measure again"
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
-"""What Python raises over text of an unforeseen form, such as a list where an object was expected."""
+"""The errors that unexpected output causes in a parser, such as a list in place of an object."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Judged:
-    """What raw texts come to.
+    """The result of judging an attempt.
 
-    ``observation`` is the stage's own record, None when the texts cannot be read; ``view`` is what claims see of it,
-    None also when the texts do not show that the cell's own components ran. ``problem`` says why something is missing.
+    ``observation`` is None if the output is unreadable. ``view`` is also None if the components do not match the cell.
     """
 
-    observation: Any | None
+    observation: Observation | None
     view: Mapping[str, Any] | None
     problem: str
     verdicts: tuple[Verdict, ...]
@@ -41,78 +41,71 @@ class Judged:
 def judge(
     stage: Stage, cell: Cell, raw: Mapping[str, str], claims: Sequence[Claim], later: Container[str] = ()
 ) -> Judged:
-    """Read and judge the texts of one attempt. What ended the collection early, if anything, is in PROBLEM.
-
-    Claims written ``later`` than the measurement predicted nothing: they are UNKNOWN.
-    """
-    observation, unreadable = _attempted(stage, stage.parse, raw)
-    another = identity_problem(cell, raw)
-    has_view = observation is not None and not another
-    view, unseen = _attempted(stage, stage.view, observation) if has_view else (None, "")
-    reasons = dict.fromkeys((raw.get(PROBLEM, "").strip(), unreadable, another, unseen))
+    """Parse and judge the raw output of an attempt. Claims written ``later`` than the measurement are UNKNOWN."""
+    observation, parse_error = _try_read(stage, stage.parse, raw)
+    mismatch = verify_components(cell, raw)
+    has_view = observation is not None and not mismatch
+    view, view_error = _try_read(stage, stage.view, observation) if has_view else (None, "")
+    reasons = dict.fromkeys((raw.get(PROBLEM, "").strip(), parse_error, mismatch, view_error))
     problem = "; ".join(text for text in reasons if text)
     verdicts = tuple(
-        claim_rules.judge(claim, cell, None, LATER)
-        if claim.id in later
-        else claim_rules.judge(claim, cell, view, problem)
+        language.judge(claim, cell, None, LATER) if claim.id in later else language.judge(claim, cell, view, problem)
         for claim in claims
-        if claim.stage == stage.name and claim_rules.applies(claim, cell)
+        if claim.stage == stage.name and language.applies(claim, cell)
     )
     return Judged(observation=observation, view=view, problem=problem, verdicts=verdicts)
 
 
-def _attempted(stage: Stage, read: Callable[[Any], Any], source: Any) -> tuple[Any | None, str]:
-    """What ``read`` makes of a source, or None with the reason why it cannot."""
+def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any) -> tuple[Any | None, str]:
+    """Return the result of ``read``, or None and the error message."""
     try:
         return read(source), ""
     except LabError as error:
         return None, str(error)
     except MALFORMED as error:
-        # Text of an unforeseen form costs its own verdicts alone: it stays stored, and a better parser reads it.
-        return None, f"the {stage.name} stage's texts could not be read: {type(error).__name__}: {error}"
+        # Malformed output affects only the verdicts of this attempt.
+        return None, f"the {stage.name} stage's raw output could not be read: {type(error).__name__}: {error}"
 
 
-def identity_problem(cell: Cell, raw: Mapping[str, str]) -> str:
-    """Why these texts do not show that API server and kubelet were those of this cell; empty when they do.
-
-    Every verdict rests on that, of whatever stage: on what both said of their versions and of the gates that the cell
-    names or that decide the class. What was not read of them is no proof.
-    """
+def verify_components(cell: Cell, raw: Mapping[str, str]) -> str:
+    """Return an error message unless the API server and kubelet reported the version and feature gates of the cell."""
     try:
-        return _other_version(cell, raw) or _other_gates(cell, raw)
+        return _verify_versions(cell, raw) or _verify_gates(cell, raw)
     except LabError as error:
         return str(error)
     except MALFORMED as error:
-        return f"what the components say of themselves could not be read: {type(error).__name__}: {error}"
+        return f"the versions and feature gates of the components could not be read: {type(error).__name__}: {error}"
 
 
-def _other_version(cell: Cell, raw: Mapping[str, str]) -> str:
-    found = {
-        "apiserver": json.loads(_collected(raw, "apiserver-version.json"))["gitVersion"],
-        "kubelet": kubelet_version(_collected(raw, "node-facts.txt")),
+def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
+    versions = {
+        "apiserver": json.loads(_require(raw, "apiserver-version.json"))["gitVersion"],
+        "kubelet": kubelet_version(_require(raw, "node-facts.txt")),
     }
     plain, is_release = Version.parse(cell.version).plain, distro(cell.distro).is_release(cell.version)
-    for component, version in found.items():
-        # Somebody's own build, whose hash install has checked, may call itself -dirty. A part of a distribution may
-        # leave out what that adds to a version.
+    for component, version in versions.items():
+        # A custom build (verified by its hash) may report a -dirty suffix.
+        # A component of a distribution may omit the distribution's suffix.
         is_same = version in (cell.version, plain) if is_release else version.startswith(plain)
         if not is_same:
-            return f"the {component} was {version}, which is not {cell.name}"
+            return f"the {component} was {version}, which does not match {cell.name}"
     return ""
 
 
-def _other_gates(cell: Cell, raw: Mapping[str, str]) -> str:
+def _verify_gates(cell: Cell, raw: Mapping[str, str]) -> str:
     for component in GATED:
-        listed = feature_gates(_collected(raw, f"gates-{component}.txt"))
-        told = {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, component)}
-        for name, wanted in {**told, **qos.class_gates(cell.minor, told)}.items():
-            actual = told_gate(listed, name, component) if name in told else qos.is_on(name, cell.minor, listed)
-            if actual is not wanted:
-                return f"the {component} had {name}={str(actual).lower()}, which is not so in {cell.name}"
+        reported = feature_gates(_require(raw, f"gates-{component}.txt"))
+        configured = {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, component)}
+        for name, expected in {**configured, **qos.class_gates(cell.minor, configured)}.items():
+            actual = (
+                told_gate(reported, name, component) if name in configured else qos.is_on(name, cell.minor, reported)
+            )
+            if actual is not expected:
+                return f"the {component} had {name}={str(actual).lower()}, which does not match {cell.name}"
     return ""
 
 
-def _collected(raw: Mapping[str, str], name: str) -> str:
+def _require(raw: Mapping[str, str], name: str) -> str:
     if name not in raw:
-        raise Missing(f"{name} was not collected: nothing shows what ran")
+        raise Missing(f"{name} was not collected, so the components cannot be verified")
     return raw[name]

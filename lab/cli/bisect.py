@@ -1,4 +1,4 @@
-"""`lab bisect`: the first release with another answer."""
+"""`lab bisect`: find the release where a verdict changes."""
 
 from __future__ import annotations
 
@@ -27,31 +27,31 @@ def bisect(
     last: Annotated[str, typer.Argument(help="The newer release.")],
     *,
     nodes: NodeWords,
-    claim: Annotated[str | None, typer.Option("--claim", help="Which claim (default: the only one).")] = None,
-    quick: Annotated[bool, typer.Option("--quick", help="Quick tries, which never count.")] = False,
+    claim: Annotated[str | None, typer.Option("--claim", help="ID of the claim (default: the only one).")] = None,
+    quick: Annotated[bool, typer.Option("--quick", help="Use quick runs, which the summary excludes.")] = False,
     max_cost: MaxCostOption = None,
     results: ResultsOption = None,
     artifacts: Annotated[
-        Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Only releases in this folder.")
+        Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Use only the releases in this folder.")
     ] = None,
     as_json: console.JsonOption = False,
 ) -> int:
     """Binary-search for the release where the verdict of a claim changes.
 
-    Each step is a run like any other: what a stored result answers is not measured again.
+    Each step is a normal run, and stored results are reused.
 
     Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
     """
     from lab.claims import history
     from lab.cli.setup import make_cells
     from lab.experiment import Experiment
-    from lab.runner.bisect import links, releases_between, search
+    from lab.runner.bisect import build_links, list_releases, search
 
     experiment = Experiment.find(folder)
-    chosen = _claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
+    chosen = _select_claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
     ends = make_cells("upstream", f"{first},{last}", (), ())
-    releases, origin = releases_between(ends[0].version, ends[-1].version, artifacts)
-    console.say(f"{len(releases)} releases, by {origin}: {', '.join(releases)}")
+    releases, origin = list_releases(ends[0].version, ends[-1].version, artifacts)
+    console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
 
     flags = Flags(folder=folder, versions=releases, stages=[chosen.stage], quick=quick, missing=True, parallel=1)
     plan, lab = make_plan(replace(flags, results=results, artifacts=artifacts), nodes)
@@ -61,8 +61,8 @@ def bisect(
     if not quick:
         write_summary(experiment, lab.store)
     if as_json:
-        found = None if change is None else {"before": change.before, "after": change.after, "between": change.between}
-        console.show_json({"claim": chosen.id, "releases": releases, "change": found})
+        span = None if change is None else {"before": change.before, "after": change.after, "between": change.between}
+        console.show_json({"claim": chosen.id, "releases": releases, "change": span})
     elif change is None:
         console.show(f"{chosen.title}: the same on {releases[0]} and {releases[-1]}.")
     else:
@@ -70,20 +70,18 @@ def bisect(
         console.show(f"{chosen.title}: {before} on {change.before}, {after} on {change.after}.")
         if change.between:
             console.show(f"Not judged, so the change may be there: {', '.join(change.between)}.")
-        for link in links(change):
+        for link in build_links(change):
             console.show(link)
-        console.show(
-            "A fix reaches each minor in a patch of its own: a later minor may lack it in its first releases.", "dim"
-        )
+        console.show("Fixes are backported separately: early releases of a later minor version may lack one.", "dim")
     return EXIT_OK
 
 
-def _claim(claims: tuple[Claim, ...], wanted: str | None) -> Claim:
+def _select_claim(claims: tuple[Claim, ...], claim_id: str | None) -> Claim:
     names = ", ".join(claim.id for claim in claims)
-    found = [claim for claim in claims if wanted in (None, claim.id)]
-    if len(found) != 1:
-        raise UsageError(f"--claim {wanted}: there is no such claim" if wanted else f"choose a --claim: {names}")
-    return found[0]
+    matches = [claim for claim in claims if claim_id in (None, claim.id)]
+    if len(matches) != 1:
+        raise UsageError(f"--claim {claim_id}: there is no such claim" if claim_id else f"choose a --claim: {names}")
+    return matches[0]
 
 
 def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: float | None) -> Callable[[Cell], Outcome]:
@@ -102,7 +100,7 @@ def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: flo
     reusable = find_reusable(plan, lab)
     longest = replace(plan, cells=drop_measured(plan, reusable).cells[: count_steps(len(plan.cells))])
     cost = estimate(longest, lab)
-    for line in [*describe_rental(cost, nodes), f"Up to {describe_cost(longest, lab, cost)}"]:
+    for line in [*describe_rental(cost, nodes), f"Up to {describe_cost(lab, cost)}"]:
         console.say(line)
     check_cost(cost, max_cost)
     measured: list[Cell] = []

@@ -1,4 +1,4 @@
-"""`lab run` and `lab plan`: flags to a plan, what it costs, and its start. The lifecycle itself is :mod:`lab.runner.run`."""
+"""`lab run` and `lab plan`: build a plan from the flags, estimate its cost, and run it."""
 
 from __future__ import annotations
 
@@ -11,20 +11,11 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, get_type_hints
 
 import typer
 
-from lab.cli import console
+from lab.cli import console, setup
 from lab.cli.provider_options import NodeWords, with_provider_options
 from lab.cli.results import FolderArgument, JunitOption, ResultsOption, upgrade_text, verdicts_of, write_summary
-from lab.cli.setup import (
-    Distro,
-    VerboseOption,
-    cache_folder,
-    is_verbose,
-    make_cells,
-    make_lab,
-    room_for_nodes,
-    set_verbose,
-)
-from lab.core.model import EXIT_OK, ResultsError, UsageError, exit_code_of, heaviest_code
+from lab.cli.setup import Distro, VerboseOption, is_verbose, make_cells, make_lab, room_for_nodes, set_verbose
+from lab.core.model import EXIT_OK, Gate, ResultsError, UsageError, exit_code_of, heaviest_code
 from lab.core.signals import interrupt_on_signal
 
 if TYPE_CHECKING:
@@ -36,19 +27,19 @@ if TYPE_CHECKING:
     from lab.runner.run import Lab, Plan
 
 MaxCostOption = Annotated[
-    float | None, typer.Option("--max-cost", help="Start nothing that is expected to cost more US dollars.")
+    float | None, typer.Option("--max-cost", help="Do not start if the estimate exceeds this many US dollars.")
 ]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Flags:
-    """What `lab run` and `lab plan` take, next to the options of providers. typer reads all of it from here."""
+    """The flags of `lab run` and `lab plan`, except provider options."""
 
     folder: FolderArgument = None
     versions: Annotated[
         list[str] | None, typer.Option("--versions", help="v1.36.5,v1.37.1; 1.36 is the newest 1.36.")
     ] = None
-    preset: Annotated[str | None, typer.Option("--preset", help="Versions and gates that the experiment names.")] = None
+    preset: Annotated[str | None, typer.Option("--preset", help="Use a preset from cases.toml.")] = None
     stages: Annotated[
         list[str] | None, typer.Option("--stages", "--stage", help="class,kernel,quota,cpu,eviction … (default: all).")
     ] = None
@@ -57,26 +48,22 @@ class Flags:
     ] = None
     gate_leg: Annotated[
         list[str] | None,
-        typer.Option("--gate-leg", help="VERSION:NAME=false, more gates after commas: one more column."),
+        typer.Option("--gate-leg", help="Add a cell with other feature gates: VERSION:NAME=false,..."),
     ] = None
     path: Annotated[
         str | None,
-        typer.Option("--path", help="Upgrade with the pods alive: v1.36.5,v1.37.1,v1.36.5 or GATE=on,off,on."),
+        typer.Option("--path", help="Upgrade with running pods: v1.36.5,v1.37.1,v1.36.5 or GATE=on,off,on."),
     ] = None
-    missing: Annotated[bool, typer.Option("--missing", help="Measure only what no stored result answers yet.")] = False
+    missing: Annotated[bool, typer.Option("--missing", help="Skip stages that have a valid stored result.")] = False
     parallel: Annotated[
-        int | None, typer.Option("--parallel", min=1, help="Nodes at the same time (default: what fits here).")
+        int | None, typer.Option("--parallel", min=1, help="Nodes to run in parallel (default: as many as fit).")
     ] = None
-    quick: Annotated[
-        bool, typer.Option("--quick", help="A quick run: short, one repetition, never in the summary.")
-    ] = False
-    reps: Annotated[int | None, typer.Option("--reps", min=1, help="Repetitions of CPU and eviction (default: 3).")] = (
-        None
-    )
+    quick: Annotated[bool, typer.Option("--quick", help="Run one short repetition, excluded from the summary.")] = False
+    reps: Annotated[int | None, typer.Option("--reps", min=1, help="CPU and eviction repetitions (default: 3).")] = None
     order: Annotated[
-        Literal["alternate", "random"], typer.Option("--order", help="Which pod goes first in a pair of CPU windows.")
+        Literal["alternate", "random"], typer.Option("--order", help="Order of the pods in each CPU repetition.")
     ] = "alternate"
-    seed: Annotated[int | None, typer.Option("--seed", help="Seed of random orders.")] = None
+    seed: Annotated[int | None, typer.Option("--seed", help="Seed for --order random.")] = None
     distro: Annotated[
         Distro | None, typer.Option("--distro", help="Upstream Kubernetes (local nodes only), or k3s.")
     ] = None
@@ -84,11 +71,9 @@ class Flags:
     dask: Annotated[
         str | None, typer.Option("--dask", metavar="ADDRESS", help="Measure on the workers of a Dask cluster.")
     ] = None
-    github: Annotated[bool, typer.Option("--github", help="Print a GitHub workflow with a job for each version.")] = (
-        False
-    )
+    github: Annotated[bool, typer.Option("--github", help="Print a GitHub workflow with one job per cell.")] = False
     counted_elsewhere: Annotated[
-        bool, typer.Option(hidden=True, help="The claims' dates are looked at where the results are taken in.")
+        bool, typer.Option(hidden=True, help="Check the claims when the results are imported instead.")
     ] = False
     keep: Annotated[
         Literal["never", "failed", "always"], typer.Option("--keep", help="Keep nodes for eight hours.")
@@ -98,32 +83,30 @@ class Flags:
         Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Folder with binaries.")
     ] = None
     junit: JunitOption = None
-    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show what would be done, as `lab plan` does.")] = (
-        False
-    )
+    dry_run: Annotated[bool, typer.Option("--dry-run", help="Only show the plan, like `lab plan`.")] = False
     quiet: Annotated[bool, typer.Option("--quiet", "-q", help="Print results and errors only.")] = False
     verbose: VerboseOption = False
     as_json: console.JsonOption = False
 
 
-def _with_flags(command: Callable[[Flags, NodeWords], int]) -> Callable[..., int]:
-    """A command that takes every field of :class:`Flags`, and the options of providers."""
+def _add_flags(command: Callable[[Flags, NodeWords], int]) -> Callable[..., int]:
+    """Expose the fields of :class:`Flags` and the provider options as parameters of a command."""
     hints = get_type_hints(Flags, include_extras=True)
 
-    def taking(*, nodes: NodeWords, **given: Any) -> int:
-        return command(Flags(**given), nodes)
+    def wrapper(*, nodes: NodeWords, **values: Any) -> int:
+        return command(Flags(**values), nodes)
 
     kind = inspect.Parameter.KEYWORD_ONLY
     flags = [
-        inspect.Parameter(each.name, kind, default=each.default, annotation=hints[each.name]) for each in fields(Flags)
+        inspect.Parameter(flag.name, kind, default=flag.default, annotation=hints[flag.name]) for flag in fields(Flags)
     ]
-    taking.__signature__ = inspect.Signature([*flags, inspect.Parameter("nodes", kind)])  # type: ignore[attr-defined]
-    taking.__annotations__ = hints
-    taking.__name__, taking.__doc__ = command.__name__, command.__doc__
-    return with_provider_options(taking)
+    wrapper.__signature__ = inspect.Signature([*flags, inspect.Parameter("nodes", kind)])  # type: ignore[attr-defined]
+    wrapper.__annotations__ = hints
+    wrapper.__name__, wrapper.__doc__ = command.__name__, command.__doc__
+    return with_provider_options(wrapper)
 
 
-@_with_flags
+@_add_flags
 def run(flags: Flags, nodes: NodeWords) -> int:
     """Measure what versions of Kubernetes do to the experiment's pods, on temporary nodes.
 
@@ -132,7 +115,7 @@ def run(flags: Flags, nodes: NodeWords) -> int:
     return _execute(flags, nodes)
 
 
-@_with_flags
+@_add_flags
 def plan(flags: Flags, nodes: NodeWords) -> int:
     """Show what `lab run` would do with the same options: versions, stages, minutes, cost."""
     return _execute(replace(flags, dry_run=True), nodes)
@@ -148,23 +131,25 @@ def _execute(flags: Flags, nodes: NodeWords) -> int:
     reused = find_reusable(requested, lab)
     plan = drop_measured(requested, reused)
     cost = estimate(plan, lab)
-    # A plan is what somebody asked for; before a run it is progress.
-    say = console.show if flags.dry_run and not flags.as_json else console.say
+    if flags.dask or flags.github:
+        cost = replace(cost, nodes=len(plan.cells))
+    # The plan is the output of a dry run; otherwise it is a progress message.
+    emit = console.show if flags.dry_run and not flags.as_json else console.say
     for line in [*describe_rental(cost, nodes), *describe(plan, lab, cost)]:
-        say(line)
+        emit(line)
     check_cost(cost, flags.max_cost)
     if flags.github:
         from lab.runner import machines
 
         if plan.cells:
-            typer.echo(machines.workflow(plan, flags.folder or Path()))
+            typer.echo(machines.render_workflow(plan, flags.folder or Path()))
         return EXIT_OK
     uncommitted = "" if flags.counted_elsewhere else explain_uncommitted(plan, lab)
     if flags.dry_run:
         if uncommitted:
-            say(f"It will not start yet: {uncommitted}")
+            emit(f"The run cannot start yet: {uncommitted}")
         if flags.as_json:
-            console.show_json(_plan_as_json(plan, lab, cost, requested.cells[0].distro))
+            console.show_json(_serialize_plan(plan, lab, cost, requested.cells[0].distro))
         return EXIT_OK
     if uncommitted:
         raise UsageError(uncommitted)
@@ -178,52 +163,52 @@ def _execute(flags: Flags, nodes: NodeWords) -> int:
 
 
 def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
-    """What is to be measured, and with what. UsageError for flags that do not go together."""
+    """Build the plan and its services; raise UsageError for conflicting flags."""
     from lab import stages as all_stages
     from lab.experiment import Experiment
+    from lab.experiment.schema import Preset
     from lab.nodes import provider_named
-    from lab.runner.plan import CPUS, MEMORY_MIB
     from lab.runner.run import Plan, new_run_id
+    from lab.stages.contract import Options
 
     experiment = Experiment.find(flags.folder)
-    preset = experiment.preset(flags.preset) if flags.preset else {}
+    preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
     if flags.dask and flags.github:
         raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.dask or flags.github:
-        _refuse_local_flags(flags, nodes)
-    # Other machines measure on local nodes of their own.
+        _reject_local_flags(flags, nodes)
+    # Remote workers use their own local nodes.
     provider = provider_named("local") if flags.dask or flags.github else nodes.choose()
     distro = flags.distro or ("upstream" if provider.is_local else "k3s")
     if distro == "upstream" and not provider.is_local:
-        raise UsageError(f"--distro upstream needs a local node; on {provider.name} take --distro k3s")
+        raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
     if experiment.program and distro != "upstream":
-        raise UsageError(f"[node] program needs upstream Kubernetes on a local node; {distro} does not take one")
+        raise UsageError(f"[node] program needs upstream Kubernetes on a local node; {distro} is not supported")
     if not provider.several and (flags.parallel or 1) > 1:
         raise UsageError(f"--parallel {flags.parallel}: there is only one machine")
 
-    versions, gates, stages = _list(flags.versions), flags.gate or [], _list(flags.stages)
-    legs = flags.gate_leg if flags.gate_leg is not None else [] if versions else preset.get("gate_legs", [])
+    versions, gates, stages = _split_values(flags.versions), flags.gate or [], _split_values(flags.stages)
+    legs = flags.gate_leg if flags.gate_leg is not None else [] if versions else preset.gate_legs
     if flags.path:
         if flags.dask or flags.github or distro == "k3s":
-            raise UsageError("--path takes upstream Kubernetes on a local node of this machine: leave out the others")
+            raise UsageError("--path needs upstream Kubernetes on a local node: remove --dask, --github or k3s")
         if stages not in ([], ["steps"]):
-            raise UsageError("--path measures the stage steps alone: leave out --stages")
-        experiment, versions, gates = _along(experiment, flags.path, versions, gates)
+            raise UsageError("--path runs only the steps stage: remove --stages")
+        experiment, versions, gates = _apply_path(experiment, flags.path, versions, gates)
         stages = ["steps"]
-    cells = make_cells(distro, ",".join(versions or preset.get("versions", ())), gates, legs)
+    cells = make_cells(distro, ",".join(versions or preset.versions), gates, legs)
 
-    memory_mib = experiment.node.get("memory_mib", MEMORY_MIB)
-    swap_mib = experiment.node.get("swap_mib", 0)
+    memory_mib, swap_mib = experiment.node.memory_mib, experiment.node.swap_mib
     if swap_mib and not provider.is_local:
-        raise UsageError(f"[node] swap_mib takes local nodes; those of {provider.name} have no swap")
-    options = nodes.options(provider, vcpus=experiment.node.get("cpus", CPUS), memory_mib=memory_mib, swap_mib=swap_mib)
+        raise UsageError(f"[node] swap_mib needs local nodes; {provider.name} nodes have no swap")
+    options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=memory_mib, swap_mib=swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
     claimed = [claim.stage for claim in lab.claims.claims if claim.stage in all_stages.by_name]
     plan = Plan(
         run_id=new_run_id(),
         cells=cells,
         stages=all_stages.select(stages or None, experiment, claimed),
-        options={"quick": flags.quick, "reps": flags.reps or preset.get("reps", 3), "order": flags.order},
+        options=Options(quick=flags.quick, reps=flags.reps or preset.reps, order=flags.order),
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
         only_missing=flags.missing,
@@ -232,40 +217,37 @@ def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
     return plan, lab
 
 
-def _list(given: Sequence[str] | None) -> list[str]:
-    """Words that were given with commas, or with an option for each."""
-    return [word for text in given or () for word in text.replace(",", " ").split()]
+def _split_values(values: Sequence[str] | None) -> list[str]:
+    """Flatten a repeatable, comma-separated flag."""
+    return [item for text in values or () for item in text.replace(",", " ").split()]
 
 
-def _refuse_local_flags(flags: Flags, nodes: NodeWords) -> None:
-    """Each of the other machines measures one cell at a time, on a local node that goes at once."""
+def _reject_local_flags(flags: Flags, nodes: NodeWords) -> None:
     given = {
         f"--provider {nodes.provider}": nodes.provider not in (None, "local"),
         **{f"--{name.replace('_', '-')}": True for name in nodes.given},
         "--parallel": flags.parallel is not None,
         "--keep": flags.keep != "never",
     }
-    if wrong := [flag for flag, is_given in given.items() if is_given]:
-        raise UsageError(f"other machines measure on local nodes, one at a time: leave out {', '.join(wrong)}")
+    if unsupported := [flag for flag, is_given in given.items() if is_given]:
+        raise UsageError(f"remote workers use one temporary local node at a time: remove {', '.join(unsupported)}")
 
 
-def _along(
+def _apply_path(
     experiment: Experiment, path: str, versions: list[str], gates: list[str]
 ) -> tuple[Experiment, list[str], list[str]]:
-    """The experiment with the steps of a path, and the version and the gates with which it begins."""
-    from lab.kubernetes import releases
+    """Return the experiment with the steps of ``--path``, and its initial versions and gates."""
     from lab.stages.steps import upgrade
 
     gate, _, values = path.rpartition("=")
     if gate:
-        words = {"on": "true", "off": "false"}
-        stops = [f"{gate}={words.get(value, value)}" for value in values.split(",")]
-        return upgrade.upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
+        aliases = {"on": "true", "off": "false"}
+        stops = [str(Gate.parse(f"{gate}={aliases.get(value, value)}")) for value in values.split(",")]
+        return upgrade.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
     if versions:
-        raise UsageError("--path names the versions: leave out --versions")
-    known = releases.Releases(cache=cache_folder(), artifacts=None, progress=console.say)
-    stops = [known.version(text) for text in path.split(",")]
-    return upgrade.upgrade_steps(experiment, stops), stops[:1], gates
+        raise UsageError("--path already sets the versions: remove --versions")
+    stops = [setup.resolve_version(text) for text in path.split(",")]
+    return upgrade.add_upgrade_steps(experiment, stops), stops[:1], gates
 
 
 def describe_rental(cost: Estimate, nodes: NodeWords) -> list[str]:
@@ -275,31 +257,31 @@ def describe_rental(cost: Estimate, nodes: NodeWords) -> list[str]:
     return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `--provider local` is free."]
 
 
-def describe_cost(plan: Plan, lab: Lab, cost: Estimate) -> str:
+def describe_cost(lab: Lab, cost: Estimate) -> str:
     """Return the number of nodes, the duration and the cost."""
-    count = f"{len(plan.cells)} node{'' if len(plan.cells) == 1 else 's'}"
+    count = f"{cost.nodes} node{'' if cost.nodes == 1 else 's'}"
     price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
     return f"{count} ({lab.provider.name}), roughly {cost.minutes} min{price}"
 
 
 def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
-    """A plan for people."""
+    """Return the lines that describe a plan."""
     if not plan.cells:
         return ["Nothing is missing."]
     lines = [
         f"{', '.join(cell.label for cell in plan.cells)}: {', '.join(stage.name for stage in plan.stages)}",
-        describe_cost(plan, lab, cost),
+        describe_cost(lab, cost),
     ]
-    if lab.experiment.is_borrowed:
+    if lab.experiment.is_fallback:
         lines.insert(0, f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
     running = [stage.name for stage in plan.stages]
-    if left := [claim for claim in lab.claims.claims if claim.stage not in running]:
-        stages = ", ".join(dict.fromkeys(claim.stage for claim in left))
-        lines.append(f"{len(left)} claim{'s' * (len(left) > 1)} will not be judged, without their stages: {stages}")
+    if skipped := [claim for claim in lab.claims.claims if claim.stage not in running]:
+        stages = ", ".join(dict.fromkeys(claim.stage for claim in skipped))
+        lines.append(f"{len(skipped)} claim{'s' * (len(skipped) > 1)} will not be judged; skipped stages: {stages}")
     return lines
 
 
-def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str, Any]:
+def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str, Any]:
     return {
         "provider": lab.provider.name,
         "distro": distro,
@@ -313,25 +295,22 @@ def _plan_as_json(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str
 
 def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
     """Run a plan; the exit code covers the nodes, not the verdicts."""
-    from lab.runner import run as lifecycle
+    from lab.runner import machines
+    from lab.runner import run as runner
 
     if not plan.cells:
         return EXIT_OK
     if not dask:
         lab.provider.check()
     with interrupt_on_signal():
-        if dask:
-            from lab.runner import machines
-
-            return machines.on_dask(dask, plan, lab)
-        return lifecycle.run(plan, lab)
+        return machines.run_on_dask(dask, plan, lab) if dask else runner.run(plan, lab)
 
 
 def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:
     """Judge the attempts that a run stored, and those that it reused."""
     from lab.results.reading import read_all
 
-    stored = lab.store.attempts(quick=plan.options["quick"])
+    stored = lab.store.attempts(quick=plan.options.quick)
     return read_all([*reused, *(attempt for attempt in stored if attempt.run_id == plan.run_id)], lab.claims)
 
 
@@ -339,26 +318,26 @@ def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> 
     """Print the results and write the summary; return the exit code of the verdicts."""
     from lab.report.terminal import findings_of
 
-    say = console.say if flags.as_json else console.show
+    emit = console.say if flags.as_json else console.show
     if flags.as_json:
         console.show_json(verdicts_of(readings))
     claims = [claim for claim in lab.claims.claims if any(claim.stage == stage.name for stage in plan.stages)]
     for finding in findings_of(readings, claims, lab.experiment):
         if flags.as_json:
-            say(f"{finding.count()}.")
+            emit(f"{finding.count()}.")
         else:
             _show_finding(finding, lab, quick=flags.quick)
     if not readings:
-        say("Nothing was measured.")
+        emit("Nothing was measured.")
     if flags.quick:
-        say(f"A quick run does not count. Raw output: {lab.store.root / '_smoke'}")
+        emit(f"A quick run does not count. Raw output: {lab.store.root / '_smoke'}")
         if flags.junit:
-            say(f"{flags.junit} was not written: it holds results that count")
+            emit(f"{flags.junit} was not written: quick runs are excluded from reports")
     else:
         for reason in dict.fromkeys(reason for reading in readings for reason in reading.uncountable_reasons):
-            say(f"Not counted: {reason}.")
+            emit(f"Not counted: {reason}.")
         write_summary(lab.experiment, lab.store, flags.junit)
-        say(f"Summary: {lab.store.root / 'summary.md'}")
+        emit(f"Summary: {lab.store.root / 'summary.md'}")
     return heaviest_code(exit_code_of(verdict.outcome) for reading in readings for verdict in reading.verdicts)
 
 
@@ -370,7 +349,7 @@ def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
     from lab.report.terminal import effects_table, stage_tables, verdicts_table
 
     is_brief = not is_verbose() and lab.claims.text == read_text(BUNDLED / "CLAIM.md")
-    # No summary has the values of a quick run.
+    # The values of a quick run appear in no summary.
     with_values = is_verbose() or (quick and not is_brief)
     for header, rows in (
         *(stage_tables(finding) if with_values else ()),

@@ -1,4 +1,4 @@
-"""What several commands need before they start: the cache, the versions, and all that measuring takes."""
+"""Setup shared by several subcommands: logging, the cache, cells and services."""
 
 from __future__ import annotations
 
@@ -26,18 +26,18 @@ VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every 
 
 
 def set_verbose(verbose: bool) -> None:
-    """Apply ``--verbose``, which may stand before or after the subcommand."""
+    """Apply ``--verbose``, which may appear before or after the subcommand."""
     logging.basicConfig(level=logging.ERROR, format="%(asctime)s %(message)s")
     logging.getLogger("lab").setLevel(logging.DEBUG if verbose else logging.ERROR)
 
 
 def is_verbose() -> bool:
-    """Whether ``--verbose`` was given."""
+    """Return whether ``--verbose`` was given."""
     return logging.getLogger("lab").isEnabledFor(logging.DEBUG)
 
 
 def cache_folder() -> Path:
-    """The user's cache, or LAB_CACHE."""
+    """Return LAB_CACHE or the user's cache directory."""
     import platformdirs
 
     return Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
@@ -53,7 +53,7 @@ def room_for_nodes(memory_mib: int, cells: int) -> int:
 def make_lab(
     experiment: Experiment, provider: str, nodes: NodeOptions, results: Path | None, artifacts: Path | None
 ) -> Lab:
-    """Everything that measuring needs, from the command line and the environment."""
+    """Create the services for a run."""
     from lab.claims import history
     from lab.kubernetes import Kubernetes
     from lab.nodes import provider_named
@@ -68,32 +68,37 @@ def make_lab(
         kubernetes=Kubernetes(cache=cache, artifacts=artifacts, node_scripts=scripts, progress=console.say),
         experiment=experiment,
         scripts=scripts,
-        # `lab try` has pods and claims nothing.
+        # `lab try` has no claims.
         claims=history.read(path) if path.exists() else history.ClaimFile(path=path, text="", claims=(), state="clean"),
         store=Store(results or experiment.results),
         logs=cache / "logs",
-        say=console.say,
+        log=console.say,
         display=console.progress_display,
     )
 
 
+def resolve_version(text: str, distro: str = "upstream") -> str:
+    """Resolve a minor version, a release or a folder of binaries to an exact version."""
+    from lab.kubernetes.releases import Releases
+
+    return Releases(cache=cache_folder(), artifacts=None, progress=console.say).version(text, distro)
+
+
 def make_cells(distro: str, versions: str, gates: Sequence[str], legs: Sequence[str]) -> tuple[Cell, ...]:
-    """The columns of the experiment, in order. A version with a slash in it is a folder of programs."""
+    """Return the cells for the given flags, in order."""
     from lab.kubernetes import distro as distro_named
     from lab.kubernetes import releases
 
-    known = releases.Releases(cache=cache_folder(), artifacts=None, progress=console.say)
-
-    def one(version: str, overrides: Sequence[str] = ()) -> Cell:
+    def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
         merged = _merge_gates([*map(Gate.parse, gates)], [*map(Gate.parse, overrides)])
-        return Cell(distro=distro, version=known.version(version, distro), gates=merged)
+        return Cell(distro=distro, version=resolve_version(version, distro), gates=merged)
 
-    cells = [one(version) for version in versions.replace(",", " ").split()]
+    cells = [make_cell(version) for version in versions.replace(",", " ").split()]
     for leg in legs:
-        version, _, words = leg.partition(":")
-        if not words:
+        version, _, leg_gates = leg.partition(":")
+        if not leg_gates:
             raise UsageError(f"--gate-leg {leg!r} is not VERSION:NAME=false")
-        cells.append(one(version, words.split(",")))
+        cells.append(make_cell(version, leg_gates.split(",")))
     if not cells:
         raise UsageError(f"no version given; for example: --versions {','.join(releases.KNOWN['upstream'][-2:])}")
     for cell in cells:

@@ -1,170 +1,183 @@
-"""An experiment: a folder with ``CLAIM.md``, the pods that are looked at in ``manifests/``, and ``results/``.
-
-A pod comes from a table in ``manifests/cases.toml`` or from a plain manifest; then its table says what it does. A
-rendered manifest is an input of a stage: its sha256 is part of the stage's stamp.
-"""
+"""An experiment: a folder with ``CLAIM.md``, ``manifests/`` and ``results/``."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+import tomllib
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 import jinja2
 import yaml
+from msgspec import structs
 
 from lab.core.bundled import BUNDLED
-from lab.core.model import UsageError
-from lab.experiment.cases import DEFAULTS, HELPERS, NAMESPACE, POD, are_names, as_list, own_cases, read_tables
+from lab.core.model import JSON, UsageError
+from lab.core.texts import read_text
+from lab.experiment import legacy
+from lab.experiment.cases import HELPERS, Case, decode_case
+from lab.experiment.decode import decode
 from lab.experiment.files import read_folder
-from lab.experiment.loads import LOAD, command
-from lab.experiment.plain import NODE, object_manifest, pod_manifest
+from lab.experiment.loads import build_command
+from lab.experiment.plain import NODE, render_objects, render_pod
 from lab.experiment.program import Program
+from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]
 
 TEMPLATES = Path(__file__).resolve().parent / "templates"
-"""The lab's own templates; an experiment may have others next to its ``cases.toml``."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Experiment:
-    """``cases``: name to parameters, the lab's helpers included. ``pods``: names of the experiment's own pods.
-
-    ``stages``: stage to its settings: ``pods`` that it looks at, ``objects`` to apply before them. ``kubelet``:
-    settings over the lab's own. ``node``: ``cpus``, ``memory_mib`` and ``swap_mib`` of a local node. ``program``: what
-    runs there next to Kubernetes. ``steps``: what happens to the pods over time. ``presets``: versions and gates that
-    belong together. ``results``: where its results go.
-    """
+    """A loaded experiment. ``cases`` includes the built-in cases; ``pods`` names only the experiment's own pods."""
 
     folder: Path
     results: Path
-    cases: Mapping[str, Mapping[str, Any]]
+    cases: Mapping[str, Case]
     pods: tuple[str, ...]
-    stages: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    kubelet: Mapping[str, Any] = field(default_factory=dict)
-    node: Mapping[str, int] = field(default_factory=dict)
-    program: Program | None = None
-    presets: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
-    steps: Sequence[Mapping[str, Any]] = ()
+    stages: Mapping[str, StageSettings]
+    kubelet: Mapping[str, Any]
+    node: NodeSettings
+    program: Program | None
+    presets: Mapping[str, Preset]
+    step_tables: list[JSON]
+    """The steps exactly as written: the stamp depends on their key order and omitted defaults."""
     templates: jinja2.Environment = field(repr=False)
 
     @classmethod
     def load(cls, folder: Path) -> Experiment:
-        """Read ``manifests/`` of an experiment; UsageError names the file that is wrong, and why."""
-        manifests = folder / "manifests"
-        path = manifests / "cases.toml"
-        written = read_folder(manifests)
-        if not written.pods and not path.exists():
-            raise UsageError(f"{manifests} has no pods: put a manifest there, such as web.yaml")
-        data = read_tables(path)
-        node = dict(data.get("node", {}))
-        program = node.pop("program", None)
-        own = own_cases(path, written, data.get("cases", {}))
-        helpers = data.get("helpers", {})
-        if taken := [name for name in own if name in HELPERS]:
-            raise UsageError(f"{manifests}: the lab has a {taken[0]} of its own; choose another name")
-        cases = {name: {"name": name, **DEFAULTS, **case} for name, case in {**HELPERS, **helpers, **own}.items()}
-        environment = jinja2.Environment(
-            loader=jinja2.FileSystemLoader([manifests, TEMPLATES]),
-            undefined=jinja2.StrictUndefined,
-            keep_trailing_newline=True,
-        )
-        environment.filters["flow"] = _flow
+        """Read ``manifests/``; raise UsageError with the name of an invalid file."""
+        path = folder / "manifests" / "cases.toml"
+        manifests = read_folder(path.parent)
+        if not manifests.pods and not path.exists():
+            raise UsageError(f"{path.parent} has no pods: add a manifest such as web.yaml")
+        cases = {name: Case(name=name, spec=spec) for name, spec in manifests.pods.items()}
+        cases |= {name: Case(template="", objects=tuple(objects)) for name, objects in manifests.objects.items()}
+        text = read_text(path) if path.exists() else ""
+        try:
+            return cls._decode(folder, tomllib.loads(text), cases)
+        except (UsageError, tomllib.TOMLDecodeError) as error:
+            raise UsageError(f"{path if text else path.parent}: {error}") from error
+
+    @classmethod
+    def _decode(cls, folder: Path, data: JSON, cases: dict[str, Case]) -> Experiment:
+        converted, helpers = legacy.convert(data)
+        file = decode(converted, CasesFile)
+        for name, table in file.cases.items():
+            manifest = cases.get(name, Case())
+            if manifest.objects:
+                raise UsageError(f"cases.{name}: the manifest with this name is not a pod; choose another name")
+            cases[name] = decode_case(name, table, manifest.spec)
+        if reserved := cases.keys() & HELPERS:
+            raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
+        for stage, settings in file.stages.items():
+            for key in ("pods", "objects", "compare", "neighbour"):
+                if unknown := {*to_tuple(getattr(settings, key))} - {*cases, *HELPERS}:
+                    raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {', '.join(cases)}")
+        loader = jinja2.FileSystemLoader([folder / "manifests", TEMPLATES])
+        templates = jinja2.Environment(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
+        templates.filters["flow"] = _format_flow
+        templates.globals.update(data.get("defaults", {}))
         experiment = cls(
             folder=folder,
             results=folder / "results",
-            cases=cases,
-            pods=tuple(name for name in own if cases[name]["template"] == POD),
-            stages=data.get("stages", {}),
-            kubelet=data.get("kubelet", {}),
-            node=node,
-            program=None if program is None else Program.find(folder, program),
-            presets=data.get("presets", {}),
-            steps=tuple(data.get("steps", ())),
-            templates=environment,
+            cases={name: decode_case(name, table) for name, table in (HELPERS | helpers).items()} | cases,
+            pods=tuple(name for name, case in cases.items() if case.template == POD),
+            stages=file.stages,
+            kubelet=file.kubelet,
+            node=file.node,
+            program=None if file.node.program is None else Program.find(folder, file.node.program),
+            presets=file.presets,
+            step_tables=data.get("steps", []),
+            templates=templates,
         )
-        for stage, settings in experiment.stages.items():
-            for name in [*settings.get("pods", ()), *settings.get("objects", ()), *settings.get("compare", ())]:
-                if name not in cases:
-                    raise UsageError(f"{path}: stage {stage} names {name!r}, but there is no such case")
-        for name in own:
-            try:
-                experiment.render(name)
-            except UsageError as error:
-                raise UsageError(f"{path}: {error}") from error
+        for name in cases:
+            experiment.render(name)
         return experiment
 
     @classmethod
-    def find(cls, given: Path | None) -> Experiment:
-        """The experiment in the folder given, else in this folder or one above it, else the one that the lab brings.
-
-        Results of that last one go to this folder.
-        """
-        if given and not given.is_dir():
-            raise UsageError(f"there is no folder {given}")
-        for folder in [given] if given else [Path.cwd(), *Path.cwd().parents]:
+    def find(cls, path: Path | None) -> Experiment:
+        """Load the experiment at ``path``, else in the working directory or a parent, else the bundled one."""
+        if path and not path.is_dir():
+            raise UsageError(f"folder {path} does not exist")
+        for folder in [path] if path else [Path.cwd(), *Path.cwd().parents]:
             if (folder / "CLAIM.md").exists():
                 return cls.load(folder)
-        if given:
+        if path:
             raise UsageError(
-                f"{given} is no experiment: it has no CLAIM.md. `lab new FOLDER` makes one; "
-                "`lab try POD.yaml` needs none"
+                f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`"
             )
         return replace(cls.load(BUNDLED), results=Path("results"))
 
     @property
-    def is_borrowed(self) -> bool:
-        """Whether it is the one that the lab brings, run in a folder that has none."""
+    def is_fallback(self) -> bool:
+        """Whether the bundled experiment is used because the working directory has none."""
         return self.results.parent != self.folder
 
-    def preset(self, name: str) -> Mapping[str, Any]:
-        """Versions, gate legs, order and repetitions under one name."""
-        if name not in self.presets:
-            raise UsageError(f"--preset {name}: this experiment has {', '.join(self.presets) or 'none'}")
-        return self.presets[name]
-
-    def render(self, case: str, **changes: Any) -> str:
-        """YAML of one case, with parameters changed; UsageError for an unknown case or a parameter left out."""
-        if case not in self.cases:
-            raise UsageError(f"no manifest case {case!r}; there are: {', '.join(sorted(self.cases))}")
-        parameters = {**self.cases[case], **changes}
-        if "objects" in parameters:
-            return object_manifest(parameters["objects"])
-        # A stage that needs a load of its own takes no notice of the experiment's.
-        load = changes if any(key in changes for key in LOAD) else parameters
-        try:
-            parameters["command"] = command(load)
-            if "spec" in parameters:
-                return pod_manifest(parameters, self.cases)
-            text = self.templates.get_template(parameters["template"]).render(parameters)
-            yaml.safe_load(text)
-        except UsageError as error:
-            raise UsageError(f"pod {case}: {error}") from None
-        except (jinja2.TemplateError, yaml.YAMLError) as error:
-            raise UsageError(f"manifest case {case}: {error}") from error
-        return text
-
-    def objects(self, stage: str) -> tuple[str, ...]:
-        """What is applied before the pods of a stage: the objects that it names, else all that no step applies."""
-        chosen = self.stages.get(stage, {}).get("objects")
-        if chosen is not None:
-            return tuple(chosen)
-        by_steps = [name for step in self.steps if are_names(step.get("apply")) for name in as_list(step["apply"])]
-        return tuple(name for name, case in self.cases.items() if "objects" in case and name not in by_steps)
-
-    def label(self, name: str) -> str:
-        """What people read for a case."""
-        return str(self.cases.get(name, {}).get("label", name))
+    @property
+    def steps(self) -> list[Step]:
+        """The decoded steps."""
+        return decode(self.step_tables, list[Step], "steps")
 
     @property
     def labels(self) -> dict[str, str]:
-        """Every own pod's label by its name, in the order of the experiment."""
-        return {name: self.label(name) for name in self.pods}
+        """The display label of every pod, in the order of the experiment."""
+        return {name: self.cases[name].label or name for name in self.pods}
+
+    def get_preset(self, name: str) -> Preset:
+        """Return a preset, or raise UsageError."""
+        if name not in self.presets:
+            raise UsageError(f"--preset {name}: unknown preset; available: {', '.join(self.presets) or 'none'}")
+        return self.presets[name]
+
+    def get_settings(self, stage: str) -> StageSettings:
+        """Return the settings of a stage, or the defaults."""
+        return self.stages.get(stage, StageSettings())
+
+    def render(self, name: str, **changes: Any) -> str:
+        """Return the YAML of a case, with some of its fields overridden."""
+        case = structs.replace(self.cases[name], **changes)
+        if case.objects:
+            return render_objects(case.objects)
+        # A load set by a stage replaces the whole load of the first container.
+        load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
+        command = build_command(Load(**load) if load else case)
+        if case.spec:
+            return render_pod(case, case.spec, command, self.cases)
+        undefined = [key for key in ("label", "load", "value") if getattr(case, key) is None]
+        variables = {key: value for key, value in structs.asdict(case).items() if key not in undefined}
+        try:
+            text = self.templates.get_template(case.template).render(variables, command=command)
+            yaml.safe_load(text)
+        except (jinja2.TemplateError, yaml.YAMLError) as error:
+            raise UsageError(f"cases.{name}: cannot render template {case.template!r}: {error}") from error
+        return text
+
+    def render_spec(self, name: str) -> JSON:
+        """Return the spec of a pod as it is applied."""
+        for document in yaml.safe_load_all(self.render(name)):
+            if document["kind"] == "Pod":
+                return dict(document["spec"])
+        raise UsageError(f"case {name} is not a pod; correct [stages] in cases.toml")
+
+    def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
+        """Render the objects of a stage and the named cases."""
+        return {name: self.render(name, **changes) for name in (*self.select_objects(stage), *names)}
+
+    def select_pods(self, stage: str) -> tuple[str, ...]:
+        """Return the pods of a stage: by default, all pods."""
+        return to_tuple(self.get_settings(stage).pods, self.pods)
+
+    def select_objects(self, stage: str) -> tuple[str, ...]:
+        """Return the objects to apply before the pods of a stage: by default, all that no step applies."""
+        in_steps = [name for step in self.steps for name in to_tuple(step.apply)]
+        default = tuple(name for name, case in self.cases.items() if case.objects and name not in in_steps)
+        return to_tuple(self.get_settings(stage).objects, default)
 
 
-def _flow(value: Any) -> str:
-    """A value as YAML in flow form; UndefinedError for a parameter that nobody gave."""
+def _format_flow(value: Any) -> str:
+    """Format a value in YAML flow style; raise UndefinedError for an undefined variable."""
     return str(value) if isinstance(value, jinja2.Undefined) else json.dumps(value, sort_keys=True)

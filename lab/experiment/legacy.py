@@ -1,8 +1,10 @@
-"""``cases.toml`` of an experiment that was made with the first release, in today's form."""
+"""Convert a ``cases.toml`` of the first release, which is recognized by its ``[defaults]`` table."""
 
 from __future__ import annotations
 
-from typing import Any
+from lab.core.model import JSON
+from lab.experiment.decode import decode
+from lab.experiment.schema import TemplateCase
 
 _ARTICLE = ("be", "ctl-burstable", "emp-burstable", "ctl-guaranteed", "emp-guaranteed", "plr-burstable")
 _EVICTION = ("evict-be", "evict-ctl", "evict-gua-ctl", "evict-emp", "evict-gua-emp")
@@ -10,30 +12,26 @@ _STAGES: dict[str, dict[str, tuple[str, ...]]] = {
     "class": {"pods": _ARTICLE},
     "kernel": {"pods": _ARTICLE},
     "quota": {"pods": _ARTICLE},
-    "cpu": {"compare": ("cpu-ctl", "cpu-emp"), "neighbour": ("cpu-neighbour",)},
+    "cpu": {"compare": ("cpu-ctl", "cpu-emp")},
     "eviction": {"pods": _EVICTION},
     "eviction-priority": {"pods": (*_EVICTION, "evict-low"), "objects": ("priority-low",)},
 }
-"""The pods that the stages of that release looked at: their names stood in its code."""
+"""The pod names that were hard-coded in that release."""
 _HELPERS = ("probe", "critical", "namespace", "quota-namespace", "quota")
-"""What the lab brings by itself today."""
 
 
-def is_earlier(data: dict[str, Any]) -> bool:
-    """Only the first release had a table ``[defaults]``."""
-    return "defaults" in data
-
-
-def as_today(data: dict[str, Any]) -> dict[str, Any]:
-    """Defaults become part of each case, each stage gets the pods that it had, and helpers stand apart."""
-    cases = {name: {**data["defaults"], **case} for name, case in data.get("cases", {}).items()}
+def convert(data: JSON) -> tuple[JSON, dict[str, JSON]]:
+    """Return the data in the current schema, and the built-in cases that it overrides."""
+    if "defaults" not in data:
+        return data, {}
+    variables = decode(data["defaults"], JSON, "defaults")
+    defaults = {key: value for key, value in variables.items() if key in TemplateCase.__struct_fields__}
+    cases = {name: defaults | case for name, case in decode(data.get("cases", {}), dict[str, JSON], "cases").items()}
     helpers = {name: cases.pop(name) for name in _HELPERS if name in cases}
-    stages: dict[str, dict[str, Any]] = {}
+    stages: dict[str, JSON] = {"cpu": {"neighbour": "cpu-neighbour"}} if "cpu-neighbour" in cases else {}
     for stage, settings in _STAGES.items():
-        there = {key: [name for name in names if name in cases] for key, names in settings.items()}
-        if any(there.values()):
-            stages[stage] = {key: names for key, names in there.items() if names}
-    if "neighbour" in stages.get("cpu", {}):
-        stages["cpu"]["neighbour"] = stages["cpu"]["neighbour"][0]
+        for key, names in settings.items():
+            if present := [name for name in names if name in cases]:
+                stages.setdefault(stage, {})[key] = present
     rest = {key: value for key, value in data.items() if key != "defaults"}
-    return {"stages": stages, **rest, "cases": cases, "helpers": helpers}
+    return {"stages": stages, **rest, "cases": cases}, helpers

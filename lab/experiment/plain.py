@@ -1,27 +1,23 @@
-"""Plain manifests made ready for a throw-away node: resources as written, the lab's own image and commands."""
+"""Adapt plain manifests to a lab node: keep the resources, and replace images and commands."""
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Iterable, Mapping
 from typing import Any
 
 import yaml
 
 from lab.core.model import UsageError
-from lab.experiment.cases import NAMESPACE
-from lab.experiment.loads import command, init_command
+from lab.experiment.cases import Case
+from lab.experiment.loads import build_command, build_init_command
+from lab.experiment.schema import NAMESPACE, Load
 
-# What the lab calls every node.
 NODE = "node"
 
 
-def pod_manifest(parameters: Mapping[str, Any], objects: Container[str]) -> str:
-    """A pod with resources, overhead and containers as they were written.
-
-    ``command`` among the parameters is that of the first container. ``objects``: names of the experiment's other
-    manifests; a claim for a device is kept when its own is among them.
-    """
-    spec, name, loads = parameters["spec"], parameters["name"], parameters.get("load", {})
+def render_pod(case: Case, spec: Mapping[str, Any], command: list[str], objects: Container[str]) -> str:
+    """Render a pod whose first container runs ``command``. Only resource claims defined in ``objects`` are kept."""
+    name = case.name
     claims = [
         claim
         for claim in spec.get("resourceClaims") or ()
@@ -30,84 +26,79 @@ def pod_manifest(parameters: Mapping[str, Any], objects: Container[str]) -> str:
     claimed = [claim["name"] for claim in claims]
     pod = {
         **{key: spec[key] for key in ("priorityClassName",) if key in spec},
-        **_resources(spec, claimed),
+        **_filter_resources(spec, claimed),
         **({"resourceClaims": claims} if claims else {}),
-        **({"nodeName": NODE} if parameters["bound"] else {}),
-        "restartPolicy": _restart_policy(parameters),
+        **({"nodeName": NODE} if case.bound else {}),
+        "restartPolicy": _choose_restart_policy(case, spec),
         "hostNetwork": True,
         "automountServiceAccountToken": False,
         "enableServiceLinks": False,
         "terminationGracePeriodSeconds": 0,
         "containers": [
-            _container(entry, parameters["command"] if index == 0 else command(loads.get(entry["name"], {})), claimed)
-            for index, entry in enumerate(spec["containers"])
+            _build_container(container, build_command(case.get_load(container["name"])) if index else command, claimed)
+            for index, container in enumerate(spec["containers"])
         ],
     }
     if spec.get("initContainers"):
         pod["initContainers"] = [
-            _container(entry, _before_the_pod(entry, loads.get(entry["name"], {})), claimed)
-            for entry in spec["initContainers"]
+            _build_container(container, _choose_init_command(case, container), claimed)
+            for container in spec["initContainers"]
         ]
     documents: list[dict[str, Any]] = []
-    if not parameters["scheduled"]:
+    if not case.scheduled:
         pod["schedulerName"] = "nobody"
     elif spec.get("overhead"):
-        # The API server takes an overhead only from a RuntimeClass.
+        # The API server accepts an overhead only from a RuntimeClass.
         pod |= {"runtimeClassName": f"lab-{name}", "overhead": spec["overhead"]}
         runtime = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": f"lab-{name}"}}
         documents.append({**runtime, "handler": "runc", "overhead": {"podFixed": spec["overhead"]}})
-    metadata = {"name": name, "namespace": parameters["namespace"], "labels": {"lab": "pod"}}
+    metadata = {"name": name, "namespace": case.namespace, "labels": {"lab": "pod"}}
     documents.append({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod})
     return yaml.safe_dump_all(documents, sort_keys=False)
 
 
-def object_manifest(documents: list[dict[str, Any]]) -> str:
-    """Other objects, where the pods are, or in a namespace that every cluster has.
+def render_objects(documents: Iterable[dict[str, Any]]) -> str:
+    """Render objects in the lab's namespace, except those in ``kube-*``. Cluster-scoped kinds ignore the namespace."""
 
-    The API server takes the namespace away from an object that has none.
-    """
-
-    def placed(document: dict[str, Any]) -> dict[str, Any]:
-        written = str(document["metadata"].get("namespace"))
-        namespace = written if written.startswith("kube-") else NAMESPACE
+    def set_namespace(document: dict[str, Any]) -> dict[str, Any]:
+        original = str(document["metadata"].get("namespace"))
+        namespace = original if original.startswith("kube-") else NAMESPACE
         return {**document, "metadata": {**document["metadata"], "namespace": namespace}}
 
-    return yaml.safe_dump_all(map(placed, documents), sort_keys=False)
+    return yaml.safe_dump_all(map(set_namespace, documents), sort_keys=False)
 
 
-def _restart_policy(parameters: Mapping[str, Any]) -> str:
-    """As written where containers may end; else one that ends by itself is started again, and a killed one is not."""
-    spec, loads = parameters["spec"], parameters.get("load", {})
-    if ("load" in parameters or parameters["lives_s"] or parameters["memory_mib"]) and "restartPolicy" in spec:
+def _choose_restart_policy(case: Case, spec: Mapping[str, Any]) -> str:
+    """Keep the policy of a pod whose containers may terminate. Otherwise, restart only those with ``lives_s``."""
+    if (case.load is not None or case.lives_s or case.memory_mib) and "restartPolicy" in spec:
         return str(spec["restartPolicy"])
-    ends = [parameters["lives_s"], *(loads.get(entry["name"], {}).get("lives_s") for entry in spec["containers"])]
-    return "Always" if any(ends) else "Never"
+    return "Always" if any(case.get_load(container["name"]).lives_s for container in spec["containers"]) else "Never"
 
 
-def _before_the_pod(entry: Mapping[str, Any], load: Mapping[str, Any]) -> list[str]:
-    """Command of a sidecar, or of an init container, which must end before the others begin."""
-    if entry.get("restartPolicy") == "Always":
-        return command(load)
-    if any(load.values()) and not load.get("lives_s"):
-        raise UsageError(f"load of {entry['name']}: an init container must end before others begin: add lives_s")
-    return init_command(load)
+def _choose_init_command(case: Case, container: Mapping[str, Any]) -> list[str]:
+    load = case.get_load(container["name"])
+    if container.get("restartPolicy") == "Always":
+        return build_command(load)
+    if load != Load() and not load.lives_s:
+        raise UsageError(f"cases.{case.name}.load.{container['name']}: an init container must exit; add lives_s")
+    return build_init_command(load)
 
 
-def _container(entry: Mapping[str, Any], words: list[str], claimed: Container[str]) -> dict[str, Any]:
-    kept = {key: entry[key] for key in ("restartPolicy",) if key in entry}
-    image = {"image": "lab.local/busybox:1", "imagePullPolicy": "Never", "command": list(words)}
-    return {"name": entry["name"], **image, **kept, **_resources(entry, claimed)}
+def _build_container(container: Mapping[str, Any], command: list[str], claimed: Container[str]) -> dict[str, Any]:
+    kept = {key: container[key] for key in ("restartPolicy",) if key in container}
+    image = {"image": "lab.local/busybox:1", "imagePullPolicy": "Never", "command": list(command)}
+    return {"name": container["name"], **image, **kept, **_filter_resources(container, claimed)}
 
 
-def _resources(holder: Mapping[str, Any], claimed: Container[str]) -> dict[str, Any]:
-    """``resources`` as written, but for what a small node does not have, such as GPUs."""
-    if holder.get("resources") is None:
+def _filter_resources(owner: Mapping[str, Any], claimed: Container[str]) -> dict[str, Any]:
+    """Return ``resources`` without those that a lab node lacks, such as GPUs."""
+    if owner.get("resources") is None:
         return {}
     kept: dict[str, Any] = {
-        kind: {name: amount for name, amount in (amounts or {}).items() if name in ("cpu", "memory")}
-        for kind, amounts in holder["resources"].items()
+        kind: {name: quantity for name, quantity in (quantities or {}).items() if name in ("cpu", "memory")}
+        for kind, quantities in owner["resources"].items()
         if kind in ("requests", "limits")
     }
-    if claims := [claim for claim in holder["resources"].get("claims") or () if claim.get("name") in claimed]:
+    if claims := [claim for claim in owner["resources"].get("claims") or () if claim.get("name") in claimed]:
         kept["claims"] = claims
     return {"resources": kept}

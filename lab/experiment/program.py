@@ -1,11 +1,10 @@
-"""The program that an experiment brings for its nodes: a Go module or an executable file in its folder."""
+"""The program that an experiment runs on its nodes: a Go module or an executable file in its folder."""
 
 from __future__ import annotations
 
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from lab.core.model import UsageError, sha256_json
 from lab.nodes.host import hash_of
@@ -13,19 +12,17 @@ from lab.nodes.host import hash_of
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Program:
-    """``name`` is as the experiment writes it, ``path`` where that is."""
+    """A program, with its name from ``[node]`` and its location."""
 
     name: str
     path: Path
 
     @classmethod
-    def find(cls, folder: Path, name: Any) -> Program:
-        """The program that ``[node]`` names; UsageError when it is not in the experiment's folder, or is none."""
-        if not isinstance(name, str) or not name:
-            raise UsageError(f"[node]: program must be the name of a file or folder, not {name!r}")
+    def find(cls, folder: Path, name: str) -> Program:
+        """Locate the program in the experiment's folder, or raise UsageError."""
         path = folder / name
         problem = ""
-        # Other machines get the experiment's folder and nothing else.
+        # Remote workers receive only the experiment's folder.
         if not path.resolve().is_relative_to(folder.resolve()):
             problem = f"it must be in {folder}"
         elif not path.exists():
@@ -35,16 +32,16 @@ class Program:
         elif path.is_file() and not os.access(path, os.X_OK):
             problem = f"it is not executable: chmod +x {path}"
         if problem:
-            raise UsageError(f"[node] program {path}: {problem}")
+            raise UsageError(f"node.program: {path}: {problem}")
         return cls(name=name, path=path)
 
     @property
     def is_module(self) -> bool:
-        """Whether it is built first."""
+        """Whether the program is a Go module, which must be built."""
         return self.path.is_dir()
 
     def digest(self) -> str:
-        """sha256 of the file, or of all files of the module: Go programs may embed any of them."""
+        """Return the SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
         if not self.is_module:
             return hash_of(self.path)
         files = sorted(path for path in self.path.rglob("*") if path.is_file())

@@ -1,7 +1,4 @@
-"""Cells on many machines: as tasks of a Dask cluster, or as jobs of a GitHub workflow.
-
-Each machine runs `lab run` for one cell and gives its results back as a folder. Dask schedules, shows and tries again.
-"""
+"""Distribute cells to Dask workers or GitHub Actions jobs, each of which runs `lab run` for one cell."""
 
 from __future__ import annotations
 
@@ -21,77 +18,75 @@ from lab.claims import history
 from lab.core.model import EXIT_FAULT, EXIT_OK, Cell, LeftBehind, NodeError, heaviest_code
 from lab.results.migration import find_prior_claims, store_prior_claims
 from lab.results.store import Store
-from lab.runner.run import Lab, Plan, to_measure
+from lab.runner.records import Lab, Plan
+from lab.runner.schedule import select_pending
 from lab.stages.contract import Stage
 
 
-def command_line(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:
-    """What `lab run` has to be told to measure one cell as this plan does."""
+def build_args(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:
+    """Return the `lab run` arguments that measure one cell of a plan."""
     options = plan.options
-    words = [*cell.flags, "--stages", ",".join(each.name for each in stages)]
-    words += ["--reps", str(options["reps"]), "--order", options["order"], "--seed", str(plan.seed)]
-    return [*words, *(["--quick"] if options["quick"] else [])]
+    args = [*cell.flags, "--stages", ",".join(stage.name for stage in stages)]
+    args += ["--reps", str(options.reps), "--order", options.order, "--seed", str(plan.seed)]
+    return [*args, *(["--quick"] if options.quick else [])]
 
 
-def on_dask(address: str, plan: Plan, lab: Lab) -> int:
-    """All cells on the workers of a cluster; their results are stored here as if they had been measured here."""
+def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
+    """Measure the cells on Dask workers and import their results."""
     from dask.distributed import Client, as_completed
 
     program = lab.experiment.program
-    experiment = _packed(lab.experiment.folder, "CLAIM.md", "manifests", *([program.name] if program else []))
+    experiment = _pack(lab.experiment.folder, "CLAIM.md", "manifests", *([program.name] if program else []))
     codes = []
     try:
         cluster = Client(address)  # type: ignore[no-untyped-call]
     except (OSError, ValueError) as error:
-        raise NodeError(f"--dask {address}: no scheduler answers there: {error}") from error
+        raise NodeError(f"--dask {address}: cannot connect to the scheduler: {error}") from error
     with cluster as client:
         tasks = {
-            client.submit(measure_here, experiment, command_line(cell, plan, stages), pure=False, retries=1): cell
+            client.submit(measure_on_worker, experiment, build_args(cell, plan, stages), pure=False, retries=1): cell
             for cell in plan.cells
-            if (stages := to_measure(cell, plan, lab))
+            if (stages := select_pending(cell, plan, lab))
         }
         for task in as_completed(tasks):  # type: ignore[no-untyped-call]
             if task.status != "finished":
                 lost = "the connection to the scheduler was lost"
-                lab.say(f"{tasks[task].label}: {task.exception() if task.status == 'error' else lost}")
+                lab.log(f"{tasks[task].label}: {task.exception() if task.status == 'error' else lost}")
                 codes.append(NodeError.exit_code)
                 continue
             results, left_behind = task.result()
             with tempfile.TemporaryDirectory() as folder:
                 _unpack(results, Path(folder))
                 import_results(Path(folder), lab.store, lab.claims, plan.run_id)
-            lab.say(f"{tasks[task].label}: results are back")
+            lab.log(f"{tasks[task].label}: results received")
             if left_behind:
-                lab.say(f"{tasks[task].label}: something stays on the worker: {left_behind}")
+                lab.log(f"{tasks[task].label}: resources were left behind on the worker: {left_behind}")
                 codes.append(LeftBehind.exit_code)
     return heaviest_code([EXIT_OK, *codes])
 
 
-def measure_here(experiment: bytes, words: list[str]) -> tuple[bytes, str]:
-    """On a worker: one cell, with no other measured on this machine meanwhile.
-
-    The folder of results, packed, and what was said when something was left behind.
-    """
+def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
+    """Measure a cell under a machine-wide lock. Return the results archive and the log tail if resources leaked."""
     with (
         tempfile.TemporaryDirectory(prefix="lab-cell-") as name,
         FileLock(Path(tempfile.gettempdir()) / "lab-cell.lock"),
     ):
         folder = Path(name)
         _unpack(experiment, folder)
-        # Whoever kills the worker wants its node to go as well.
-        argv = ["setpriv", "--pdeathsig", "TERM", sys.executable, "-m", "lab", "run", name, *words]
+        # Delete the node if the worker is killed.
+        argv = ["setpriv", "--pdeathsig", "TERM", sys.executable, "-m", "lab", "run", name, *args]
         argv += ["--provider", "local", "--results", f"{name}/results", "--counted-elsewhere"]
-        done = subprocess.run(argv, capture_output=True, text=True, check=False)
-        said = done.stderr.strip()[-1000:]
-        if done.returncode in (NodeError.exit_code, EXIT_FAULT) or not (folder / "results").exists():
-            raise NodeError(f"the cell ended with {done.returncode}: {said}")
-        return _packed(folder / "results", "."), said if done.returncode == LeftBehind.exit_code else ""
+        result = subprocess.run(argv, capture_output=True, text=True, check=False)
+        log_tail = result.stderr.strip()[-1000:]
+        if result.returncode in (NodeError.exit_code, EXIT_FAULT) or not (folder / "results").exists():
+            raise NodeError(f"`lab run` exited with status {result.returncode}: {log_tail}")
+        return _pack(folder / "results", "."), log_tail if result.returncode == LeftBehind.exit_code else ""
 
 
 def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id: str = "") -> int:
-    """Store attempts that were measured elsewhere, but not one that is here already; how many there are.
+    """Import attempts from another machine, skipping duplicates; return the number of attempts in the folder.
 
-    An attempt counts if the claims here are committed and all of them stood when it began.
+    An attempt is valid only if the local claims are committed and all of them predate it.
     """
     count = 0
     for quick in (False, True):
@@ -112,7 +107,7 @@ def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id
     return count
 
 
-def _packed(folder: Path, *names: str) -> bytes:
+def _pack(folder: Path, *names: str) -> bytes:
     out = io.BytesIO()
     with tarfile.open(fileobj=out, mode="w:gz") as tar:
         for name in names:
@@ -120,32 +115,32 @@ def _packed(folder: Path, *names: str) -> bytes:
     return out.getvalue()
 
 
-def _unpack(packed: bytes, folder: Path) -> None:
-    with tarfile.open(fileobj=io.BytesIO(packed)) as tar:
+def _unpack(archive: bytes, folder: Path) -> None:
+    with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder, filter="data")
 
 
-def workflow(plan: Plan, folder: Path) -> str:
-    """A GitHub workflow: a job for each cell, and one that joins their results."""
+def render_workflow(plan: Plan, folder: Path) -> str:
+    """Return a GitHub Actions workflow with one job per cell and a job that merges the results."""
 
-    def start() -> list[dict[str, Any]]:
+    def build_setup_steps() -> list[dict[str, Any]]:
         return [
             {"run": "apt-get update && apt-get install -y git make python3-venv"},
-            # The checkout belongs to another user than the container's.
+            # The checkout is not owned by the container's user.
             {"run": 'git config --global --add safe.directory "*"'},
             {"uses": "actions/checkout@v7", "with": {"fetch-depth": 0}},
             {"run": "make setup"},
         ]
 
     machine = {"runs-on": "ubuntu-latest", "container": "debian:13"}
-    cells = [" ".join(command_line(cell, plan, plan.stages)) for cell in plan.cells]
+    cells = [" ".join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
     measure = f".venv/bin/lab run {folder} ${{{{ matrix.cell }}}} --provider local --results cell"
     jobs = {
         "measure": {
             **machine,
             "strategy": {"fail-fast": False, "matrix": {"cell": cells}},
             "steps": [
-                *start(),
+                *build_setup_steps(),
                 {"run": measure},
                 {"if": "always()", "uses": "actions/upload-artifact@v7",
                  "with": {"name": "cell-${{ strategy.job-index }}", "path": "cell"}},
@@ -156,7 +151,7 @@ def workflow(plan: Plan, folder: Path) -> str:
             "needs": "measure",
             "if": "always()",
             "steps": [
-                *start(),
+                *build_setup_steps(),
                 {"uses": "actions/download-artifact@v8", "with": {"path": "cells"}},
                 {"run": f"for cell in cells/*; do .venv/bin/lab summary {folder} --add $cell; done"},
                 {"run": f'cat {folder}/results/summary.md >>"$GITHUB_STEP_SUMMARY"'},

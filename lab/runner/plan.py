@@ -9,24 +9,21 @@ from decimal import Decimal
 from lab.claims.language import Claim, attributes_in, names_in
 from lab.core.model import UsageError
 from lab.experiment import HELPERS, NODE, POD, Experiment
-from lab.experiment.cases import containers_of
+from lab.experiment.schema import to_tuple
 from lab.observe.node import CONTAINER_NAMES, POD_NAMES
 from lab.results.store import Attempt
-from lab.runner.run import Lab, Plan, expected_duration, expected_seconds, is_measured
+from lab.runner.records import Lab, Plan
+from lab.runner.schedule import count_nodes, estimate_duration, estimate_phases, find_reusable_attempt
 from lab.stages import by_name
-from lab.stages.cpu import check as cpu_check
-from lab.stages.eviction import check as eviction_check
-from lab.stages.steps import actions as steps_verbs
+from lab.stages.contract import Setup
 from lab.stages.steps.observation import CONTAINER_OVER_TIME, POD_OVER_TIME
-
-CPUS, MEMORY_MIB = 2, 4096
-"""The default size of a node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Estimate:
     """Expected duration and cost. ``hourly_price`` is per node, in US dollars; 0 for free nodes."""
 
+    nodes: int
     minutes: int
     dollars: float
     hourly_price: Decimal
@@ -35,12 +32,12 @@ class Estimate:
 def estimate(plan: Plan, lab: Lab) -> Estimate:
     """Estimate the duration and cost of a plan. A rented node costs at least one cent."""
     if not plan.cells:
-        return Estimate(minutes=0, dollars=0.0, hourly_price=Decimal(0))
-    durations = expected_seconds(plan, lab).values()
+        return Estimate(nodes=0, minutes=0, dollars=0.0, hourly_price=Decimal(0))
+    durations = [sum(estimate_phases(cell, plan, lab).values()) for cell in plan.cells]
     price = Decimal(lab.provider.hourly_price())
     dollars = sum(max(Decimal("0.01"), price * Decimal(seconds) / 3600) for seconds in durations) if price else 0
-    minutes = max(1, round(expected_duration(plan, lab) / 60))
-    return Estimate(minutes=minutes, dollars=float(dollars), hourly_price=price)
+    minutes = max(1, round(estimate_duration(plan, lab) / 60))
+    return Estimate(nodes=count_nodes(plan, lab), minutes=minutes, dollars=float(dollars), hourly_price=price)
 
 
 def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothing was started") -> None:
@@ -51,15 +48,8 @@ def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothi
 
 def find_reusable(plan: Plan, lab: Lab) -> list[Attempt]:
     """Return the stored attempts that ``--missing`` uses instead of measuring again."""
-    return [
-        max(
-            (attempt for attempt in lab.store.attempts(cell=cell, stage=stage.name) if attempt.countable),
-            key=lambda attempt: (attempt.started, attempt.number),
-        )
-        for cell in plan.cells
-        for stage in plan.stages
-        if plan.only_missing and is_measured(cell, stage, plan, lab)
-    ]
+    attempts = (find_reusable_attempt(cell, stage, plan, lab) for cell in plan.cells for stage in plan.stages)
+    return [attempt for attempt in attempts if attempt is not None]
 
 
 def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
@@ -71,49 +61,48 @@ def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
 
 def explain_uncommitted(plan: Plan, lab: Lab) -> str:
     """Return why the claims keep the plan from starting, or an empty string."""
-    if plan.options["quick"] or lab.claims.state == "clean":
+    if plan.options.quick or lab.claims.state == "clean":
         return ""
     return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"
 
 
 def validate(plan: Plan, lab: Lab) -> None:
     """Raise UsageError for invalid steps and claims, which would otherwise fail only after minutes on a node."""
-    steps_verbs.check(lab.experiment, plan.cells[0].distro)
-    if by_name["cpu"] in plan.stages and lab.provider.name == "local":
-        cpu_check.check(lab.experiment, lab.experiment.node.get("cpus", CPUS))
-    if by_name["eviction"] in plan.stages:
-        claims = [claim for claim in lab.claims.claims if claim.stage == "eviction"]
-        asked = [text for claim in claims for text in (claim.predict, claim.falsify)]
-        memory_mib = lab.experiment.node.get("memory_mib", MEMORY_MIB) if lab.provider.name == "local" else None
-        eviction_check.check(lab.experiment, plan.cells, asked, memory_mib)
-    # Those of the experiment, and those that an upgrade adds to it. The API server shows a pod that the kubelet reads
-    # from a file under its own name and the node's.
-    own = {name: case for name, case in lab.experiment.cases.items() if name not in HELPERS and case["template"] == POD}
-    pods = [f"{name}-{NODE}" if case["static"] else name for name, case in own.items()]
-    containers = dict.fromkeys(name for case in own.values() for name in containers_of(case))
-    known = {"step": [step["name"] for step in lab.experiment.steps], "pod": pods, "container": [*containers]}
+    node = lab.experiment.node if lab.provider.name == "local" else None
+    # Steps are always validated, because they determine which objects the other stages apply.
+    for stage in dict.fromkeys((by_name["steps"], *plan.stages)):
+        claims = [claim for claim in lab.claims.claims if claim.stage == stage.name]
+        expressions = [text for claim in claims for text in (claim.predict, claim.falsify)]
+        stage.validate(Setup(experiment=lab.experiment, cells=plan.cells, expressions=expressions, node=node))
     for claim in lab.claims.claims:
-        if claim.stage not in by_name:
-            raise UsageError(f"claim {claim.id}: there is no stage {claim.stage}; there are {', '.join(by_name)}")
-        for kind, there in known.items():
-            if wrong := sorted(names_in(claim, f"{kind}s") - set(there)):
-                names = f"there are {', '.join(there)}" if there else "there are none; an upgrade takes --path"
-                raise UsageError(f"claim {claim.id}: there is no {kind} {', '.join(wrong)}; {names}")
+        _check_names(claim, lab.experiment)
         _check_attributes(claim, lab.experiment)
 
 
+def _check_names(claim: Claim, experiment: Experiment) -> None:
+    if claim.stage not in by_name:
+        raise UsageError(f"claim {claim.id}: unknown stage {claim.stage}; available: {', '.join(by_name)}")
+    # Unlike experiment.pods, this includes the pods that --path adds.
+    cases = {name: case for name, case in experiment.cases.items() if name not in HELPERS and case.template == POD}
+    pods = [f"{name}-{NODE}" if case.static else name for name, case in cases.items()]
+    containers = list(dict.fromkeys(name for case in cases.values() for name in case.containers))
+    for kind, names in {"step": [step.name for step in experiment.steps], "pod": pods, "container": containers}.items():
+        if unknown := sorted(names_in(claim, f"{kind}s") - set(names)):
+            available = ", ".join(names) or "none (an upgrade needs --path)"
+            raise UsageError(f"claim {claim.id}: unknown {kind} {', '.join(unknown)}; available: {available}")
+
+
 def _check_attributes(claim: Claim, experiment: Experiment) -> None:
-    """UsageError for a value of pods and containers that the stages which look at their cgroups do not have."""
     if claim.stage not in ("kernel", "steps"):
         return
     over_time = claim.stage == "steps"
-    files = [name.replace(".", "_") for name in experiment.stages.get(claim.stage, {}).get("files", ())]
+    files = [name.replace(".", "_") for name in to_tuple(experiment.get_settings(claim.stage).files)]
     known = {
         "pods": {*POD_NAMES, *(POD_OVER_TIME if over_time else ())},
         "containers": {*CONTAINER_NAMES, *files, *(CONTAINER_OVER_TIME if over_time else ())},
     }
-    for record, there in known.items():
-        if wrong := sorted(attributes_in(claim, record) - there):
+    for record, attributes in known.items():
+        if unknown := sorted(attributes_in(claim, record) - attributes):
             raise UsageError(
-                f"claim {claim.id}: {record} have no {', '.join(wrong)}; they have {', '.join(sorted(there))}"
+                f"claim {claim.id}: {record} have no {', '.join(unknown)}; available: {', '.join(sorted(attributes))}"
             )

@@ -1,4 +1,4 @@
-"""All stages, in running order. What a stage is: :mod:`lab.stages.contract`."""
+"""The registry of stages, in execution order."""
 
 from __future__ import annotations
 
@@ -6,11 +6,15 @@ from collections.abc import Mapping, Sequence
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
+from lab.observe.node import NodeSeen
 from lab.stages import kernel, qos_class, quota
 from lab.stages.contract import Stage
 from lab.stages.cpu import stage as cpu
 from lab.stages.eviction import stage as eviction
 from lab.stages.steps import stage as steps
+from lab.stages.steps.observation import Timeline
+
+Observation = NodeSeen | quota.Answers | cpu.Shares | eviction.Evictions | Timeline
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,
@@ -26,14 +30,13 @@ by_name: Mapping[str, Stage] = {stage.name: stage for stage in STAGES}
 
 
 def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequence[str] = ()) -> tuple[Stage, ...]:
-    """Stages by name, in running order; UsageError names those that exist.
+    """Return the named stages in execution order; raise UsageError for an unknown name.
 
-    Without names: those in the experiment's ``[stages]``, else those that its claims speak of, and where there are no
-    steps class and kernel.
+    The default is ``[stages]``, or else the stages of the claims plus either steps or class and kernel.
     """
     if names is None:
         names = list(experiment.stages) or [*claimed, *(["steps"] if experiment.steps else ["class", "kernel"])]
     unknown = sorted(set(names) - set(by_name))
     if unknown:
-        raise UsageError(f"unknown stage {', '.join(unknown)}; there are: {', '.join(by_name)}")
+        raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
     return tuple(stage for stage in STAGES if stage.name in names)

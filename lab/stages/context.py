@@ -1,4 +1,4 @@
-"""What a stage's ``collect`` may use: the cluster, the experiment, node programs, and a place to save raw texts."""
+"""The context in which a stage collects raw output."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.core.model import NodeError
+from lab.core.model import JSON, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, pod_state
@@ -27,7 +27,7 @@ cat "$out"
 cat "$out.stderr" >&2
 exit $status
 """
-"""Run a program in a slice of its own; what it says crosses the network only when it has ended."""
+"""Run a script in its own slice. The output is buffered, so that network traffic does not disturb the measurement."""
 
 KILL_PODS = """\
 cd /sys/fs/cgroup/kubepods.slice || exit
@@ -41,7 +41,7 @@ done
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Started:
+class RunningPod:
     """A running pod. ``container_id`` is that of its first container."""
 
     name: str
@@ -51,11 +51,10 @@ class Started:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StageContext:
-    """One attempt of one stage on one cluster.
+    """One attempt of a stage on a cluster.
 
-    ``save(name, text)`` stores a raw text at once. ``params`` are the stage's sampling parameters (part of its stamp),
-    ``seed`` decides random orders (recorded, not part of the stamp). ``progress(text)`` prints a line that stays;
-    ``status(text, done)`` reports the current activity and the fraction of the stage that is done.
+    ``save(name, text)`` stores raw output immediately. ``params`` are part of the stamp; ``seed`` is not.
+    ``progress(text)`` logs a line; ``status(text, done)`` reports the current activity and the completed fraction.
     """
 
     cluster: Cluster
@@ -76,45 +75,44 @@ class StageContext:
         """kubectl for the cluster."""
         return self.cluster.kubectl
 
-    def script(self, name: str, *words: str, timeout_s: float = 90.0, repeatable: bool = False) -> Completed:
-        """Run a node program; its standard output is the raw text to save."""
-        argv = ("python3", f"{PROJECT_FOLDER}/node-scripts/{name}", *words)
+    def script(self, name: str, *args: str, timeout_s: float = 90.0, repeatable: bool = False) -> Completed:
+        """Run a node script."""
+        argv = ("python3", f"{PROJECT_FOLDER}/node-scripts/{name}", *args)
         return self.host.run(Command(argv=argv, timeout_s=timeout_s, repeatable=repeatable))
 
-    def measure(self, name: str, save_as: str, *words: str, timeout_s: float) -> tuple[str, str]:
-        """Run a node program undisturbed and save its output, also when it failed.
+    def measure(self, name: str, save_as: str, *args: str, timeout_s: float) -> tuple[str, str]:
+        """Run a node script in isolation and save its output. Return the output and an error message, if any."""
+        wrapper_args = (f"{PROJECT_FOLDER}/out/{save_as}", str(int(timeout_s)), f"{PROJECT_FOLDER}/node-scripts/{name}")
+        argv = ("sh", "-c", MEASURE, "sh", *wrapper_args, *args)
+        result = self.host.run(Command(argv=argv, timeout_s=timeout_s + 60, check=False))
+        self.save(save_as, result.stdout)
+        if result.exit_status == 0:
+            return result.stdout, ""
+        return result.stdout, f"{name} exited with status {result.exit_status}: {result.stderr.strip()[-400:]}"
 
-        Returns the output and what went wrong (empty when it ended well).
-        """
-        place = (f"{PROJECT_FOLDER}/out/{save_as}", str(int(timeout_s)), f"{PROJECT_FOLDER}/node-scripts/{name}")
-        argv = ("sh", "-c", MEASURE, "sh", *place, *words)
-        done = self.host.run(Command(argv=argv, timeout_s=timeout_s + 60, check=False))
-        self.save(save_as, done.stdout)
-        if done.exit_status == 0:
-            return done.stdout, ""
-        return done.stdout, f"{name} ended with {done.exit_status}: {done.stderr.strip()[-400:]}"
+    def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
+        """Return the pods of a namespace by name."""
+        return {pod["metadata"]["name"]: pod for pod in self.kubectl.get("pods", "-n", namespace)["items"]}
 
-    def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, Started]:
-        """Have exactly these pods running in the lab's namespace: the others are deleted, the missing ones made."""
-        present = {item["metadata"]["name"]: item for item in self.kubectl.get("pods", "-n", NAMESPACE)["items"]}
+    def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
+        """Create and delete pods until exactly these are running in the lab's namespace."""
+        present = self.list_pods()
         unusable = [name for name, pod in present.items() if name not in cases or pod_state(pod) != "Running"]
         self.delete_pods(unusable)
         missing = [case for case in cases if case not in present or case in unusable]
-        return self._start(cases, missing, POD_START_S, changes)
+        return self._start(cases, missing, changes)
 
-    def add_pod(self, case: str, *, timeout_s: float = POD_START_S, **changes: Any) -> Started:
-        """Start one more pod next to those that run."""
-        return self._start([case], [case], timeout_s, changes)[case]
+    def add_pod(self, case: str, **changes: Any) -> RunningPod:
+        """Start an additional pod."""
+        return self._start([case], [case], changes)[case]
 
-    def _start(
-        self, cases: Sequence[str], missing: Sequence[str], timeout_s: float, changes: Mapping[str, Any]
-    ) -> dict[str, Started]:
+    def _start(self, cases: Sequence[str], missing: Sequence[str], changes: Mapping[str, Any]) -> dict[str, RunningPod]:
         if missing:
             self.kubectl.apply("---\n".join(self.experiment.render(case, **changes) for case in missing))
-        found = self.kubectl.wait_running(NAMESPACE, cases, Deadline.after(timeout_s))
-        pods = {item["metadata"]["name"]: item for item in found["items"]}
+        pod_list = self.kubectl.wait_running(NAMESPACE, cases, Deadline.after(POD_START_S))
+        pods = {item["metadata"]["name"]: item for item in pod_list["items"]}
         return {
-            name: Started(
+            name: RunningPod(
                 name=name,
                 uid=pods[name]["metadata"]["uid"],
                 container_id=pods[name]["status"]["containerStatuses"][0]["containerID"].rpartition("//")[2],
@@ -123,8 +121,8 @@ class StageContext:
         }
 
     def apply_objects(self, stage: str) -> None:
-        """Apply what the experiment wants before the pods of a stage, such as a PriorityClass."""
-        for case in self.experiment.objects(stage):
+        """Apply the objects that the pods of a stage depend on, such as a PriorityClass."""
+        for case in self.experiment.select_objects(stage):
             self.kubectl.apply(self.experiment.render(case))
 
     def delete_pods(self, names: Sequence[str]) -> None:
@@ -135,8 +133,7 @@ class StageContext:
 
     def kill_pods(self, names: Sequence[str]) -> None:
         """Start the deletion of pods that are no longer measured, without waiting for it."""
-        pods = [item["metadata"] for item in self.kubectl.get("pods", "-n", NAMESPACE)["items"]]
-        uids = [pod["uid"].replace("-", "_") for pod in pods if pod["name"] in names]
+        uids = [pod["metadata"]["uid"].replace("-", "_") for name, pod in self.list_pods().items() if name in names]
         self.kubectl.request_deletion(NAMESPACE, names)
         self.host.run(Command(argv=("sh", "-c", KILL_PODS, "sh", *uids), check=False, repeatable=True))
 
@@ -144,43 +141,43 @@ class StageContext:
         """Wait until these pods of the lab's namespace are gone."""
         self.kubectl.wait_deleted(NAMESPACE, names, Deadline.after(POD_STOP_S))
 
-    def ensure_calm(self) -> None:
-        """Wait until the node is Ready without memory pressure, by condition and by taint."""
+    def wait_healthy(self) -> None:
+        """Wait until the node is Ready and has neither memory pressure nor taints."""
 
-        def calm() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool | None, str]:
             node = self.kubectl.get("nodes", "-A")["items"][0]
             state = {entry["type"]: entry["status"] for entry in node["status"]["conditions"]}
             taints = [taint["key"] for taint in node["spec"].get("taints", [])]
-            good = state.get("MemoryPressure") == "False" and state.get("Ready") == "True" and not taints
-            return (True if good else None), f"{state}, taints {taints}"
+            healthy = state.get("MemoryPressure") == "False" and state.get("Ready") == "True" and not taints
+            return (True if healthy else None), f"{state}, taints {taints}"
 
-        wait_until("the node to be without pressure", calm, Deadline.after(180), interval_s=0.2)
+        wait_until("the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self) -> None:
-        """The stand-in for CoreDNS: a system-cluster-critical pod with 100m, in kube-system, on a calm node."""
-        self.ensure_calm()
-        found = {item["metadata"]["name"]: item for item in self.kubectl.get("pods", "-n", "kube-system")["items"]}
-        if pod_state(found.get("critical")) != "Running":
-            if "critical" in found:
+        """Wait for a healthy node and start the critical pod that substitutes for CoreDNS."""
+        self.wait_healthy()
+        pods = self.list_pods("kube-system")
+        if pod_state(pods.get("critical")) != "Running":
+            if "critical" in pods:
                 self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
             self.kubectl.apply(self.experiment.render("critical"))
             self.kubectl.wait_running("kube-system", ["critical"], Deadline.after(POD_START_S))
 
-    def journal_cursor(self) -> str:
-        """Cursor of the journal's newest entry on the node: later reads start after it."""
+    def get_journal_cursor(self) -> str:
+        """Return the cursor of the newest entry in the node's journal."""
         argv = ("journalctl", "-n", "0", "--show-cursor", "--no-pager", "-q")
         text = self.host.run(Command(argv=argv, repeatable=True)).stdout
-        found = text.rpartition("-- cursor: ")[2].strip()
-        if not found:
-            raise NodeError(f"the node's journal gave no cursor: {text!r}")
-        return found
+        cursor = text.rpartition("-- cursor: ")[2].strip()
+        if not cursor:
+            raise NodeError(f"journalctl printed no cursor: {text!r}")
+        return cursor
 
     def journal(self, cursor: str, *, unit: str | None) -> str:
-        """The journal after a cursor with Unix times: of one unit, or (None) of the kernel."""
+        """Return the journal of a unit, or of the kernel if ``unit`` is None, after a cursor."""
         source = ("-u", unit) if unit else ("-k",)
         argv = ("journalctl", *source, "--after-cursor", cursor, "-o", "short-unix", "--no-pager", "-q", "-a")
         return self.host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout
 
-    def node_object(self) -> str:
-        """The node object in JSON, as it came."""
+    def get_node_json(self) -> str:
+        """Return the raw JSON of the Node object."""
         return self.kubectl.get_text("node", NODE)

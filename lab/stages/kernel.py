@@ -1,165 +1,149 @@
-"""Stage kernel: what the kernel holds for each pod and container, next to what the kubelet's and the runtime's formulas
-give."""
+"""The kernel stage: compare the cgroup settings of pods with the formulas of the kubelet and the runtime."""
 
 from __future__ import annotations
 
 import re
+from functools import partial
 from typing import Any
 
 from lab.experiment import Experiment
+from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
 from lab.observe.node import CGROUPS, FILES, Files, NodeSeen, compared, mismatches, see
+from lab.stages import qos_class
 from lab.stages.context import StageContext
-from lab.stages.contract import (
-    FAINT,
-    Columns,
-    Labels,
-    Stage,
-    Value,
-    chosen_pods,
-    draw_table,
-    in_order,
-    rendered,
-    shown_names,
-)
-from lab.stages.qos_class import COLOURS
+from lab.stages.contract import FAINT, Columns, Labels, Stage, Value, draw_pods, label_pods
 
 MIB = 1 << 20
 
-pods = chosen_pods("kernel")
+pods = partial(Experiment.select_pods, stage="kernel")
 
 
-def more_files(experiment: Experiment, stage: str) -> dict[str, str]:
-    """Other cgroup files that the experiment wants to see, such as ``cpuset.cpus.effective``, as input of a stage."""
-    files = experiment.stages.get(stage, {}).get("files", ())
+def list_extra_files(experiment: Experiment, stage: str) -> dict[str, str]:
+    """Return the stamp input for additional cgroup files, such as ``cpuset.cpus.effective``."""
+    files = to_tuple(experiment.get_settings(stage).files)
     return {"files": " ".join(files)} if files else {}
 
 
-def save_more_files(ctx: StageContext, stage: str, save_as: str) -> None:
-    """Save these files of every pod and container, where there are any to see."""
-    if files := more_files(ctx.experiment, stage):
+def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
+    """Save the additional cgroup files of all pods and containers."""
+    if files := list_extra_files(ctx.experiment, stage):
         names = (f"--include={name}" for name in files["files"].split())
         argv = ("grep", "--recursive", ".", f"{CGROUPS}/kubepods.slice", *names)
         ctx.save(save_as, ctx.host.run(Command(argv=argv, repeatable=True)).stdout)
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
-    """The pods, and what the lab needs next to them."""
-    named = (*pods(experiment), "critical", "namespace")
-    return rendered(experiment, "kernel", *named) | more_files(experiment, "kernel")
+    """Render the pods and the built-in cases that the stage needs."""
+    names = (*pods(experiment), "critical", "namespace")
+    return experiment.render_stage("kernel", *names) | list_extra_files(experiment, "kernel")
 
 
 def collect(ctx: StageContext) -> None:
-    """Every cgroup level and every process of each pod."""
-    ctx.ensure_critical()
-    ctx.apply_objects("kernel")
-    started = ctx.ensure_pods(pods(ctx.experiment))
-    ctx.save("pods.json", ctx.kubectl.get_text("pods", "-A"))
-    ctx.save("node.json", ctx.node_object())
-    words = [f"{pod.name}={pod.uid}" for pod in started.values()]
-    ctx.save("cgroups.jsonl", ctx.script("pod_cgroups.py", *words, repeatable=True).stdout)
-    save_more_files(ctx, "kernel", "files.txt")
+    """Save the same output as the class stage, plus the Node object and additional cgroup files."""
+    qos_class.collect(ctx, "kernel")
+    ctx.save("node.json", ctx.get_node_json())
+    save_extra_files(ctx, "kernel", "files.txt")
 
 
-def view(seen: NodeSeen) -> dict[str, Any]:
-    """``pods[name].pod.cpu_weight`` …, ``.container.…``, ``.containers[name].…``, ``.oom_score_adj``, ``.expected.…``.
-
-    Also ``parents`` (the slices above the pods) and ``mismatches`` (None unless all values were read).
-    """
-    pods = seen.pods.values()
-    complete = all(read is not None for pod in pods for _, read, _ in compared(pod))
+def view(node: NodeSeen) -> dict[str, Any]:
+    """Return ``pods``, their parent slices, and ``mismatches``, which is None unless all values were read."""
+    pods = node.pods.values()
+    complete = all(actual is not None for pod in pods for _, actual, _ in compared(pod))
     return {
         "pods": {pod.name: pod.view() for pod in pods},
-        "parents": {name: files.view() for name, files in seen.parents.items()},
+        "parents": {name: files.view() for name, files in node.parents.items()},
         "mismatches": mismatches(pods) if complete else None,
     }
 
 
-def row(seen: NodeSeen, labels: Labels) -> dict[str, str]:
-    """Per pod: weight of pod and containers, CPU and memory limit of the pod, oom_score_adj and oom_score."""
+def row(node: NodeSeen, labels: Labels) -> dict[str, str]:
+    """Return the CPU weights, limits and OOM scores of every pod."""
     cells = {}
-    for name, label in in_order(seen.pods, labels):
-        pod = seen.pods[name]
-        weights = [pod.files.cpu_weight, *(part.files.cpu_weight for part in pod.containers)]
+    for name, label in label_pods(node.pods, labels):
+        pod = node.pods[name]
+        weights = [pod.files.cpu_weight, *(container.files.cpu_weight for container in pod.containers)]
         adjust, score = (pod.first.oom_score_adj, pod.first.oom_score) if pod.first else (None, None)
         cells[label] = (
-            f"weight {'/'.join(map(_text, weights))}, CPU {shown('cpu.max', pod.files)}, "
-            f"memory {shown('memory.max', pod.files)}, adj {_text(adjust)} (score {_text(score)})"
+            f"weight {'/'.join(map(_format, weights))}, CPU {format_file('cpu.max', pod.files)}, "
+            f"memory {format_file('memory.max', pod.files)}, adj {_format(adjust)} (score {_format(score)})"
         )
     return cells
 
 
-def shown(file: str, files: Files) -> str:
-    """What a file holds, for people."""
-    value, unit = _plain(file, files)
-    return f"{_text(value)} {unit if unit == 'MiB' else ''}".strip()
+def format_file(file: str, files: Files) -> str:
+    """Format the value of a cgroup file for display."""
+    value, unit = _convert(file, files)
+    return f"{_format(value)} {unit if unit == 'MiB' else ''}".strip()
 
 
-def _text(value: float | str | None) -> str:
+def _format(value: float | str | None) -> str:
     return "-" if value is None else f"{value:g}" if isinstance(value, float) else str(value)
 
 
-def _plain(file: str, files: Files) -> tuple[float | str | None, str]:
-    """What a file holds, CPUs and MiB with their unit; ``max`` for no limit."""
-    read: int | str | None = getattr(files, file.replace(".", "_"))
-    if read is None or isinstance(read, int):
-        return read, ""
+def _convert(file: str, files: Files) -> tuple[float | str | None, str]:
+    """Return the value of a cgroup file, converted to CPUs or MiB, and its unit."""
+    content: int | str | None = getattr(files, file.replace(".", "_"))
+    if content is None or isinstance(content, int):
+        return content, ""
     if file == "cpu.max":
-        match = re.fullmatch(r"(\d+) ([1-9]\d*)", read)
-        return (int(match[1]) / int(match[2]), "CPUs") if match else (read.removesuffix(" 100000"), "")
-    return (int(read) / MIB, "MiB") if read.isdigit() else (read, "")
+        match = re.fullmatch(r"(\d+) ([1-9]\d*)", content)
+        return (int(match[1]) / int(match[2]), "CPUs") if match else (content.removesuffix(" 100000"), "")
+    return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
 
 
-def notes(seen: NodeSeen) -> list[str]:
-    """Formulas, slice weights, and every value that no formula explains."""
-    odd = [
-        f"{name} cpu_weight: {seen.parents[name].cpu_weight}, formula gives {weight}"
-        for name, weight in seen.parents_expected.items()
-        if name in seen.parents and seen.parents[name].cpu_weight not in (None, weight)
+def notes(node: NodeSeen) -> list[str]:
+    """List the formulas, the slice weights and all unexpected values."""
+    unexpected = [
+        f"{name} cpu_weight: {node.parents[name].cpu_weight}, formula gives {weight}"
+        for name, weight in node.parents_expected.items()
+        if name in node.parents and node.parents[name].cpu_weight not in (None, weight)
     ]
-    weights = ", ".join(f"{name} {_text(files.cpu_weight)}" for name, files in sorted(seen.parents.items()))
+    weights = ", ".join(f"{name} {_format(files.cpu_weight)}" for name, files in sorted(node.parents.items()))
     return [
-        f"weight pod/container: pods and slices linear (kubelet), containers {seen.container_formula}",
+        f"weight pod/container: pods and slices linear (kubelet), containers {node.container_formula}",
         f"slice weights: {weights}",
-        *(f"not explained: {text}" for text in [*mismatches(seen.pods.values()), *odd]),
+        *(f"not explained: {text}" for text in [*mismatches(node.pods.values()), *unexpected]),
     ]
 
 
-def values(seen: NodeSeen) -> list[Value]:
-    """Every file of every pod, container and slice, and the OOM values."""
-    found = []
+def values(node: NodeSeen) -> list[Value]:
+    """Return the cgroup settings of every pod, container and slice, and the OOM scores."""
+    measurements = []
 
     def add(pod: str, title: str, files: Files, source: str) -> None:
         for name in FILES:
-            value, unit = _plain(name, files)
-            found.append(Value(pod=pod, quantity=f"{title} {name}".strip(), value=value, unit=unit, source=source))
+            value, unit = _convert(name, files)
+            measurements.append(
+                Value(pod=pod, quantity=f"{title} {name}".strip(), value=value, unit=unit, source=source)
+            )
 
-    for name, pod in seen.pods.items():
-        found.append(Value(pod=name, quantity="slice", value=pod.slice, source=pod.files.source))
+    for name, pod in node.pods.items():
+        measurements.append(Value(pod=name, quantity="slice", value=pod.slice, source=pod.files.source))
         add(name, "pod", pod.files, pod.files.source)
-        for part in pod.containers:
+        for container in pod.containers:
             is_only = len(pod.containers) == 1
-            title = "container" if is_only else f"container {part.name}"
-            add(name, title, part.files, part.files.source or pod.said_source(part.name))
-            for key, value in (("oom_score_adj", part.oom_score_adj), ("oom_score", part.oom_score)):
+            title = "container" if is_only else f"container {container.name}"
+            add(name, title, container.files, container.files.source or pod.said_source(container.name))
+            for key, value in (("oom_score_adj", container.oom_score_adj), ("oom_score", container.oom_score)):
                 quantity = key if is_only else f"{title} {key}"
-                found.append(Value(pod=name, quantity=quantity, value=value, source=part.oom_source))
-    for name, files in sorted(seen.parents.items()):
+                measurements.append(Value(pod=name, quantity=quantity, value=value, source=container.oom_source))
+    for name, files in sorted(node.parents.items()):
         add("", name, files, files.source)
-    return found
+    return measurements
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """A table of weights and oom_score_adj, in the colour of the class."""
+    """Draw a table of CPU weights and oom_score_adj, coloured by QoS class."""
 
-    def cell(seen: NodeSeen, name: str) -> tuple[str, str]:
-        pod = seen.pods.get(name)
+    def format_cell(node: NodeSeen, name: str) -> tuple[str, str]:
+        pod = node.pods.get(name)
         if pod is None:
             return "-", FAINT
-        text = f"weight {_text(pod.files.cpu_weight)}\noom {_text(pod.first.oom_score_adj if pod.first else None)}"
-        return text, COLOURS.get(pod.status_class or "", FAINT)
+        text = f"weight {_format(pod.files.cpu_weight)}\noom {_format(pod.first.oom_score_adj if pod.first else None)}"
+        return text, qos_class.COLOURS.get(pod.status_class or "", FAINT)
 
-    draw_table(axes, columns, shown_names(columns, labels), cell)
+    draw_pods(axes, columns, labels, format_cell)
 
 
 STAGE = Stage(

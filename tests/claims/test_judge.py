@@ -86,7 +86,7 @@ def test_what_ended_the_collection_early_is_the_reason_when_nothing_was_read():
     found = judging.judge(stage(), CELL, raw, [claim()])
 
     assert found.observation is None
-    assert found.problem.startswith("the node was lost; the number stage's texts could not be read: KeyError")
+    assert found.problem.startswith("the node was lost; the number stage's raw output could not be read: KeyError")
     assert found.verdicts[0].outcome == "UNKNOWN"
     assert found.verdicts[0].reason == found.problem
 
@@ -102,9 +102,19 @@ def test_what_ended_the_collection_early_is_kept_beside_what_was_read():
 @pytest.mark.parametrize(
     ("gates", "component", "line", "reason"),
     [
-        ((), "kubelet", ("Resources", 1, 0), "the kubelet had PodLevelResources=false, which is not so in "),
-        (("MemoryQoS=false@kubelet",), "kubelet", ("MemoryQoS", 0, 1), "the kubelet had MemoryQoS=true, which is"),
-        (("MemoryQoS=false@kubelet",), "kubelet", ("MemoryQoS", 0, None), "does not say whether MemoryQoS is on (only"),
+        ((), "kubelet", ("Resources", 1, 0), "the kubelet had PodLevelResources=false, which does not match "),
+        (
+            ("MemoryQoS=false@kubelet",),
+            "kubelet",
+            ("MemoryQoS", 0, 1),
+            "the kubelet had MemoryQoS=true, which does not match",
+        ),
+        (
+            ("MemoryQoS=false@kubelet",),
+            "kubelet",
+            ("MemoryQoS", 0, None),
+            "do not include feature gate MemoryQoS (only",
+        ),
     ],
 )
 def test_every_gate_of_the_cell_must_be_read_back_as_told(gates, component, line, reason):
@@ -129,10 +139,15 @@ def test_every_gate_of_the_cell_must_be_read_back_as_told(gates, component, line
         ("v1.36.3+k3s1", "v1.36.3", "v1.36.3+k3s1", ""),
         ("v1.36.3+k3s2", "v1.36.3+k3s2", "v1.36.3+k3s2", ""),
         ("v1.36.3+0123abcd", "v1.36.3", "v1.36.3", ""),
-        ("v1.36.3+0123abcd", "v1.36.3", "v1.37.2", "the kubelet was v1.37.2, which is not upstream-v1.36.3+0123"),
-        ("v1.36.3", "v1.37.2", "v1.36.3", "the apiserver was v1.37.2, which is not upstream-v1.36.3"),
-        ("v1.36.3", "v1.36.3", "v1.36.4", "the kubelet was v1.36.4, which is not upstream-v1.36.3"),
-        ("v1.36.3+k3s2", "v1.36.3+k3s1", "v1.36.3+k3s2", "the apiserver was v1.36.3+k3s1, which is not k3s-"),
+        (
+            "v1.36.3+0123abcd",
+            "v1.36.3",
+            "v1.37.2",
+            "the kubelet was v1.37.2, which does not match upstream-v1.36.3+0123",
+        ),
+        ("v1.36.3", "v1.37.2", "v1.36.3", "the apiserver was v1.37.2, which does not match upstream-v1.36.3"),
+        ("v1.36.3", "v1.36.3", "v1.36.4", "the kubelet was v1.36.4, which does not match upstream-v1.36.3"),
+        ("v1.36.3+k3s2", "v1.36.3+k3s1", "v1.36.3+k3s2", "the apiserver was v1.36.3+k3s1, which does not match k3s-"),
     ],
 )
 def test_both_components_must_be_of_the_cells_version(version, api_server, kubelet, reason):
@@ -160,8 +175,8 @@ def raising(error: Exception) -> Any:
     [
         (ParseError("not a list", "abc"), "not a list: 'abc'"),
         (Missing("nothing was measured"), "nothing was measured"),
-        (KeyError("spec"), "the number stage's texts could not be read: KeyError: 'spec'"),
-        (AttributeError("x"), "the number stage's texts could not be read: AttributeError: x"),
+        (KeyError("spec"), "the number stage's raw output could not be read: KeyError: 'spec'"),
+        (AttributeError("x"), "the number stage's raw output could not be read: AttributeError: x"),
     ],
 )
 def test_a_text_of_another_form_is_a_reason_and_no_error(error, said):
@@ -186,7 +201,7 @@ def test_an_observation_that_the_view_cannot_read_is_kept_and_unknown():
 
     assert found.observation == {"value": 3}
     assert found.verdicts[0].outcome == "UNKNOWN"
-    assert found.problem == "the number stage's texts could not be read: KeyError: 'other'"
+    assert found.problem == "the number stage's raw output could not be read: KeyError: 'other'"
 
 
 @pytest.mark.parametrize("entry", [by_name[name] for name in sorted({claim.stage for claim in claims()})])

@@ -119,6 +119,20 @@ def test_an_option_that_would_have_no_effect_is_refused(experiment, node, capfd,
     assert words[-2] in capfd.readouterr().err
 
 
+def test_the_plan_counts_every_local_node(experiment, node, capfd):
+    argv = ["plan", "--versions", "v1.36.5,v1.37.1", "--stages", "class,cpu", "--parallel", "2"]
+    assert main(argv) == EXIT_OK
+    assert "4 nodes (local)" in capfd.readouterr().out
+    assert main([*argv, "--json"]) == EXIT_OK
+    assert json.loads(capfd.readouterr().out)["nodes"] == 2
+
+
+def test_only_the_planned_stages_validate_the_node(experiment, node):
+    (experiment.folder / "manifests" / "cases.toml").write_text("[node]\ncpus = 1\nmemory_mib = 1024\n")
+    codes = [main(["plan", "--versions", "v1.37.1", "--stage", stage]) for stage in ("class", "cpu", "eviction")]
+    assert codes == [EXIT_OK, EXIT_USAGE, EXIT_USAGE]
+
+
 def test_stages_can_be_named_one_by_one(experiment, node, capfd):
     assert main(["plan", "--versions", "v1.37.1", "--stage", "eviction", "--stage", "class", "--json"]) == EXIT_OK
     assert json.loads(capfd.readouterr().out)["stages"] == ["class", "eviction"]

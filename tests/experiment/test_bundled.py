@@ -20,11 +20,11 @@ CLAIM = (ROOT / "CLAIM.md").read_text()
 def test_a_folder_that_is_no_experiment_borrows_the_articles(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     found = Experiment.find(None)
-    assert found.is_borrowed
+    assert found.is_fallback
     assert found.results.absolute() == tmp_path / "results"
     assert "emp-burstable" in found.pods
-    assert found.preset("article")["versions"]
-    assert not Experiment.find(found.folder).is_borrowed
+    assert found.get_preset("article").versions
+    assert not Experiment.find(found.folder).is_fallback
     with pytest.raises(UsageError, match="it has no CLAIM"):
         Experiment.find(tmp_path)
 

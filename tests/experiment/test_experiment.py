@@ -16,9 +16,11 @@ from hypothesis import strategies as st
 
 from lab.core.model import Stamp, UsageError
 from lab.experiment import Experiment
-from lab.experiment.loads import command
+from lab.experiment.loads import build_command
+from lab.experiment.schema import Load
 from lab.stages import STAGES, by_name
-from lab.stages.steps.upgrade import upgrade_steps
+from lab.stages.contract import Options
+from lab.stages.steps.upgrade import add_upgrade_steps
 from tests.captures_helper import EXPERIMENT, ROOT
 from tests.pod_strategies import pods
 
@@ -51,7 +53,7 @@ def test_an_empty_block_is_the_only_difference(control, empty):
 @pytest.mark.parametrize("stage", [each for each in STAGES if each.name in STAMPS], ids=lambda stage: stage.name)
 def test_stamps_are_those_of_the_stored_results(stage, quick):
     """A changed stamp makes every stored result stale: then measure again, in the same commit, and write it here."""
-    stamp = stage.stamp(EXPERIMENT, SCRIPTS, {"quick": quick, "reps": 3, "order": "random"})
+    stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
 
     assert stamp.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
 
@@ -83,7 +85,7 @@ def test_a_plain_manifest_is_enough(folder):
 
 def test_settings_of_the_kubelet_are_part_of_the_stamp_when_there_are_any(folder):
     (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
-    stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, {})
+    stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, Options())
 
     assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
 
@@ -92,7 +94,7 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
     (folder / "manifests" / "cases.toml").write_text('[node]\nprogram = "driver"\n')
     (folder / "driver").mkdir()
     (folder / "driver" / "go.mod").write_text("module driver\n")
-    options = {"quick": True, "reps": 1, "order": "random"}
+    options = Options(quick=True)
     before = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
     (folder / "driver" / "main.go").write_text("package main\n")
     after = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
@@ -107,7 +109,7 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
         ("manifests", "manifests: the folder has no go.mod"),
         ("manifests/web.yaml", r"it is not executable: chmod \+x"),
         ("..", "it must be in "),
-        (3, "must be the name of a file or folder, not 3"),
+        (3, "node.program: expected a string, got 3"),
     ],
 )
 def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, said):
@@ -119,9 +121,9 @@ def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, s
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("[cases.a]\nrequest = {}\n", "a: request is not known; known are"),
-        ("[stage]\n", "the file: stage is not known"),
-        ('[stages]\nclass = { pods = ["wbe"] }\n', "stage class names 'wbe', but there is no such case"),
+        ("[cases.a]\nrequest = {}\n", "cases.a.request: unknown key; allowed keys: .*requests"),
+        ("[stage]\n", "stage: unknown key"),
+        ('[stages]\nclass = { pods = ["wbe"] }\n', "stages.class.pods: unknown case 'wbe'; cases: web"),
         ("[cases.a\n", "cases.toml"),
     ],
 )
@@ -175,14 +177,14 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
 @pytest.mark.parametrize(
     ("name", "text", "reason"),
     [
-        ("two.yaml", POD_OF.format(name="web"), "there are two of Pod web"),
+        ("two.yaml", POD_OF.format(name="web"), "duplicate Pod web"),
         ("small.yaml", POD_OF.format(name="small").replace("kind: Pod", "kind: pod"), "write kind: Pod"),
         ("a.yaml", POD_OF.format(name="5"), 'write name: "5"'),
-        ("a.yaml", POD_OF.format(name='""'), "no name for a Pod"),
-        ("a.yaml", API.replace("name: app, ", ""), "needs a name of its own"),
-        ("a.yaml", API.replace("requests", "request"), "request is not known"),
-        ("a.yaml", API.replace("cpu", "cpus"), "cpus is no resource"),
-        ("a.yaml", API.replace("resources", "resource"), "did you mean resources"),
+        ("a.yaml", POD_OF.format(name='""'), "invalid Pod name"),
+        ("a.yaml", API.replace("name: app, ", ""), "has no name"),
+        ("a.yaml", API.replace("requests", "request"), "`request`"),
+        ("a.yaml", API.replace("cpu", "cpus"), "`cpus`"),
+        ("a.yaml", API.replace("resources", "resource"), "`resource`"),
         ("a.yaml", "replicas: 2\n", "it has no kind"),
         ("a.yaml", API.replace("kind: Pod", "kind: LimitRange").replace("api}", "web}"), "could not tell them apart"),
         ("a.json", "{", "not JSON"),
@@ -191,15 +193,15 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
             "kind: Deployment\nmetadata: {name: a}\nspec: {template: {spec: {containers: []}}}\n",
             "write its pod as a Pod",
         ),
-        ("cases.toml", '[cases.a]\nmemory_mib = "50"\n', "memory_mib must be a whole number, not '50'"),
-        ("cases.toml", "cases = 5\n", "a table for each name"),
-        ("cases.toml", '[steps]\napply = "web"\n', "[[steps]]"),
-        ("cases.toml", "[cases.a]\nmemory_mib = 4000\n", "less than 2048"),
-        ("cases.toml", '[cases.a]\nstatic = "yes"\n', "true or false"),
-        ("cases.toml", "[cases.web]\nrequests = {}\n", "there is a manifest of that pod, where requests belongs"),
-        ("cases.toml", "[cases.web]\nload = { app = { busy = 1 } }\n", "known are main, setup, proxy"),
-        ("cases.toml", "[cases.web]\nload = { setup = { busy = 1 } }\n", "must end before others begin: add lives_s"),
-        ("cases.toml", "[cases.web]\nbusy = 1\nload = { main = { busy = 2 } }\n", "busy is the load of main"),
+        ("cases.toml", '[cases.a]\nmemory_mib = "50"\n', "cases.a.memory_mib: expected an integer"),
+        ("cases.toml", "cases = 5\n", "cases: expected a table"),
+        ("cases.toml", '[steps]\napply = "web"\n', "[[double brackets]]"),
+        ("cases.toml", "[cases.a]\nmemory_mib = 4000\n", "from 0 to 2047"),
+        ("cases.toml", '[cases.a]\nstatic = "yes"\n', "expected a boolean"),
+        ("cases.toml", "[cases.web]\nrequests = {}\n", "cases.web.requests: this pod has a manifest"),
+        ("cases.toml", "[cases.web]\nload = { app = { busy = 1 } }\n", "allowed keys: main, setup, proxy"),
+        ("cases.toml", "[cases.web]\nload = { setup = { busy = 1 } }\n", "must exit; add lives_s"),
+        ("cases.toml", "[cases.web]\nbusy = 1\nload = { main = { busy = 2 } }\n", "busy: conflicts with load.main"),
     ],
     ids=lambda value: value.partition("\n")[0][:30],
 )
@@ -211,7 +213,7 @@ def test_nothing_is_lost_in_silence(folder, name, text, reason):
 
 
 def test_a_file_is_read_twice_before_anything_else(tmp_path):
-    words = command({"file_mib": 5})
+    words = build_command(Load(file_mib=5))
     assert words[:2] == ["sh", "-c"]
     script = words[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
@@ -249,8 +251,8 @@ def test_objects_are_applied_together_under_their_name(folder):
     assert [each["metadata"] for each in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
     assert experiment.pods == ("web",)
     # Before the pods of each stage, unless a step applies them.
-    assert experiment.objects("class") == ("no-blocks",)
-    assert replace(experiment, steps=({"name": "a", "apply": "no-blocks"},)).objects("class") == ()
+    assert experiment.select_objects("class") == ("no-blocks",)
+    assert replace(experiment, step_tables=[{"name": "a", "apply": "no-blocks"}]).select_objects("class") == ()
 
 
 def test_a_devices_claim_stays_when_the_experiment_has_it(folder):
@@ -301,7 +303,7 @@ def test_stored_results_have_todays_stamps(folder):
         if stored["stage"] == "steps" and not experiment.steps:
             steps = json.loads((path.parent / "raw" / "plan.json").read_text())["steps"]
             changes = [change for step in steps for change in step.get("upgrade", {}).values()][::2]
-            taken = upgrade_steps(experiment, [stored["cell"]["version"], *changes])
-        stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, options)
+            taken = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
+        stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, Options(**options))
 
         assert stamp.difference(Stamp(inputs=stored["inputs"])) == [], path

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.core.model import Outcome, UsageError
-from lab.runner.bisect import count_steps, releases_between, search
+from lab.runner.bisect import count_steps, list_releases, search
 
 RELEASES = [f"v1.35.{patch}" for patch in range(16)]
 OLD, NEW, UNKNOWN = Outcome.FALSIFIED, Outcome.HELD, Outcome.UNKNOWN
@@ -44,6 +44,6 @@ def test_no_change_and_no_verdict_at_an_end():
 def test_the_releases_of_a_folder_of_artifacts(tmp_path):
     for name in ("hyperkube-v1.34.4-linux-amd64.xz", "hyperkube-v1.35.4-linux-amd64", "v1.36.5", "etcd-v3.6.16.xz"):
         (tmp_path / name).touch()
-    assert releases_between("v1.34.4", "v1.37.1", tmp_path)[0] == ["v1.34.4", "v1.35.4", "v1.36.5", "v1.37.1"]
+    assert list_releases("v1.34.4", "v1.37.1", tmp_path)[0] == ["v1.34.4", "v1.35.4", "v1.36.5", "v1.37.1"]
     with pytest.raises(UsageError, match="older release first"):
-        releases_between("v1.37.1", "v1.34.4", tmp_path)
+        list_releases("v1.37.1", "v1.34.4", tmp_path)

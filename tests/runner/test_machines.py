@@ -13,6 +13,7 @@ from lab.results.store import Store
 from lab.runner import machines
 from lab.runner.run import Plan
 from lab.stages import by_name
+from lab.stages.contract import Options
 from tests.captures_helper import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
@@ -47,11 +48,11 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
 
 
 def test_a_workflow_has_the_words_of_every_cell(tmp_path, capsys):
-    options = {"quick": False, "reps": 3, "order": "random"}
+    options = Options(order="random")
     stages = (by_name["class"], by_name["cpu"])
     plan = Plan(run_id="run", cells=(CELL, replace(CELL, gates=())), stages=stages, options=options, seed=7)
 
-    jobs = yaml.safe_load(machines.workflow(plan, tmp_path))["jobs"]
+    jobs = yaml.safe_load(machines.render_workflow(plan, tmp_path))["jobs"]
     first, second = jobs["measure"]["strategy"]["matrix"]["cell"]
     assert "PodLevelResources=false" in first
     assert "PodLevelResources" not in second

@@ -34,7 +34,9 @@ from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.runner import run as lifecycle
+from lab.runner.schedule import count_nodes
 from lab.stages import by_name
+from lab.stages.contract import Options
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")
@@ -147,18 +149,21 @@ def lab(tmp_path, notes):
     committed = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=claims(), state="clean")
     return lifecycle.Lab(
         provider=Provider(notes), kubernetes=Kubernetes(), experiment=EXPERIMENT, scripts=SCRIPTS, claims=committed,
-        store=Store(tmp_path / "results"), logs=tmp_path / "logs", say=print,
+        store=Store(tmp_path / "results"), logs=tmp_path / "logs", log=print,
     )  # fmt: skip
 
 
 def plan(*stages, cells=(OLD,), **changes):
-    options = {"quick": False, "reps": 3, "order": "random"}
+    options = Options(order="random")
     return lifecycle.Plan(run_id="run", cells=cells, stages=stages, options=options, seed=1, **changes)
 
 
 def outcomes(lab):
     """Outcomes by cell and stage, of the newest attempts."""
-    return {(each.cell, each.stage): set(lifecycle.outcomes([read(each, lab.claims)])) for each in lab.store.attempts()}
+    return {
+        (each.cell, each.stage): {verdict.outcome for verdict in read(each, lab.claims).verdicts}
+        for each in lab.store.attempts()
+    }
 
 
 def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
@@ -219,13 +224,13 @@ def test_missing_measures_again_what_another_kind_of_node_answered(lab, notes):
 def test_what_a_distribution_runs_in_place_of_a_program_is_in_the_stamp(lab):
     changed = replace(lab, scripts={**SCRIPTS, "k3s_facts.sh": "another program"})
     k3s = replace(OLD, distro="k3s")
-    stamps = [[lifecycle.stamp(by_name["class"], cell, plan(), each) for each in (lab, changed)] for cell in (OLD, k3s)]
+    stamps = [[each.compute_stamp(by_name["class"], cell, Options()) for each in (lab, changed)] for cell in (OLD, k3s)]
 
     assert [old.difference(new) for old, new in stamps] == [[], ["script/k3s_facts.sh"]]
 
 
 def test_a_quick_run_never_counts(lab):
-    lifecycle.run(replace(plan(replaying("class")), options={"quick": True, "reps": 1, "order": "random"}), lab)
+    lifecycle.run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
     assert lab.store.attempts() == []
     assert [each.countable for each in lab.store.attempts(quick=True)] == [False]
 
@@ -244,7 +249,7 @@ def test_the_longest_stage_gets_its_own_node_where_there_is_room(lab, notes):
 
     assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=4), lab) == EXIT_OK
     assert [attempt.extra["side_by_side"] for attempt in lab.store.attempts()] == [4] * 4
-    assert len(lifecycle.split_into_jobs(plan(*stages, cells=(OLD, NEW), parallel=3), lab)) == 2
+    assert [count_nodes(plan(*stages, cells=(OLD, NEW), parallel=count), lab) for count in (3, 4)] == [2, 4]
 
 
 def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):

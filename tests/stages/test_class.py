@@ -65,7 +65,7 @@ def test_row_and_notes_show_views_that_differ():
 
     assert qos_class.row(observation, {})["plr-burstable"] == "Guaranteed / cgroup Burstable"
     assert qos_class.row(observation, {})["be"] == "? / cgroup BestEffort"
-    assert "plr-burstable: status says Guaranteed, the classifier Burstable" in qos_class.notes(observation)
+    assert "plr-burstable: status.qosClass is Guaranteed, expected Burstable" in qos_class.notes(observation)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------

@@ -64,7 +64,7 @@ def test_row_shows_answers_that_differ_and_that_are_absent():
 @pytest.mark.parametrize(
     ("said", "meaning", "message"),
     [
-        (None, None, "not asked"),
+        (None, None, "not submitted"),
         ({"exit": 0, "stdout": "pod/x\n", "stderr": ""}, "admitted", "pod/x"),
         ({"exit": 0, "stdout": "pod/x\n", "stderr": "Warning: deprecated\n"}, "admitted", "pod/x"),
         ({"exit": 1, "stdout": "", "stderr": "Unable to\n connect"}, None, "Unable to connect"),
@@ -77,7 +77,7 @@ def test_row_shows_answers_that_differ_and_that_are_absent():
     ],
 )  # fmt: skip
 def test_only_this_quotas_refusal_is_a_refusal(said, meaning, message):
-    assert quota.answer(said) == quota.Answer(meaning=meaning, message=message)
+    assert quota.parse_answer(said) == quota.Answer(meaning=meaning, message=message)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------

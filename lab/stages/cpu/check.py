@@ -1,4 +1,4 @@
-"""Which of an experiment's pods would wait in vain for a place next to the busy neighbour, before a node boots."""
+"""Select the pods of the cpu stage and check that they fit on the node."""
 
 from __future__ import annotations
 
@@ -7,30 +7,37 @@ from fractions import Fraction
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
+from lab.experiment.schema import to_tuple
 from lab.rules.defaults import amounts, apply_defaults
 from lab.rules.pods import pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.cpu import stage as cpu
-from lab.stages.eviction.check import spec_of
+from lab.stages.contract import Setup
+
+
+def select_pods(experiment: Experiment) -> tuple[str, ...]:
+    """Return the pods to compare, the baseline first."""
+    return to_tuple(experiment.get_settings("cpu").compare, experiment.pods)
 
 
 def cpus_needed(experiment: Experiment) -> dict[str, int]:
-    """By pod that is compared: CPUs of a node on which it fits next to the neighbour."""
-    around = sum((_request(experiment, name) for name in (cpu.neighbour_of(experiment), "critical")), Fraction(0))
-    return {name: math.ceil(around + _request(experiment, name)) for name in cpu.compared(experiment)}
+    """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
+    reserved = _compute_request(experiment, experiment.get_settings("cpu").neighbour) + _compute_request(
+        experiment, "critical"
+    )
+    return {name: math.ceil(reserved + _compute_request(experiment, name)) for name in select_pods(experiment)}
 
 
-def check(experiment: Experiment, node_cpus: int) -> None:
-    """UsageError for the first pod that does not fit on a node with so many CPUs."""
-    for name, cpus in cpus_needed(experiment).items():
-        if cpus > node_cpus:
+def validate(setup: Setup) -> None:
+    """Raise UsageError if a pod would be unschedulable."""
+    for name, cpus in cpus_needed(setup.experiment).items():
+        if setup.node and cpus > setup.node.cpus:
             raise UsageError(
-                f"stage cpu: pod {name} does not fit next to the busy neighbour on a node with {node_cpus} CPUs: "
-                f"it takes {cpus} (`[node] cpus` in cases.toml)"
+                f"stage cpu: pod {name} does not fit next to the busy neighbour on a node with {setup.node.cpus} CPUs: "
+                f"set `[node] cpus = {cpus}` in cases.toml"
             )
 
 
-def _request(experiment: Experiment, name: str) -> Fraction:
-    spec = spec_of(experiment, name)
-    # Any of the behaviours: they differ in what the pod-level block completes, not in what it asks for.
+def _compute_request(experiment: Experiment, name: str) -> Fraction:
+    spec = experiment.render_spec(name)
+    # Any behaviour will do: they default spec.resources differently, but the effective request is the same.
     return pod_request(apply_defaults(spec, Behaviour.FIXED.defaults), "cpu", amounts(spec, "overhead"))

@@ -1,16 +1,11 @@
-"""What of an experiment's pods and claims would leave the eviction stage without an answer, before a node boots."""
+"""Check that the eviction stage can judge the claims about an experiment's pods."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
-import yaml
-
-from lab.core.model import Cell, UsageError
-from lab.experiment import Experiment
-from lab.experiment.cases import held_mib
+from lab.core.model import UsageError
 from lab.kubernetes.contract import EVICTION_THRESHOLD
 from lab.rules import ranking
 from lab.rules.defaults import amounts, read_pod
@@ -18,63 +13,51 @@ from lab.rules.pods import ranked_memory_request
 from lab.rules.qos import behaviour_of, classify
 from lab.rules.quantities import memory_bytes
 from lab.rules.ranking import RankedPod
-from lab.stages.eviction import stage as eviction
-from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, MIB, short_names
+from lab.stages.contract import Setup
+from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, MIB, shorten_names
 
+OVERHEAD_MIB = 1
+"""The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
 SYSTEM_MIB = 300
-"""What a local node needs for itself: 230 MiB were measured, and the kernel takes some that it never shows."""
+"""The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
 
 
-def check(experiment: Experiment, cells: Sequence[Cell], asked: Sequence[str], node_mib: int | None) -> None:
-    """UsageError for pods and claims that would only show to be in vain after minutes on a node.
-
-    ``asked`` are the expressions of the stage's claims, ``node_mib`` is the memory of a node, where the lab decides it.
-    """
-    names = eviction.pods(experiment)
-    specs = {name: spec_of(experiment, name) for name in names}
-    holding = {name: held_mib(experiment.cases[name]) + eviction.OVERHEAD_MIB for name in names}
+def validate(setup: Setup, names: Sequence[str]) -> None:
+    """Raise UsageError if the named pods do not fit, or if the claims cannot be judged with them."""
+    experiment = setup.experiment
+    specs = {name: experiment.render_spec(name) for name in names}
+    usage_mib = {name: experiment.cases[name].allocated_mib + OVERHEAD_MIB for name in names}
     for name, spec in specs.items():
-        loads = {spec["containers"][0]["name"]: experiment.cases[name], **experiment.cases[name].get("load", {})}
-        parts = [
-            (spec, holding[name]),
-            *((part, loads.get(part["name"], {}).get("memory_mib", 0)) for part in spec["containers"]),
-        ]
-        for part, held in parts:
-            limit = part.get("resources", {}).get("limits", {}).get("memory")
-            if held and limit is not None and memory_bytes(str(limit)) <= held * MIB:
-                raise UsageError(f"pod {name} cannot hold {held} MiB of memory: its limit is {limit}")
+        case, (first, *others) = experiment.cases[name], spec["containers"]
+        allocations = [(spec, usage_mib[name]), (first, case.memory_mib)]
+        allocations += [(container, case.get_load(container["name"]).memory_mib) for container in others]
+        for owner, allocated in allocations:
+            limit = owner.get("resources", {}).get("limits", {}).get("memory")
+            if allocated and limit is not None and memory_bytes(str(limit)) <= allocated * MIB:
+                raise UsageError(f"pod {name} cannot allocate {allocated} MiB of memory: its limit is {limit}")
     threshold = memory_bytes(EVICTION_THRESHOLD) // MIB
-    needed = threshold + sum(holding.values()) + SYSTEM_MIB
-    if node_mib is not None and node_mib < needed:
+    needed = threshold + sum(usage_mib.values()) + SYSTEM_MIB
+    if setup.node and setup.node.memory_mib < needed:
         raise UsageError(
-            f"the pods hold {sum(holding.values())} MiB, and the kubelet evicts below {threshold} MiB of free memory: "
-            f"that takes a node of {needed} MiB (`[node] memory_mib` in cases.toml)"
+            f"the pods use {sum(usage_mib.values())} MiB, and the kubelet evicts below {threshold} MiB available: "
+            f"the node needs {needed} MiB (`[node] memory_mib` in cases.toml)"
         )
-    for name, short in short_names(names).items():
+    for name, short in shorten_names(names).items():
         full = name.partition("/")[2]
-        if short != full and any(f"'{full}'" in text or f'"{full}"' in text for text in asked):
-            raise UsageError(f"a claim of the stage eviction speaks of {full!r}: in its orders that pod is {short!r}")
-    if any(re.search(r"\bmodels\b", text) for text in asked) and not any(map(_has_priority, specs.values())):
-        for cell in cells:
+        if short != full and any(f"'{full}'" in text or f'"{full}"' in text for text in setup.expressions):
+            raise UsageError(f"an eviction claim refers to {full!r}, but `orders` calls that pod {short!r}")
+    # Only the API server can resolve a PriorityClass to the priority that the ranking uses.
+    has_priority = any(spec.get("priorityClassName") for spec in specs.values())
+    if any(re.search(r"\bmodels\b", text) for text in setup.expressions) and not has_priority:
+        for cell in setup.cells:
             gates = {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, "apiserver")}
             planned = [
                 RankedPod(
                     name=name,
                     qos=classify(spec, behaviour_of(cell.minor, gates)),
                     memory_request_bytes=ranked_memory_request(read_pod(spec), amounts(spec, "overhead")),
-                    usage_bytes=holding[name] * MIB,
+                    usage_bytes=usage_mib[name] * MIB,
                 )
                 for name, spec in specs.items()
             ]
             ranking.check_sizes(planned, LEAST_DISTANCE_MIB * MIB)
-
-
-def spec_of(experiment: Experiment, name: str) -> dict[str, Any]:
-    """The spec of a pod as it is applied."""
-    documents = yaml.safe_load_all(experiment.render(name))
-    return next(dict(document["spec"]) for document in documents if document["kind"] == "Pod")
-
-
-def _has_priority(spec: Mapping[str, Any]) -> bool:
-    """Then only the API server knows the number by which the pod is ranked."""
-    return bool(spec.get("priorityClassName"))

@@ -1,7 +1,4 @@
-"""One repetition of the eviction stage from its raw texts: every pod evicted once. Pure.
-
-The order and all times come from the kubelet's own log.
-"""
+"""Parse one repetition of the eviction stage, in which every pod is evicted once."""
 
 from __future__ import annotations
 
@@ -23,29 +20,26 @@ from lab.rules.quantities import memory_bytes
 from lab.rules.ranking import RankedPod
 
 HELD_MIB = 100
-"""How near to its target the hog must have kept MemAvailable (median of the samples after the first eviction)."""
+"""The tolerance between the hog's target and the median MemAvailable after the first eviction."""
 LEAST_DISTANCE_MIB = 2
-"""Pods must differ by so much, in usage compared with request, for their order to tell one rule from another."""
+"""The minimum difference between pods, in usage above requests, that distinguishes ranking models."""
 MIB = 1 << 20
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 
 
-def short_names(cases: Sequence[str]) -> dict[str, str]:
-    """Pods as ``namespace/name`` to the names in orders: without what all begin with, up to a dash (``evict-``)."""
+def shorten_names(cases: Sequence[str]) -> dict[str, str]:
+    """Map ``namespace/name`` to the name without the common prefix of all pods, such as ``evict-``."""
     same = itertools.takewhile(lambda letters: len(set(letters)) == 1, zip(*cases, strict=False))
     length = "".join(letters[0] for letters in same).rfind("-") + 1 if len(cases) > 1 else 0
     return {f"{NAMESPACE}/{case}": case[length:] for case in cases}
 
 
-def ranked_pods(working_sets: str, listed: str, cases: Sequence[str]) -> list[RankedPod]:
-    """The pods as the ranking sees them: class as stored, the request that counts, the kubelet's working set.
-
-    Missing when one is not in the list: without it no rule can be judged.
-    """
+def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) -> list[RankedPod]:
+    """Return the inputs of the kubelet's ranking; raise Missing if a pod is not in the pod list."""
     last = of_kind(records(working_sets, "working-set", 2), "poll")[-1]["summary"]["pods"]
-    short = short_names(cases)
-    found = {name: (pod, pod.status_class) for name, pod in lab_pods(listed).items() if pod.status_class}
-    if absent := sorted(set(cases) - set(found)):
+    short = shorten_names(cases)
+    pods = {name: (pod, pod.status_class) for name, pod in lab_pods(pod_list).items() if pod.status_class}
+    if absent := sorted(set(cases) - set(pods)):
         raise Missing(f"the pod list does not have {', '.join(absent)}")
     return [
         RankedPod(
@@ -55,7 +49,7 @@ def ranked_pods(working_sets: str, listed: str, cases: Sequence[str]) -> list[Ra
             usage_bytes=int(last[f"{NAMESPACE}/{name}"]),
             priority=pod.priority,
         )
-        for name, (pod, qos) in found.items()
+        for name, (pod, qos) in pods.items()
         if name in cases
     ]
 
@@ -65,10 +59,7 @@ PARTS = ("working-sets.jsonl", "pods-before.json", "hog.jsonl", "kubelet.log", "
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Evicted:
-    """One eviction, from a ``line`` of the kubelet's log.
-
-    ``after_s`` counts from the hog's start; ``available_mib`` is the kubelet's newest figure before it.
-    """
+    """An eviction in the kubelet log, ``after_s`` after the hog started, with the last reported available memory."""
 
     pod: str
     time_s: float
@@ -79,11 +70,10 @@ class Evicted:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Repetition:
-    """All pods evicted once. What is not known is None, and ``problems`` says why.
+    """One repetition, with pods under their short names. Unknown values are None, and ``problems`` explains them.
 
-    ``order``, ``first_ranking`` and ``slow_kills`` have the short names of pods. ``models``: the rules that the order
-    fits; None also where these pods could not tell two rules apart, which ``undecided`` names. ``held``: whether the
-    hog kept MemAvailable at its target.
+    ``models`` are the ranking models that fit the order; ``undecided`` explains why the pods cannot distinguish them.
+    ``held`` is whether the hog kept MemAvailable at its target.
     """
 
     repetition: int
@@ -94,7 +84,7 @@ class Repetition:
     undecided: str = ""
     oom_kills: int | None = None
     held: bool | None = None
-    held_text: str = "not known"
+    held_text: str = "unknown"
     working_sets_mib: Mapping[str, int] = field(default_factory=dict)
     first_reclaim_s: float | None = None
     evicted: tuple[Evicted, ...] = ()
@@ -110,22 +100,22 @@ class Repetition:
 
 
 def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
-    """Everything that is known of one repetition."""
+    """Parse the raw output of a repetition."""
     if absent := [part for part in PARTS if f"{number}-{part}" not in raw]:
         return Repetition(repetition=number, problems=tuple(f"not collected: {part}" for part in absent))
     texts = {part: raw[f"{number}-{part}"] for part in PARTS}
-    # Version 2 is the first release's. It held its memory in another way, which nothing here reads.
+    # The legacy version 2 differs only in how the hog allocates memory.
     hog = records(texts["hog.jsonl"], "hog", 3, or_version=2)
-    ranked = ranked_pods(texts["working-sets.jsonl"], texts["pods-before.json"], cases)
-    names = short_names(cases)
-    events, slow = settled(parse_events(texts["kubelet.log"]), names)
-    start = _pressed_at(hog)
+    ranked = parse_ranked_pods(texts["working-sets.jsonl"], texts["pods-before.json"], cases)
+    names = shorten_names(cases)
+    events, slow = resolve_slow_kills(parse_events(texts["kubelet.log"]), names)
+    start = _find_start(hog)
     problems: list[str] = []
-    order = _order(events, names, problems)
-    evicted = _evicted(events, start, names)
-    kills = _oom_kills(hog, texts["kernel.log"], problems)
-    held, held_text = _held(hog, evicted)
-    models, undecided = (None, "") if order is None else _models(order, ranked)
+    order = _find_order(events, names, problems)
+    evicted = _list_evictions(events, start, names)
+    kills = _count_oom_kills(hog, texts["kernel.log"], problems)
+    held, held_text = _check_target(hog, evicted)
+    models, undecided = (None, "") if order is None else _match_models(order, ranked)
     if not hog[-1]["ok"]:
         problems.append(f"hog: {hog[-1]['reason']}")
     if held is False:
@@ -144,25 +134,26 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
         held=held,
         held_text=held_text,
         working_sets_mib={pod.name: round(pod.usage_bytes / MIB) for pod in ranked},
-        first_reclaim_s=_since(start, reclaimed[0]) if reclaimed else None,
+        first_reclaim_s=_compute_elapsed(start, reclaimed[0]) if reclaimed else None,
         evicted=evicted,
         slow_kills=tuple(slow),
         ranked_critical=tuple(sorted({pod for pods in rankings for pod in pods if pod not in names})),
         refused_critical=tuple(
             sorted({pod for event in events if event.kind == "critical_refused" for pod in event.pods})
         ),
-        critical_last=_critical_last(events, critical_pods(texts["pods-before.json"])),
+        critical_last=_are_critical_last(events, critical_pods(texts["pods-before.json"])),
     )
 
 
-def settled(events: Sequence[EvictionEvent], names: Mapping[str, str]) -> tuple[list[EvictionEvent], list[str]]:
-    """The events with each slow kill turned into the eviction that it was, and the names of those pods.
+def resolve_slow_kills(
+    events: Sequence[EvictionEvent], names: Mapping[str, str]
+) -> tuple[list[EvictionEvent], list[str]]:
+    """Convert kills that timed out into evictions; return the events and the names of those pods.
 
-    When killing a pod takes longer than the kubelet waits, it logs "pod failed to evict" and still counts the pod as
-    evicted (``evictPod`` in eviction_manager.go returns true): it waits for the clean-up and logs that. Such a pod is
-    evicted when the log says that it is cleaned up; without that line it stays a failure. Seen on a busy machine.
+    After a timeout the kubelet logs "pod failed to evict", but ``evictPod`` in eviction_manager.go still returns true.
+    Such a pod is considered evicted only once its cleanup is logged.
     """
-    found: list[EvictionEvent] = []
+    resolved: list[EvictionEvent] = []
     slow: list[str] = []
     for position, event in enumerate(events):
         if event.kind == "failed" and event.pods[0] in names:
@@ -170,14 +161,16 @@ def settled(events: Sequence[EvictionEvent], names: Mapping[str, str]) -> tuple[
             cleaned = next(later, None)
             if cleaned is not None:
                 slow.append(names[event.pods[0]])
-                found.append(dataclasses.replace(event, kind="evicted", time_s=cleaned.time_s, line=cleaned.line))
+                resolved.append(dataclasses.replace(event, kind="evicted", time_s=cleaned.time_s, line=cleaned.line))
                 continue
-        found.append(event)
-    return found, slow
+        resolved.append(event)
+    return resolved, slow
 
 
-def _order(events: Sequence[EvictionEvent], names: Mapping[str, str], problems: list[str]) -> tuple[str, ...] | None:
-    """The order of successful evictions, checked against the head of each ranking before it; None unless whole."""
+def _find_order(
+    events: Sequence[EvictionEvent], names: Mapping[str, str], problems: list[str]
+) -> tuple[str, ...] | None:
+    """Return the eviction order, or None if it is incomplete or contradicts the logged rankings."""
     order: list[str] = []
     head = resource = ""
     consistent = True
@@ -201,8 +194,8 @@ def _order(events: Sequence[EvictionEvent], names: Mapping[str, str], problems: 
     return tuple(order) if sorted(order) == expected and consistent else None
 
 
-def _models(order: Sequence[str], ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
-    """The rules that an order fits; None with the reason where pods of these sizes cannot tell the rules apart."""
+def _match_models(order: Sequence[str], ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
+    """Return the models that fit an order, or None and the reason if these pods cannot distinguish them."""
     try:
         ranking.check_sizes(ranked, LEAST_DISTANCE_MIB * MIB)
     except UsageError as error:
@@ -211,22 +204,24 @@ def _models(order: Sequence[str], ranked: Sequence[RankedPod]) -> tuple[tuple[st
     return tuple(sorted(name for name, model in models.items() if ranking.consistent(order, model.rank(ranked)))), ""
 
 
-def _pressed_at(hog: Sequence[Record]) -> float | None:
+def _find_start(hog: Sequence[Record]) -> float | None:
     pressed = of_kind(hog, "press")
     return float(pressed[0]["t"]) if pressed else None
 
 
-def _since(start: float | None, moment: float) -> float | None:
+def _compute_elapsed(start: float | None, moment: float) -> float | None:
     return None if start is None else round(moment - start, 1)
 
 
-def _evicted(events: Sequence[EvictionEvent], start: float | None, names: Mapping[str, str]) -> tuple[Evicted, ...]:
+def _list_evictions(
+    events: Sequence[EvictionEvent], start: float | None, names: Mapping[str, str]
+) -> tuple[Evicted, ...]:
     return tuple(
         Evicted(
             pod=event.pods[0].partition("/")[2],
             time_s=event.time_s,
-            after_s=_since(start, event.time_s),
-            available_mib=_available_before(events, event),
+            after_s=_compute_elapsed(start, event.time_s),
+            available_mib=_find_available(events, event),
             line=event.line,
         )
         for event in events
@@ -234,23 +229,19 @@ def _evicted(events: Sequence[EvictionEvent], start: float | None, names: Mappin
     )
 
 
-def _available_before(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> float | None:
-    """The kubelet's newest memory.available at the moment of an eviction, in MiB."""
+def _find_available(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> float | None:
+    """Return the kubelet's last memory.available before an eviction, in MiB."""
     before = itertools.takewhile(lambda event: event is not evicted, events)
-    figures = [
+    quantities = [
         event.detail["available"]
         for event in before
         if event.kind == "observation" and event.detail.get("signal") == "memory.available"
     ]
-    return round(memory_bytes(figures[-1]) / MIB, 1) if figures else None
+    return round(memory_bytes(quantities[-1]) / MIB, 1) if quantities else None
 
 
-def _oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
-    """Kills by the kernel in the window; None unless vmstat, memory.events and the kernel log all cover it.
-
-    The largest of: the rise of ``oom_kill`` in /proc/vmstat, its rise in the pods' memory.events, and 1 for any line of
-    the kernel log that speaks of one.
-    """
+def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
+    """Return the highest OOM kill count of vmstat, memory.events and the kernel log; None if one is incomplete."""
     lines = [line for line in kernel_log.splitlines() if KERNEL_OOM.search(line)]
     problems += [f"kernel log: {line.strip()}" for line in lines[:3]]
     begin, end = kernel_log.find("lab-hog press"), kernel_log.find("lab-hog release")
@@ -258,7 +249,7 @@ def _oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> i
         problems.append("the kernel log does not cover the whole window")
         return None
     counts = [record["oom_kill"] for kind in ("press", "release") for record in of_kind(hog, kind)]
-    events = [_event_count(record["pod_events"]) for record in of_kind(hog, "sample")]
+    events = [_parse_oom_count(record["pod_events"]) for record in of_kind(hog, "sample")]
     if len(counts) != 2 or None in counts or len(events) < 2 or None in (events[0], events[-1]):
         problems.append("the kill counters were not read at both ends of the window")
         return None
@@ -266,33 +257,33 @@ def _oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> i
     return max(int(counts[1]) - int(counts[0]), last - first, 1 if lines else 0)
 
 
-def _event_count(text: str | None) -> int | None:
+def _parse_oom_count(text: str | None) -> int | None:
     match = re.search(r"^oom_kill (\d+)$", text or "", flags=re.MULTILINE)
     return int(match[1]) if match else None
 
 
-def _held(hog: Sequence[Record], evicted: Sequence[Evicted]) -> tuple[bool | None, str]:
-    """Whether the hog held its target from the first eviction on, and its figures as text (MiB)."""
+def _check_target(hog: Sequence[Record], evicted: Sequence[Evicted]) -> tuple[bool | None, str]:
+    """Return whether the hog held its target after the first eviction, and a description."""
     target = int(hog[0]["options"]["target_mib"])
-    start = _pressed_at(hog)
+    start = _find_start(hog)
     if start is None or not evicted or evicted[0].after_s is None:
-        return None, "not known"
+        return None, "unknown"
     if [record["watcher_status"] for record in of_kind(hog, "release")] != [0]:
-        return None, "not known: the watcher did not end well"
+        return None, "unknown: the watcher failed"
     held = sorted(
         record["mem_available_kib"] / 1024
         for record in of_kind(hog, "sample")
         if record["mem_available_kib"] is not None and record["t"] >= start + evicted[0].after_s
     )
     if not held:
-        return None, "not known"
-    middle = held[len(held) // 2]
-    text = f"{middle:.0f} MiB (median; {held[0]:.0f}-{held[-1]:.0f}; target {target})"
-    return abs(middle - target) <= HELD_MIB, text
+        return None, "unknown"
+    median = held[len(held) // 2]
+    text = f"{median:.0f} MiB (median; {held[0]:.0f}-{held[-1]:.0f}; target {target})"
+    return abs(median - target) <= HELD_MIB, text
 
 
-def _critical_last(events: Sequence[EvictionEvent], critical: set[str]) -> bool | None:
-    """Whether critical pods stand at the end of every ranking that names one; None when none does."""
+def _are_critical_last(events: Sequence[EvictionEvent], critical: set[str]) -> bool | None:
+    """Return whether critical pods are last in every ranking, or None if none was ranked."""
     rankings = [[pod in critical for pod in event.pods] for event in events if event.kind == "ranked"]
-    with_critical = [each for each in rankings if any(each)]
-    return all(each == sorted(each) for each in with_critical) if with_critical else None
+    with_critical = [flags for flags in rankings if any(flags)]
+    return all(flags == sorted(flags) for flags in with_critical) if with_critical else None

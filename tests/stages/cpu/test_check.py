@@ -6,7 +6,9 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.stages.cpu.check import check
+from lab.experiment.schema import NodeSettings
+from lab.stages.contract import Setup
+from lab.stages.cpu.check import validate
 
 
 def test_pods_must_fit_next_to_the_neighbour(tmp_path):
@@ -16,6 +18,6 @@ def test_pods_must_fit_next_to_the_neighbour(tmp_path):
     )
     experiment = Experiment.load(tmp_path)
 
-    check(experiment, 3)
-    with pytest.raises(UsageError, match=r"pod large does not fit .* takes 3 "):
-        check(experiment, 2)
+    validate(Setup(experiment=experiment, cells=(), node=NodeSettings(cpus=3)))
+    with pytest.raises(UsageError, match=r"pod large does not fit .* cpus = 3"):
+        validate(Setup(experiment=experiment, cells=(), node=NodeSettings(cpus=2)))

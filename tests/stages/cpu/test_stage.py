@@ -47,7 +47,7 @@ def load(version: str) -> Raw:
 def test_a_busy_machine_makes_windows_that_do_not_count(version):
     windows = observation_of(STAGE, version, captures_helper.load(version, STAGE)).windows
 
-    assert any("other work on this machine used" in reason for window in windows for reason in window.why_not)
+    assert any("other work on this machine used" in reason for window in windows for reason in window.problems)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -170,7 +170,7 @@ def too_late(snapshot: Record, number: int, count: int) -> Record:
 
 def exchanged_windows(raw: Raw) -> None:
     """Each pod's counting window under the other's name, in every pair."""
-    counting = [window for window in cpu.parse(raw).windows if not window.why_not]
+    counting = [window for window in cpu.parse(raw).windows if not window.problems]
     for pair in {window.pair for window in counting}:
         one, other = (f"{pair}-{window.pod}-{window.number}" for window in counting if window.pair == pair)
         for form in ("window-{}.jsonl", "controller-{}.json"):
@@ -268,11 +268,13 @@ def test_mutant_of_a_counter_that_runs_backwards_is_noticed(version):
 
 
 def test_random_order_is_the_seeds_and_both_orders_occur():
-    orders = [tuple(cpu.order([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
+    orders = [tuple(cpu.order_pods([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
 
-    assert orders == [tuple(cpu.order([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
+    assert orders == [
+        tuple(cpu.order_pods([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)
+    ]
     assert 40 <= orders.count((CTL, EMP)) <= 80
-    assert [cpu.order([CTL, EMP], pair, "alternate", 9) for pair in range(2)] == [[CTL, EMP], [EMP, CTL]]
+    assert [cpu.order_pods([CTL, EMP], pair, "alternate", 9) for pair in range(2)] == [[CTL, EMP], [EMP, CTL]]
 
 
 def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeypatch):
@@ -284,10 +286,10 @@ def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeyp
         ran.append(label)
         return answers.get(label, ["steal"])
 
-    monkeypatch.setattr(cpu, "_window", window)
+    monkeypatch.setattr(cpu, "_run_window", window)
     context = SimpleNamespace(
         experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1,
-        kubectl=SimpleNamespace(get_text=lambda *words: ""), node_object=lambda: "",
+        kubectl=SimpleNamespace(get_text=lambda *words: ""), get_node_json=lambda: "",
         cluster=SimpleNamespace(node=SimpleNamespace(facts={"vcpus": "2"})),
         ensure_pods=lambda names, **changes: dict.fromkeys(names, pod), add_pod=lambda name, **changes: pod,
         **{name: lambda *words: None for name in (

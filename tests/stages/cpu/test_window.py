@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.stages.cpu import window as cpu_window
-from lab.stages.cpu.window import MachineLoad, Usage, parse_window, why_not
+from lab.stages.cpu.window import MachineLoad, Usage, find_problems, parse_window
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
 POD = "/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podaa.slice"
@@ -143,7 +143,7 @@ def test_the_class_is_read_from_the_targets_path():
 
 
 def test_a_window_within_every_limit_counts():
-    assert why_not(usage(), PARAMS) == ()
+    assert find_problems(usage(), PARAMS) == ()
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,7 @@ def test_a_window_within_every_limit_counts():
     ],
 )
 def test_a_window_at_a_limit_counts(changed):
-    assert why_not(usage(**changed), PARAMS) == ()
+    assert find_problems(usage(**changed), PARAMS) == ()
 
 
 @pytest.mark.parametrize(
@@ -189,17 +189,17 @@ def test_a_window_at_a_limit_counts(changed):
     ],
 )
 def test_a_window_beyond_a_limit_does_not_count_and_says_why(changed, reason):
-    assert why_not(usage(**changed), PARAMS) == (reason,)
+    assert find_problems(usage(**changed), PARAMS) == (reason,)
 
 
 @pytest.mark.parametrize("name", cpu_window.USED)
 def test_a_window_without_one_of_the_needed_counters_does_not_count(name):
     for cores in ({**CORES, name: None}, {key: value for key, value in CORES.items() if key != name}):
-        assert why_not(usage(cores=cores), PARAMS) == (f"usage was not read: {name}",)
+        assert find_problems(usage(cores=cores), PARAMS) == (f"usage was not read: {name}",)
 
 
 def test_all_reasons_are_given():
-    reasons = why_not(usage(busy=0.5, steal=0.2, controller=None), PARAMS)
+    reasons = find_problems(usage(busy=0.5, steal=0.2, controller=None), PARAMS)
 
     assert len(reasons) == 3
 
@@ -208,7 +208,7 @@ def test_all_reasons_are_given():
 def test_no_limit_looks_at_the_targets_share(share):
     cores = {"target-container": share, "target-pod": share, "neighbour-pod": 2.0 - share, "kubepods": 2.0}
 
-    assert why_not(usage(cores=cores), PARAMS) == ()
+    assert find_problems(usage(cores=cores), PARAMS) == ()
 
 
 @pytest.mark.parametrize("name", cpu_window.USED)
@@ -216,7 +216,7 @@ def test_negative_cores_do_not_count(name):
     # The other pods' part stays within its limit, whichever of the counters it is.
     cores = {**CORES, name: -0.1}
 
-    assert any("backwards" in reason for reason in why_not(usage(cores=cores), PARAMS))
+    assert any("decreased" in reason for reason in find_problems(usage(cores=cores), PARAMS))
 
 
 # --- texts that cannot be read ----------------------------------------------------------------------------------------

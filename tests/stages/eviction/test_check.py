@@ -6,7 +6,9 @@ import pytest
 
 from lab.core.model import Cell, UsageError
 from lab.experiment import Experiment
-from lab.stages.eviction.check import check
+from lab.experiment.schema import NodeSettings
+from lab.stages import by_name
+from lab.stages.contract import Setup
 from tests.captures_helper import EXPERIMENT, claims
 
 CELLS = [Cell(distro="upstream", version=version) for version in ("v1.36.5", "v1.37.1")]
@@ -17,6 +19,11 @@ memory_mib = 400
 [cases.web-plain]
 memory_mib = 30
 """
+
+
+def check(experiment, cells, expressions, memory_mib):
+    node = NodeSettings(memory_mib=memory_mib)
+    by_name["eviction"].validate(Setup(experiment=experiment, cells=cells, expressions=expressions, node=node))
 
 
 @pytest.fixture
@@ -43,9 +50,9 @@ def test_the_experiment_of_this_repository_can_tell_the_rules_apart():
     ("cases", "asked", "node_mib", "why"),
     [
         (PODS, "'kubelet_source' in models", 4096, "cannot tell the models kubelet_source and usage_only apart"),
-        (PODS, "orders[0][0] == 'web-asks'", 4096, "in its orders that pod is 'asks'"),
+        (PODS, "orders[0][0] == 'web-asks'", 4096, "`orders` calls that pod 'asks'"),
         (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
-        (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot hold"),
+        (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot allocate"),
     ],
 )
 def test_what_would_show_after_minutes_is_said_at_once(made, cases, asked, node_mib, why):

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from lab.core.model import Missing, ParseError
-from lab.stages.eviction.repetition import Evicted, Repetition, parse_repetition, ranked_pods
+from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition
 
 MIB = 1 << 20
 CASES = ("evict-a", "evict-b")
@@ -167,7 +167,7 @@ def test_only_the_repetitions_own_texts_are_read():
 
 
 def test_ranked_pods_are_those_of_the_stage_with_the_last_polls_sizes():
-    found = ranked_pods(SETS, json.dumps({"items": PODS}), CASES)
+    found = parse_ranked_pods(SETS, json.dumps({"items": PODS}), CASES)
 
     assert [(p.name, p.qos, p.memory_request_bytes, p.usage_bytes, p.priority) for p in found] == [
         ("a", "BestEffort", 0, 50 * MIB, -100),
@@ -187,12 +187,12 @@ def test_ranked_pods_are_those_of_the_stage_with_the_last_polls_sizes():
 )
 def test_sizes_that_are_not_there_are_an_error(sets, error):
     with pytest.raises(error):
-        ranked_pods(sets, json.dumps({"items": PODS}), CASES)
+        parse_ranked_pods(sets, json.dumps({"items": PODS}), CASES)
 
 
 def test_a_pod_without_a_class_is_an_error():
     with pytest.raises(Missing, match="does not have evict-"):
-        ranked_pods(SETS, json.dumps({"items": [{**PODS[0], "status": {}}, *PODS[1:]]}), CASES)
+        parse_ranked_pods(SETS, json.dumps({"items": [{**PODS[0], "status": {}}, *PODS[1:]]}), CASES)
 
 
 def test_pods_that_are_not_those_of_the_order_are_an_error():
@@ -269,7 +269,7 @@ def test_without_the_hogs_start_there_are_gaps_and_no_times_from_it():
 
     assert (found.first_reclaim_s, [each.after_s for each in found.evicted]) == (None, [None, None])
     assert found.gaps_s == [8.0]
-    assert (found.held, found.held_text) == (None, "not known")
+    assert (found.held, found.held_text) == (None, "unknown")
 
 
 def test_without_evictions_no_time_is_known():
@@ -316,7 +316,7 @@ def test_single_samples_far_off_do_not_matter():
 def test_without_a_sample_after_the_first_eviction_it_is_not_known(values):
     found = repetition(hog=hog(values))
 
-    assert (found.held, found.held_text) == (None, "not known")
+    assert (found.held, found.held_text) == (None, "unknown")
 
 
 def test_a_hog_that_did_not_end_well_is_named():

@@ -39,7 +39,6 @@ VERSION = "v1.34.12"
 ALL = (ORDER, CLASS, KILL, CRITICAL)
 PODS = ("be", "ctl", "gua-ctl", "emp", "gua-emp")
 LOG, HOG, KERNEL = "1-kubelet.log", "1-hog.jsonl", "1-kernel.log"
-QUICK = {"quick": True, "reps": 3, "order": "random"}
 
 
 @pytest.mark.parametrize("version", versions(STAGE))

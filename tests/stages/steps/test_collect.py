@@ -4,8 +4,13 @@ import json
 from dataclasses import replace
 from unittest.mock import MagicMock
 
+import pytest
+
 from lab.experiment import Experiment
+from lab.experiment.schema import Press, Step
 from lab.stages import by_name
+from lab.stages.context import StageContext
+from lab.stages.steps.actions import execute
 
 CASES = """
 [cases.web]
@@ -18,6 +23,29 @@ resize = { pod = "web", limits = { memory = "64Mi" } }
 until = "pod web restarted"
 deadline_s = 1
 """
+
+
+@pytest.mark.parametrize(
+    ("action", "expected"),
+    [
+        ({"apply": "web"}, "kubectl.create("),
+        ({"delete": ["web"]}, "kubectl.delete('lab', ['web']"),
+        ({"press": Press("1Gi")}, "target_mib=1024"),
+        ({"release": True}, "'systemctl', 'stop'"),
+        ({"kubelet": {}}, "swap('kubelet', '', {})"),
+        ({"upgrade": {"apiserver": "v1.37.1"}}, "swap('apiserver', 'v1.37.1', {})"),
+    ],
+)
+def test_every_action_reaches_the_cluster(tmp_path, action, expected):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests" / "cases.toml").write_text(CASES)
+    cluster = MagicMock()
+    cluster.node.host.run.return_value.stdout = "{}"
+    ctx = StageContext(
+        cluster=cluster, experiment=Experiment.load(tmp_path), save=print, params={}, seed=0, progress=print
+    )
+    execute(ctx, Step(name="a", **action))
+    assert expected in str(cluster.mock_calls)
 
 
 def test_a_step_sees_what_its_own_action_caused(tmp_path):
@@ -37,8 +65,9 @@ def test_a_step_sees_what_its_own_action_caused(tmp_path):
         status["restartCount"] += 1
         return MagicMock(exit_status=0, stdout="patched", stderr="")
 
-    ctx = MagicMock(experiment=replace(experiment, steps=experiment.steps[1:]))
-    ctx.kubectl.get = lambda kind, *args: {"items": [pod]} if kind == "pods" else pod
+    ctx = MagicMock(experiment=replace(experiment, step_tables=experiment.step_tables[1:]))
+    ctx.kubectl.get = lambda *args: pod
+    ctx.list_pods.return_value = {"web": pod}
     ctx.kubectl.get_text.return_value = '{"items": []}'
     ctx.kubectl.call = call
     by_name["steps"].collect(ctx)

@@ -7,14 +7,12 @@ from dataclasses import replace
 
 import pytest
 
-from lab.core.model import UsageError, WaitTimeout
+from lab.core.model import Cell, UsageError, WaitTimeout
 from lab.experiment import Experiment
 from lab.results.store import Store
-from lab.stages.steps import actions as steps_verbs
-from lab.stages.steps import observation as steps_seen
+from lab.stages.contract import Setup
+from lab.stages.steps import observation, upgrade, waits
 from lab.stages.steps import stage as steps
-from lab.stages.steps import upgrade
-from lab.stages.steps import waits as steps_waits
 from tests.conftest import ROOT
 
 RESIZE = Experiment.load(ROOT / "experiments" / "resize")
@@ -23,41 +21,22 @@ RESIZE = Experiment.load(ROOT / "experiments" / "resize")
 @pytest.mark.parametrize(
     ("step", "expected"),
     [
-        ({"apply": "guaranteed"}, "a name of its own"),
-        ({"name": "a", "apply": "guaranteed", "wait": "settled"}, "one verb"),
-        ({"name": "a", "apply": "guarantee"}, "no pod guarantee"),
-        ({"name": "a", "apply": "guaranteed", "untill": "settled"}, "untill is not known"),
-        ({"name": "a", "wait": "nod MemoryPressure"}, "cannot wait for"),
-        ({"name": "a", "wait": "node"}, "cannot wait for"),
-        ({"name": "a", "resize": {"limits": {"cpu": "1"}}}, "needs pod"),
-        ({"name": "a", "press": {}}, "needs available"),
-        (
-            {"name": "a", "resize": {"pod": "guaranteed", "limits": {"cpu": "1"}}},
-            "no step before it applies guaranteed",
-        ),
-        ({"name": "a", "apply": 5}, "takes names of pods"),
-        ({"name": "a", "press": {"available": "much"}}, "not a Kubernetes quantity"),
-        ({"name": "a", "apply": "guaranteed", "until": "pod guarantee Running"}, "no pod guarantee"),
-        ({"name": "a", "apply": "guaranteed", "deadline_s": "long"}, "must be a number"),
-        ({"name": "a", "upgrade": {"api-server": "v1.37.1"}}, "takes apiserver, kubelet"),
+        ({"apply": "guarantee"}, "unknown pod or object 'guarantee'"),
+        ({"wait": "nod MemoryPressure"}, "cannot wait for"),
+        ({"wait": "node"}, "cannot wait for"),
+        ({"resize": {"pod": "burstable"}}, "no earlier step applies burstable"),
+        ({"delete": "burstable"}, "no earlier step applies burstable"),
+        ({"resize": {"pod": "guaranteed", "container": "app"}}, "available: main"),
+        ({"press": {"available": "much"}}, "quantity"),
+        ({"apply": "burstable", "until": "pod guarantee Running"}, "unknown pod guarantee"),
+        ({"kubelet": {}}, "use --distro upstream"),
     ],
     ids=lambda value: str(value)[:40],
 )
-def test_a_step_that_cannot_be_taken(step, expected):
-    with pytest.raises(UsageError, match=expected):
-        steps_verbs.check(replace(RESIZE, steps=(step,)), "upstream")
-
-
-def test_a_container_that_the_pod_does_not_have():
-    apply = {"name": "a", "apply": "guaranteed"}
-    resize = {"name": "b", "resize": {"pod": "guaranteed", "container": "app", "limits": {"cpu": "1"}}}
-    with pytest.raises(UsageError, match="there are main"):
-        steps_verbs.check(replace(RESIZE, steps=(apply, resize)), "upstream")
-
-
-def test_two_steps_of_one_name():
-    with pytest.raises(UsageError, match="a name of its own"):
-        steps_verbs.check(replace(RESIZE, steps=({"name": "a", "wait": "settled"},) * 2), "upstream")
+def test_a_step_that_cannot_be_executed(step, expected):
+    experiment = replace(RESIZE, step_tables=[{"name": "a", "apply": "guaranteed"}, {"name": "b", **step}])
+    with pytest.raises(UsageError, match=f"cases.toml: step 'b': .*{expected}"):
+        steps.STAGE.validate(Setup(experiment=experiment, cells=[Cell(distro="k3s", version="v1.36.5+k3s1")]))
 
 
 def test_an_upgrade_names_the_pods_that_it_makes_anew():
@@ -65,14 +44,14 @@ def test_an_upgrade_names_the_pods_that_it_makes_anew():
     attempt = Store(folder / "results").attempts(stage="steps")[-1]
     table = upgrade.upgrade_table(steps.parse(attempt.raw()), {})
 
-    assert "Started anew: static-empty-block-node after kubelet v1.37.1, kubelet v1.36.5" in table
+    assert "Restarted or recreated: static-empty-block-node after kubelet v1.37.1, kubelet v1.36.5" in table
     assert "no-block after" not in table
 
 
 def test_a_text_that_is_missing_costs_its_own_step_only():
     raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
     del raw["2-kernel.log"]
-    found = steps.view(steps.parse(raw))["steps"]
+    found = steps.STAGE.view(steps.parse(raw))["steps"]
 
     assert [step["pods"] is None for step in found.values()][:3] == [False, True, False]
 
@@ -81,7 +60,7 @@ def test_a_step_that_was_not_taken_has_no_words_of_the_server():
     raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
     del raw["2-answer.json"]
 
-    assert [step["message"] is None for step in steps.view(steps.parse(raw))["steps"].values()][:3] == [
+    assert [step["message"] is None for step in steps.STAGE.view(steps.parse(raw))["steps"].values()][:3] == [
         False,
         True,
         False,
@@ -97,7 +76,7 @@ def raw():
 
 
 def seen(raw):
-    return steps.view(steps.parse(raw))["steps"]
+    return steps.STAGE.view(steps.parse(raw))["steps"]
 
 
 def test_the_kernels_victims_are_named_by_container(raw):
@@ -110,7 +89,7 @@ def test_the_kernels_victims_are_named_by_container(raw):
 def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(raw):
     """The pod list has a container's last two ids only."""
     step = next(number for number in range(1, 9) if "oom-kill:" in raw[f"{number}-kernel.log"])
-    victims = steps_seen.VICTIM.findall(raw[f"{step}-kernel.log"])
+    victims = observation.VICTIM.findall(raw[f"{step}-kernel.log"])
     raw[f"{step}-kernel.log"] = raw[f"{step}-kernel.log"].replace(victims[0][1], "f" * 64)
 
     def killed(**restarts):
@@ -133,10 +112,10 @@ def test_available_memory_is_that_of_its_own_step(raw):
 
 
 def test_the_order_of_evictions_is_the_kubelets_with_its_figures(raw):
-    found = steps.parse(raw).steps["pressure"].look
+    found = steps.parse(raw).steps["pressure"].snapshot
 
     assert [each.pod for each in found.evictions] == ["over-its-request", "asks-nothing", "blocked"]
-    assert found.evictions[0].figures == "main used 410992Ki of 64Mi"
+    assert "main was using 410992Ki, request is 64Mi" in found.evictions[0].message
     assert found.ranking == ("over-its-request", "asks-nothing", "blocked")
 
 
@@ -176,9 +155,9 @@ def test_what_hangs_for_a_reason_is_seen_by_claims(raw):
     ids=str,
 )
 def test_no_kubelet_is_ever_newer_than_its_api_server(path, order):
-    found = upgrade.upgrade_steps(RESIZE, path).steps
+    found = upgrade.add_upgrade_steps(RESIZE, path).steps
 
-    assert [component for step in found for component in step.get("upgrade", {})] == order
+    assert [component for step in found for component in step.upgrade or {}] == order
 
 
 def test_the_table_names_the_component_that_was_upgraded():
@@ -201,44 +180,43 @@ class Cluster:
     def __init__(self, statuses="containerStatuses") -> None:
         self.statuses = statuses
         self.restarts = 3
-        self.kubectl = self
         self.log = ""
 
-    def journal_cursor(self):
+    def get_journal_cursor(self):
         return "c"
 
     def journal(self, cursor, *, unit):
         return self.log
 
-    def get(self, *words):
+    def list_pods(self):
         container = {"restartCount": self.restarts, "containerID": f"containerd://{ID}", "state": {"running": {}}}
         status = {"phase": "Running", self.statuses: [container]}
-        return {"items": [{"metadata": {"name": "web"}, "status": status}]}
+        return {"web": {"status": status}}
 
 
 def test_a_restart_that_the_step_causes_is_seen():
     cluster = Cluster()
-    before = steps_waits.Before.now(cluster)
+    before = waits.Baseline.capture(cluster)
     with pytest.raises(WaitTimeout, match="web has restarted 0 times"):
-        steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+        waits.wait_for(cluster, "a", "pod web restarted", before, 0)
     cluster.restarts += 1
-    steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+    waits.wait_for(cluster, "a", "pod web restarted", before, 0)
 
 
 def test_a_restart_of_a_sidecar_is_one_of_its_pod():
     cluster = Cluster(statuses="initContainerStatuses")
-    before = steps_waits.Before.now(cluster)
+    before = waits.Baseline.capture(cluster)
     cluster.restarts += 1
-    steps_waits.wait_for(cluster, "a", "pod web restarted", before, 0)
+    waits.wait_for(cluster, "a", "pod web restarted", before, 0)
 
 
 def test_a_container_that_loses_one_process_runs_on():
     cluster = Cluster()
-    before = steps_waits.Before.now(cluster)
+    before = waits.Baseline.capture(cluster)
     cluster.log = (
         f"oom-kill:constraint=CONSTRAINT_MEMCG,task_memcg=/a/cri-containerd-{ID}.scope\nKilled process 7 (dd)\n"
     )
-    steps_waits.wait_for(cluster, "a", "killed 1", before, 0)
+    waits.wait_for(cluster, "a", "killed 1", before, 0)
     cluster.log += f"Tasks in /a/cri-containerd-{ID}.scope are going to be killed due to memory.oom.group set\n"
-    with pytest.raises(WaitTimeout, match="web is said to run"):
-        steps_waits.wait_for(cluster, "a", "killed 1", before, 0)
+    with pytest.raises(WaitTimeout, match="web is still reported as running"):
+        waits.wait_for(cluster, "a", "killed 1", before, 0)

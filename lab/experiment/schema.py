@@ -1,0 +1,167 @@
+"""The schema of ``manifests/cases.toml``; docs/experiments.md describes every key."""
+
+from __future__ import annotations
+
+from typing import Annotated, Any, Literal
+
+from msgspec import Meta, field
+
+from lab.core.model import GATE_PATTERN, JSON, canonical_json
+from lab.core.version import VERSION_PATTERN
+from lab.experiment.decode import Table
+from lab.experiment.files import problem_with_amounts
+
+POD = "pod.yaml.j2"
+NAMESPACE = "lab"
+ACTIONS = ("apply", "delete", "resize", "press", "release", "wait", "kubelet", "upgrade")
+
+Names = str | list[str]
+Count = Annotated[int, Meta(ge=0, description="an integer >= 0")]
+Positive = Annotated[int, Meta(ge=1, description="an integer >= 1")]
+_TARGET = f"{VERSION_PATTERN.pattern}|{GATE_PATTERN.pattern}"
+UpgradeTarget = Annotated[str, Meta(pattern=_TARGET, description="a version such as v1.37.1, or GATE=true|false")]
+
+
+def to_tuple(names: Names | None, default: tuple[str, ...] = ()) -> tuple[str, ...]:
+    """Normalize one name, a list of names or an omitted key."""
+    if names is None:
+        return default
+    return (names,) if isinstance(names, str) else tuple(names)
+
+
+def _check_quantities(prefix: str = "", **tables: JSON | None) -> None:
+    for key, quantities in tables.items():
+        if problem := problem_with_amounts(quantities):
+            raise ValueError(f"{prefix}{key}: {problem}")
+
+
+def _check_kubelet(config: JSON | None) -> None:
+    try:
+        canonical_json(config)
+    except (TypeError, ValueError):
+        raise ValueError("kubelet: dates, times, inf and nan are not allowed; quote the value") from None
+
+
+class Load(Table, frozen=True):
+    """The busy processes, allocated memory, lifetime and page cache of a container."""
+
+    busy: Count = 0
+    # The memory is filled by a single read(2), which transfers less than 2 GiB.
+    memory_mib: Annotated[int, Meta(ge=0, lt=2048, description="an integer from 0 to 2047 per container")] = 0
+    lives_s: Count = 0
+    file_mib: Count = 0
+
+
+class ManifestCase(Load, frozen=True):
+    """``[cases.NAME]`` of a pod that has a manifest. The inherited load applies to its first container."""
+
+    label: str | None = None
+    load: dict[str, Load] | None = None
+    scheduled: bool = True
+    bound: bool = False
+    static: bool = False
+
+
+class TemplateCase(ManifestCase, frozen=True):
+    """``[cases.NAME]`` of an object that is rendered from a template."""
+
+    name: str = ""
+    template: str = POD
+    namespace: str = NAMESPACE
+    pod_resources: dict[Literal["requests", "limits"], JSON] | None = None
+    requests: JSON | None = None
+    limits: JSON | None = None
+    priority_class: str | None = None
+    value: Any = None
+
+    def __post_init__(self) -> None:
+        pod_level = self.pod_resources or {}
+        _check_quantities(requests=self.requests, limits=self.limits)
+        _check_quantities("pod_resources.", requests=pod_level.get("requests"), limits=pod_level.get("limits"))
+
+
+class Resize(Table, frozen=True):
+    """An in-place resize of a container (by default the first) or of the pod-level resources."""
+
+    pod: str
+    container: str | None = None
+    level: Literal["container", "pod"] = "container"
+    requests: JSON | None = None
+    limits: JSON | None = None
+
+    def __post_init__(self) -> None:
+        _check_quantities(requests=self.requests, limits=self.limits)
+
+
+class Press(Table, frozen=True):
+    """Memory pressure that leaves the quantity ``available`` on the node."""
+
+    available: str | int | float
+
+
+class Step(Table, frozen=True):
+    """``[[steps]]``: one action, and the conditions to wait for before and after it."""
+
+    name: str
+    apply: Names | None = None
+    delete: Names | None = None
+    resize: Resize | None = None
+    press: Press | None = None
+    release: bool | None = None
+    wait: str | None = None
+    kubelet: JSON | None = None
+    upgrade: dict[Literal["apiserver", "kubelet"], UpgradeTarget] | None = None
+    after: str | None = None
+    until: str = "settled"
+    deadline_s: Annotated[float, Meta(ge=0, description="a number of seconds >= 0")] = 120.0
+
+    def __post_init__(self) -> None:
+        if sum(getattr(self, action) is not None for action in ACTIONS) != 1:
+            raise ValueError(f"expected exactly one of {', '.join(ACTIONS)}")
+        if self.release is False:
+            raise ValueError("release must be true")
+        _check_kubelet(self.kubelet)
+
+
+class StageSettings(Table, frozen=True):
+    """``[stages.NAME]``. None selects the default of the stage."""
+
+    pods: Names | None = None
+    objects: Names | None = None
+    compare: Names | None = None
+    neighbour: str = "neighbour"
+    files: Names | None = None
+
+
+class NodeSettings(Table, frozen=True):
+    """``[node]``: the size of a local node, and a program to run on it."""
+
+    cpus: Positive = 2
+    memory_mib: Positive = 4096
+    swap_mib: Count = 0
+    program: str | None = None
+
+
+class Preset(Table, frozen=True):
+    """``[presets.NAME]``: defaults for the flags of the same names."""
+
+    versions: list[str] = field(default_factory=list)
+    gate_legs: list[str] = field(default_factory=list)
+    reps: Positive = 3
+
+
+class CasesFile(Table, frozen=True):
+    """The whole file. Cases are decoded separately, because their schema depends on the manifests."""
+
+    cases: dict[str, JSON] = field(default_factory=dict)
+    stages: dict[str, StageSettings] = field(default_factory=dict)
+    steps: list[Step] = field(default_factory=list)
+    presets: dict[str, Preset] = field(default_factory=dict)
+    kubelet: JSON = field(default_factory=dict)
+    node: NodeSettings = NodeSettings()
+
+    def __post_init__(self) -> None:
+        _check_kubelet(self.kubelet)
+        names = [step.name for step in self.steps]
+        if duplicates := [name for name in names if names.count(name) > 1]:
+            raise ValueError(f"steps: duplicate name {duplicates[0]!r}; rename one of the steps")

@@ -1,0 +1,62 @@
+"""The inputs of a run: the plan and the services that execute it."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.claims import history
+from lab.core.model import Cell, Stamp
+from lab.core.progress import Display
+from lab.experiment import Experiment
+from lab.kubernetes import Kubernetes, distro
+from lab.nodes.contract import Provider
+from lab.results.store import Store
+from lab.stages.contract import Options, Stage
+
+
+def new_run_id() -> str:
+    """Return a unique ID that sorts by time."""
+    return f"{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{secrets.token_hex(2)}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """The cells and stages to measure, and how to run them."""
+
+    run_id: str
+    cells: tuple[Cell, ...]
+    stages: tuple[Stage, ...]
+    options: Options
+    seed: int
+    keep: str = "never"
+    only_missing: bool = False
+    parallel: int = 1
+    nodes_per_cell: int = 1
+    node_number: int = 1
+
+    def row(self, cell: Cell) -> str:
+        """Return the name of a cell's progress row."""
+        return cell.label if self.node_number == 1 else f"{cell.label}, node {self.node_number}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Lab:
+    """The experiment and the services needed to measure it."""
+
+    provider: Provider
+    kubernetes: Kubernetes
+    experiment: Experiment
+    scripts: Mapping[str, str]
+    claims: history.ClaimFile
+    store: Store
+    logs: Path
+    log: Callable[[str], None]
+    display: Display = field(default_factory=Display)
+
+    def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
+        """Return the stamp of a stage in a cell."""
+        return stage.stamp(self.experiment, self.scripts, options, distro(cell.distro).script_replacements)

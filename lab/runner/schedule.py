@@ -1,0 +1,86 @@
+"""Decide which stages still need measuring, assign them to nodes, and estimate their duration."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, replace
+
+from lab.core.model import Cell, Outcome
+from lab.results.reading import read
+from lab.results.store import Attempt
+from lab.runner.records import Lab, Plan
+from lab.stages.contract import Stage
+
+LOCAL_NODE_S, NODE_S = 15.0, 60.0
+"""The approximate time to boot a local or remote node and install Kubernetes."""
+
+
+def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Attempt | None:
+    """With ``--missing``, return the newest valid attempt if its stamp and node type match and it has no UNKNOWN."""
+    attempts = lab.store.attempts(cell=cell, stage=stage.name) if plan.only_missing else []
+    valid = [attempt for attempt in attempts if attempt.countable]
+    if not valid:
+        return None
+    newest = max(valid, key=lambda attempt: (attempt.started, attempt.number))
+    node = newest.environment.must_agree
+    same_node = node["provider"] == lab.provider.name and lab.provider.engine() in (None, node["engine"])
+    if not same_node or newest.stamp.digest != lab.compute_stamp(stage, cell, plan.options).digest:
+        return None
+    return None if any(verdict.outcome is Outcome.UNKNOWN for verdict in read(newest, lab.claims).verdicts) else newest
+
+
+def select_pending(cell: Cell, plan: Plan, lab: Lab) -> tuple[Stage, ...]:
+    """Return the stages that have no reusable attempt."""
+    return tuple(stage for stage in plan.stages if find_reusable_attempt(cell, stage, plan, lab) is None)
+
+
+def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
+    """Split a plan: first the stages that can run in parallel, then those that need this machine to themselves."""
+    if plan.parallel == 1 or len(plan.cells) == 1:
+        return [replace(plan, parallel=1)]
+    if not lab.provider.is_local:
+        return [plan]
+    shared = replace(plan, stages=tuple(stage for stage in plan.stages if not stage.quiet))
+    exclusive = replace(plan, stages=tuple(stage for stage in plan.stages if stage.quiet), parallel=1)
+    return [batch for batch in (shared, exclusive) if batch.stages]
+
+
+def split_into_jobs(batch: Plan, lab: Lab) -> list[tuple[Cell, Plan]]:
+    """Return what each node measures. If two local nodes per cell fit, the longest stage gets its own."""
+    longest, *others = sorted(batch.stages, key=lambda stage: -stage.seconds(batch.options))
+    has_room = lab.provider.is_local and batch.keep == "never" and batch.parallel >= 2 * len(batch.cells)
+    if not has_room or sum(stage.seconds(batch.options) for stage in others) < 4 * LOCAL_NODE_S:
+        return [(cell, batch) for cell in batch.cells]
+    first = replace(batch, nodes_per_cell=2, stages=(longest,))
+    second = replace(first, node_number=2, stages=tuple(stage for stage in batch.stages if stage is not longest))
+    return [(cell, part) for cell in batch.cells for part in (first, second)]
+
+
+def count_nodes(plan: Plan, lab: Lab) -> int:
+    """Return the total number of nodes that a plan starts. A cell can use several local nodes."""
+    jobs = [job for batch in split_into_batches(plan, lab) for job in split_into_jobs(batch, lab)]
+    return sum(bool(select_pending(cell, part, lab)) for cell, part in jobs)
+
+
+def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
+    """Estimate the seconds of each phase of a cell: as in the last run with the same options, else a default."""
+    stages = select_pending(cell, plan, lab)
+    if not stages:
+        return {}
+    previous: dict[str, float] = {}
+    for record in lab.store.records():
+        if record["options"] == asdict(plan.options) and record["cell"] == cell.as_json():
+            previous |= record["seconds"]
+    defaults = {"boot": 0.0, "install": LOCAL_NODE_S if lab.provider.is_local else NODE_S}
+    defaults |= {stage.name: stage.seconds(plan.options) for stage in stages}
+    return {phase: previous.get(phase, seconds) for phase, seconds in defaults.items()}
+
+
+def estimate_duration(plan: Plan, lab: Lab) -> float:
+    """Estimate the wall-clock seconds of a plan."""
+    total = 0.0
+    for batch in split_into_batches(plan, lab):
+        lanes = [0.0] * batch.parallel
+        for cell, part in split_into_jobs(batch, lab):
+            lanes[lanes.index(min(lanes))] += sum(estimate_phases(cell, part, lab).values())
+        total += max(lanes)
+    return total

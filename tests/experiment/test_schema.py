@@ -1,0 +1,80 @@
+"""Invalid ``cases.toml`` files are rejected with the file, the key and the allowed values."""
+
+import copy
+import datetime
+import random
+import tomllib
+from functools import reduce
+from operator import getitem
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import Cell, UsageError
+from lab.experiment import Experiment
+from lab.stages import STAGES, by_name
+from lab.stages.contract import Setup
+from tests.conftest import ROOT
+
+STEP = '[[steps]]\nname = "a"\n'
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (
+            STEP + 'resize = {pod = "web", level = "Pod"}',
+            "steps[1].resize.level: expected 'container' or 'pod', got 'Pod'",
+        ),
+        (STEP + 'kubelet = "static"', "steps[1].kubelet: expected a table, got 'static'"),
+        (STEP + 'upgrade = {kubelet = "banana"}', "steps[1].upgrade.kubelet: expected a version such as v1.37.1"),
+        (STEP + 'upgrade = {api = "v1.37.1"}', "steps[1].upgrade: expected 'apiserver' or 'kubelet', got 'api'"),
+        (STEP + "resize = {}", "steps[1].resize.pod: required key is missing"),
+        (STEP + "apply = 5", "steps[1].apply: expected a string or a list of strings, got 5"),
+        (STEP + 'apply = "web"\nwait = "1 s"', "steps[1]: expected exactly one of apply, delete"),
+        (STEP + 'apply = "web"\ndeadline_s = "long"', "steps[1].deadline_s: expected a number"),
+        (STEP + "release = false", "steps[1]: release must be true"),
+        ((STEP + 'wait = "1 s"\n') * 2, "steps: duplicate name 'a'"),
+        ("[presets.p]\nversion = []", "presets.p.version: unknown key; allowed keys: versions, gate_legs, reps"),
+        ("[presets.p]\nversions = [1.37]", "presets.p.versions[1]: expected a string, got 1.37"),
+        ("[node]\ncpus = 0", "node.cpus: expected an integer >= 1, got 0"),
+        ("[kubelet]\nsince = 2020-01-01", "kubelet: dates"),
+        ("pod_resources = {limits = {cpus = 1}}", "cases.web: pod_resources.limits: unknown resource cpus"),
+    ],
+)
+def test_plan_exits_with_2(tmp_path, capfd, text, message):
+    (tmp_path / "CLAIM.md").touch()
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests/cases.toml").write_text(f"[cases.web]\n{text}\n")
+
+    assert main(["plan", str(tmp_path), "--versions", "v1.37.1", "--provider", "local"]) == 2
+    assert f"cases.toml: {message}" in " ".join(capfd.readouterr().err.split())
+
+
+VALUES = [0, -1, 1.5, float("nan"), True, "", "x", [], [1], ["x"], [{}], {}, {"x": {}}, datetime.date(2020, 1, 1)]
+FILES = [*ROOT.glob("experiments/*/manifests/cases.toml"), *ROOT.glob("tests/released/*/manifests/cases.toml")]
+
+
+def iter_paths(value):
+    if isinstance(value, dict | list):
+        for key in value if isinstance(value, dict) else range(len(value)):
+            yield from ((key, *rest) for rest in [(), *iter_paths(value[key])])
+
+
+@pytest.mark.parametrize("file", sorted(FILES), ids=lambda file: file.parents[1].name)
+def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
+    original, rng, errors = tomllib.loads(file.read_text()), random.Random(file.parents[1].name), []
+    for *parents, key in rng.choices(list(iter_paths(original)), k=25):
+        data = copy.deepcopy(original)
+        reduce(getitem, parents, data)[key] = rng.choice(VALUES)
+        monkeypatch.setattr(tomllib, "loads", lambda text, data=data: data)
+        try:
+            experiment = Experiment.load(file.parents[1])
+            by_name["steps"].validate(Setup(experiment=experiment, cells=[Cell(distro="upstream", version="v1.37.1")]))
+        except UsageError as error:
+            errors.append(str(error))
+        else:
+            rng.choice(STAGES).manifests(experiment)
+
+    assert errors
+    assert [error for error in errors if not error.startswith(f"{file}: ")] == []
