@@ -1,41 +1,62 @@
-"""Versions of Kubernetes: one order for releases, pre-releases, k3s and builds of one's own."""
+"""Kubernetes versions: their syntax, and one order for releases, pre-releases, k3s and custom builds."""
 
 from __future__ import annotations
 
 import functools
 import re
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
-from packaging import version as packaging
+from lab.core.model import ParseError, UsageError
 
-from lab.core.model import ParseError
+if TYPE_CHECKING:
+    import packaging.version
 
-_FORM = re.compile(r"v?(\d+\.(\d+)\.\d+)(?:-(alpha|beta|rc)\.(\d+)(?:\.(\d+))?)?([^+]*)(?:\+(.+))?")
+MINOR = re.compile(r"v?1\.(\d+)(?![0-9a-z])")
+"""With ``fullmatch``, a minor version such as ``v1.36``. With ``match``, the start of any version."""
+RELEASE = re.compile(r"v1\.\d+\.\d+")
+RELEASE_OR_PRERELEASE = re.compile(rf"{RELEASE.pattern}(?:-(?:alpha|beta|rc)\.[0-9.]+)?")
+VERSION_PATTERN = re.compile(
+    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
+)
+"""The versions that a cell may have. Group 1 is the minor version."""
+_PARTS = re.compile(r"v?(\d+\.(\d+)\.\d+)(?:-(alpha|beta|rc)\.(\d+)(?:\.(\d+))?)?[^+]*(?:\+(.+))?")
+
+
+def parse_minor(text: str) -> int:
+    """Return 36 for ``1.36``, ``v1.36.3`` or ``v1.36.3-gke.1100``."""
+    match = MINOR.match(text)
+    if match is None:
+        raise UsageError(f"{text!r} is not a Kubernetes version; use a version such as 1.36 or v1.36.3")
+    return int(match[1])
 
 
 @functools.total_ordering
 @dataclass(frozen=True, slots=True)
 class Version:
-    """``v1.36.5``, ``v1.37.0-rc.1``, ``v1.36.5+k3s1``, as people and components write it."""
+    """A version such as ``v1.36.5``, ``v1.37.0-rc.1`` or ``v1.36.5+k3s1``."""
 
     text: str
     minor: int
     plain: str
-    """Without what follows the ``+``, which is k3s's own or says which build it is."""
-    _order: packaging.Version
+    """The version without the build metadata after ``+``."""
+    _order: packaging.version.Version
 
     @classmethod
     @functools.lru_cache(maxsize=1024)
     def parse(cls, text: str) -> Version:
-        """ParseError when it does not begin like a version."""
-        match = _FORM.fullmatch(text)
+        """Parse a full version, or raise ParseError."""
+        # Imported here so that `lab why` and `lab scan` start without it.
+        import packaging.version
+
+        match = _PARTS.fullmatch(text)
         if match is None:
-            raise ParseError("not a version of Kubernetes", text)
-        release, minor, stage, number, commits, _, build = match.groups()
-        order = release + (f"{stage[0] if stage != 'rc' else stage}{number}" if stage else "")
+            raise ParseError("not a Kubernetes version", text)
+        release, minor, stage, number, commits, build = match.groups()
+        order = release + (f"{stage}{number}" if stage else "")
         order += f".post{commits}" if commits else ""
         order += f"+{'.'.join(re.findall('[A-Za-z0-9]+', build))}" if build else ""
-        return cls(text, int(minor), text.partition("+")[0], packaging.Version(order))
+        return cls(text, int(minor), text.partition("+")[0], packaging.version.Version(order))
 
     def __lt__(self, other: Version) -> bool:
         return self._order < other._order

@@ -1,4 +1,4 @@
-"""JSON to plain data, the objects of a list one by one, as ``kubectl get -o json`` writes them."""
+"""Parse JSON, streaming the items of lists such as the output of ``kubectl get -o json``."""
 
 from __future__ import annotations
 
@@ -7,74 +7,71 @@ import re
 from collections.abc import Generator, Iterator
 from typing import Any
 
-from lab.manifest.yaml_values import Element, is_object, kind_in
+from lab.manifest.yaml_values import Element, get_item_kind, is_object
 
 _SPACE = re.compile(r"[ \t\n\r]*")
 _DECODE = json.JSONDecoder().raw_decode
 _SURROGATE = re.compile(r"(\\[^u]|\\u[dD][89abAB]..\\u[dD][c-fC-F]..)|\\u[dD][89a-fA-F]..")
 
 
-def without_half_characters(text: str) -> str:
-    r"""JSON in which U+FFFD stands for half an emoji, such as ``\ud83d`` alone, as the API server reads it."""
+def replace_lone_surrogates(text: str) -> str:
+    """Replace escaped unpaired surrogates with U+FFFD, as the API server does."""
     return _SURROGATE.sub(lambda match: match[1] or "\\ufffd", text) if "\\ud" in text or "\\uD" in text else text
 
 
 def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
-    """The value at ``start`` and where it ends; before it, one by one, the objects of its list.
+    """Yield the list items of the value at ``start``, then the value and its end offset. Raise ValueError if invalid.
 
-    The list has None for them. ValueError if it is no JSON. Lines of the objects count from ``start``.
+    In the value, None replaces the items already yielded. Their line numbers are relative to ``start``.
     """
     if text[start] == "[":
-        found, at = yield from _objects(text, start, start, None)
-        yield found, at
+        yield (yield from _stream(text, start, start, None))
         return
-    if text[start] != "{":
-        raise ValueError("neither an object nor a list")
     value: dict[str, Any] = {}
-    at = _skip(text, start + 1)
-    while text[at : at + 1] != "}":
+    pos = _skip(text, _expect(text, start, "{"))
+    while text[pos : pos + 1] != "}":
         if value:
-            at = _skip(text, _expect(text, at, ","))
-        _expect(text, at, '"')
-        key, at = _decode(text, at)
-        at = _skip(text, _expect(text, _skip(text, at), ":"))
-        if key == "items" and text[at : at + 1] == "[":
-            value[key], at = yield from _objects(text, at, start, kind_in(value))
+            pos = _skip(text, _expect(text, pos, ","))
+        _expect(text, pos, '"')
+        key, pos = _decode(text, pos)
+        pos = _skip(text, _expect(text, _skip(text, pos), ":"))
+        if key == "items" and text[pos : pos + 1] == "[":
+            value[key], pos = yield from _stream(text, pos, start, get_item_kind(value))
         else:
-            value[key], at = _decode(text, at)
-        at = _skip(text, at)
-    yield value, at + 1
+            value[key], pos = _decode(text, pos)
+        pos = _skip(text, pos)
+    yield value, pos + 1
 
 
-def _objects(text: str, at: int, start: int, kind: str | None) -> Generator[Element, None, tuple[list[Any], int]]:
-    """Give the objects of the list at ``at`` one by one; the rest is returned with the end of the list."""
+def _stream(text: str, pos: int, start: int, kind: str | None) -> Generator[Element, None, tuple[list[Any], int]]:
+    """Yield the objects of a list; return its other items and its end offset."""
     rest: list[Any] = []
     line, counted = 0, start
-    at = _skip(text, at + 1)
-    while text[at : at + 1] != "]":
+    pos = _skip(text, pos + 1)
+    while text[pos : pos + 1] != "]":
         if rest:
-            at = _skip(text, _expect(text, at, ","))
-        value, stop = _decode(text, at)
+            pos = _skip(text, _expect(text, pos, ","))
+        value, stop = _decode(text, pos)
         if is_object(value, kind):
-            line, counted = line + text.count("\n", counted, at), at
-            yield Element(value, text[at:stop], line, kind or None)
+            line, counted = line + text.count("\n", counted, pos), pos
+            yield Element(value, text[pos:stop], line, kind or None)
         rest.append(None if is_object(value, kind) else value)
-        at = _skip(text, stop)
-    return rest, at + 1
+        pos = _skip(text, stop)
+    return rest, pos + 1
 
 
-def _decode(text: str, at: int) -> tuple[Any, int]:
+def _decode(text: str, pos: int) -> tuple[Any, int]:
     try:
-        return _DECODE(text, at)
+        return _DECODE(text, pos)
     except RecursionError:
         raise ValueError("nested too deeply") from None
 
 
-def _skip(text: str, at: int) -> int:
-    return _SPACE.match(text, at).end()  # type: ignore[union-attr]
+def _skip(text: str, pos: int) -> int:
+    return _SPACE.match(text, pos).end()  # type: ignore[union-attr]
 
 
-def _expect(text: str, at: int, sign: str) -> int:
-    if text[at : at + 1] != sign:
-        raise ValueError(f"no {sign}")
-    return at + 1
+def _expect(text: str, pos: int, token: str) -> int:
+    if text[pos : pos + 1] != token:
+        raise ValueError(f"expected {token} at character {pos}")
+    return pos + 1

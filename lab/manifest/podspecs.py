@@ -1,104 +1,85 @@
-"""What an object holds: pod specs, known by their shape in objects of any kind, and texts that may hold more."""
+"""Find pod specs by their structure in objects of any kind."""
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
 from typing import Any
 
 from lab.core.model import UsageError
 from lab.manifest.read import Item, KeyPath
+from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 
 _POD_KEYS = ("worker", "workerspec", "predictor", "transformer", "explainer", "podspec")
-"""Keys under which KServe and Buildkite have a pod spec that no ``spec`` and no template is around."""
+"""Keys under which KServe and Buildkite put a pod spec without a surrounding ``spec`` or template."""
 
 
-@dataclass(frozen=True, slots=True)
-class PodSpec:
-    """A pod spec in an object. ``path`` leads to it, ``metadata`` is that of the pod or template.
-
-    ``holder`` is the object that the spec belongs to: the innermost one, if an object stands inside another.
-    """
-
-    path: KeyPath
-    spec: Mapping[str, Any]
-    metadata: Mapping[str, Any]
-    holder: Mapping[str, Any]
-    kind: str | None
-
-
-def search(item: Item) -> Iterator[PodSpec | tuple[KeyPath, str]]:
-    """Pod specs of an object, and its texts that may hold more with their path, in order.
-
-    UsageError if it is nested too deeply.
-    """
-    if not isinstance(item.value, dict):
-        return
-    holder: Any = item.around.value if item.around else None
-    for step in item.around_path[:-1]:
-        holder = holder[step]
-    yield from _patch(item.value, (), mapping_in(holder, "target") if isinstance(holder, dict) else {})
-    name = next((step for step in reversed(item.around_path) if isinstance(step, str)), "")
+def search(item: Item) -> Iterator[Workload | tuple[KeyPath, str]]:
+    """Yield an object's workloads, and the path and value of strings that may embed more. UsageError if too deep."""
+    owner: Any = item.parent.value if item.parent else None
+    for step in item.parent_path[:-1]:
+        owner = owner[step]
+    yield from _search_patch(item, item.value, (), get_mapping(owner, "target") if isinstance(owner, dict) else {})
+    name = next((step for step in reversed(item.parent_path) if isinstance(step, str)), "")
     outer = item
-    while outer.around is not None and "kind" not in outer.value:
-        outer = outer.around
+    while outer.parent is not None and "kind" not in outer.value:
+        outer = outer.parent
     kind = outer.value.get("kind") if outer is not item else item.kind
-    yield from _search(item.value, (), outer.value, kind, _plain(name))
+    yield from _search(item, item.value, (), outer.value, kind, _normalize_key(name))
 
 
-def _search(at: Any, path: KeyPath, holder: Mapping[str, Any], kind: str | None, name: str) -> Iterator[Any]:
-    """``name`` is the last key on the way to ``at``, also for an element of a list."""
-    if isinstance(at, str):
-        if "\n" in at or "resources" in at or "containers" in at:
-            yield path, at
+def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | None, name: str) -> Iterator[Any]:
+    """Search recursively. ``name`` is the last mapping key on the path to ``node``."""
+    if isinstance(node, str):
+        if "\n" in node or "resources" in node or "containers" in node:
+            yield path, node
     elif len(path) > MAX_DEPTH:
         raise UsageError(f"nested deeper than {MAX_DEPTH} levels")
-    elif isinstance(at, list):
-        for index, each in enumerate(at):
-            if isinstance(each, str | dict | list):
-                yield from _search(each, (*path, index), holder, kind, name)
-    elif isinstance(at, dict):
-        if isinstance(at.get("kind"), str) and "apiVersion" in at:
-            # The template of an object may be another object.
-            holder, kind, name = at, at["kind"], ""
-        spec = at.get("spec")
-        # Nothing else of v1 has containers: then the kind is misspelt, as in POD.
-        is_pod = at is holder and (
-            kind == "Pod" or (at.get("apiVersion") == "v1" and _has_containers(mapping_in(at, "spec")))
+    elif isinstance(node, list):
+        for index, child in enumerate(node):
+            if isinstance(child, str | dict | list):
+                yield from _search(item, child, (*path, index), owner, kind, name)
+    elif isinstance(node, dict):
+        if isinstance(node.get("kind"), str) and "apiVersion" in node:
+            # A template can itself be an object.
+            owner, kind, name = node, node["kind"], ""
+        spec = node.get("spec")
+        # No other v1 kind has containers, so this also matches a misspelt kind such as POD.
+        is_pod = node is owner and (
+            kind == "Pod" or (node.get("apiVersion") == "v1" and _has_containers(get_mapping(node, "spec")))
         )
-        if isinstance(spec, dict) and (is_pod or ("template" in name and _is_pod_spec(spec, holder, name))):
-            yield PodSpec((*path, "spec"), spec, mapping_in(at, "metadata"), holder, kind)
-        elif ("template" in name or name in _POD_KEYS) and _has_containers(at, named=name != "podspec"):
-            yield PodSpec(path, at, mapping_in(at, "metadata"), holder, kind)
-        elif name == "podspecpatch" and "resources" in at:
-            # The patch of Argo Workflows and Buildkite is laid over containers that stand elsewhere.
-            yield PodSpec(path, {"resources": at["resources"]}, {}, holder, kind)
+        if isinstance(spec, dict) and (is_pod or ("template" in name and _is_pod_spec(spec, owner, name))):
+            yield Workload(item, (*path, "spec"), spec, get_mapping(node, "metadata"), owner, kind)
+        elif ("template" in name or name in _POD_KEYS) and _has_containers(node, named=name != "podspec"):
+            yield Workload(item, path, node, get_mapping(node, "metadata"), owner, kind)
+        elif name == "podspecpatch" and "resources" in node:
+            # Argo Workflows and Buildkite apply this patch to containers defined elsewhere.
+            yield Workload(item, path, {"resources": node["resources"]}, {}, owner, kind)
         elif name == "podresource":
-            # In a resource class of Buildkite.
-            yield PodSpec(path, {"resources": at}, {}, holder, kind)
+            # Part of a Buildkite resource class.
+            yield Workload(item, path, {"resources": node}, {}, owner, kind)
         else:
-            if "patch" in at:
-                for index, each in enumerate(at["patch"] if isinstance(at["patch"], list) else ()):
-                    yield from _patch(each, (*path, "patch", index), mapping_in(at, "target"))
-            for key, each in at.items():
-                # The annotations of an object may hold its own last state.
-                if key in ("metadata", "status") or not isinstance(each, (str, dict, list)):
+            if isinstance(node.get("patch"), list):
+                for index, operation in enumerate(node["patch"]):
+                    yield from _search_patch(item, operation, (*path, "patch", index), get_mapping(node, "target"))
+            for key, child in node.items():
+                # Annotations can contain the last applied configuration.
+                if key in ("metadata", "status") or not isinstance(child, (str, dict, list)):
                     continue
-                # Most values are short texts: a call for each would take a third of the time.
-                if not isinstance(each, str) or "\n" in each or "resources" in each or "containers" in each:
-                    yield from _search(each, (*path, key), holder, kind, _plain(key))
+                # Most values are short strings; recursing into them would take a third of the run time.
+                if not isinstance(child, str) or "\n" in child or "resources" in child or "containers" in child:
+                    yield from _search(item, child, (*path, key), owner, kind, _normalize_key(key))
 
 
 @functools.lru_cache(10_000)
-def _plain(key: str) -> str:
-    """``podspecpatch`` for ``podSpecPatch`` and ``pod-spec-patch``."""
+def _normalize_key(key: str) -> str:
     return key.lower().replace("-", "").replace("_", "")
 
 
-def _patch(operation: Any, path: KeyPath, target: Mapping[str, Any]) -> Iterator[PodSpec]:
-    """Pod specs that an operation of a JSON patch writes into the object that Kustomize applies it to."""
+def _search_patch(item: Item, operation: Any, path: KeyPath, target: Mapping[str, Any]) -> Iterator[Workload]:
+    """Yield the pod specs that a JSON patch operation writes into its Kustomize target."""
     if not isinstance(operation, dict) or operation.get("op") not in ("add", "replace"):
         return
     value: Any = operation.get("value")
@@ -107,44 +88,28 @@ def _patch(operation: Any, path: KeyPath, target: Mapping[str, Any]) -> Iterator
     metadata = {key: target[key] for key in ("name", "namespace") if key in target}
     kind = str(target.get("kind") or "JSON patch")
     patched = {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, **value}
-    for found in _search(patched, (), patched, kind, ""):
-        # A path into the containers gives no list of them.
-        if isinstance(found, PodSpec) and isinstance(found.spec.get("containers", []), list):
-            yield replace(found, path=(*path, "value"))
+    for match in _search(item, patched, (), patched, kind, ""):
+        # A path that points into `containers` produces a mapping, not a list.
+        if isinstance(match, Workload) and isinstance(match.spec.get("containers", []), list):
+            yield replace(match, path=(*path, "value"))
 
 
-def mapping_in(value: Mapping[str, Any], key: str) -> Mapping[str, Any]:
-    """The mapping under a key; an empty one for anything else."""
-    found = value.get(key)
-    return found if isinstance(found, dict) else {}
-
-
-def in_namespace(objects: Sequence[Mapping[str, Any]], namespace: Any) -> Iterator[Mapping[str, Any]]:
-    """Those that a pod's namespace has; without a name they go where `kubectl apply -n` says, as does the pod."""
-    names = {mapping_in(each, "metadata").get("namespace") for each in objects} - {None}
-    for each in objects:
-        own = mapping_in(each, "metadata").get("namespace")
-        if own in (None, namespace) or (namespace is None and len(names) == 1):
-            yield each
-
-
-def _is_pod_spec(spec: Mapping[str, Any], holder: Mapping[str, Any], name: str) -> bool:
-    """A patch of a workload has no containers: they are in what it is laid over. Operators fill in those of a pod."""
-    makes_pods = str(holder.get("apiVersion")).startswith(("apps/", "batch/")) or holder.get("kind") == "Rollout"
+def _is_pod_spec(spec: Mapping[str, Any], owner: Object, name: str) -> bool:
+    """Accept specs without containers in workload patches and in the pod templates of operators."""
+    makes_pods = str(owner.get("apiVersion")).startswith(("apps/", "batch/")) or owner.get("kind") == "Rollout"
     is_workload = name == "template" and makes_pods
     return (
         is_workload
-        # Next to the containers of a RunnerDeployment are the `resources` of one of them.
-        or (_has_containers(spec) and not str(holder.get("apiVersion")).startswith("actions.summerwind."))
+        # In a RunnerDeployment, `resources` next to `containers` belongs to one container.
+        or (_has_containers(spec) and not str(owner.get("apiVersion")).startswith("actions.summerwind."))
         or (name == "podtemplate" and "resources" in spec and "containers" not in spec)
     )
 
 
 def _has_containers(spec: Mapping[str, Any], *, named: bool = True) -> bool:
-    """``resources`` next to ``containers`` elsewhere means another thing: in a Prometheus those of one container."""
     containers = spec.get("containers")
     return (
         isinstance(containers, list)
         and bool(containers)
-        and all(isinstance(each, dict) and (not named or isinstance(each.get("name"), str)) for each in containers)
+        and all(isinstance(entry, dict) and (not named or isinstance(entry.get("name"), str)) for entry in containers)
     )

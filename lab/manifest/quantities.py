@@ -1,4 +1,4 @@
-"""Amounts of a pod spec that are no quantities: placeholders, which something fills in later, and typing errors."""
+"""Find placeholders and invalid quantities in a pod spec."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.manifest.read import KeyPath
+from lab.manifest.workloads import get_mapping
 from lab.rules.quantities import parse_quantity
 
 _PLACEHOLDER = re.compile(r"\W*[$<@%#{(\[]|__|[A-Z][A-Z0-9_]{2,}\b|.*(?:\$[({]|\{\{)")
@@ -15,31 +16,29 @@ _PLACEHOLDER = re.compile(r"\W*[$<@%#{(\[]|__|[A-Z][A-Z0-9_]{2,}\b|.*(?:\$[({]|\
 
 
 def fill_placeholders(spec: dict[str, Any]) -> bool:
-    """Put amounts for placeholders, one for each name; whether there were any.
+    """Replace each distinct placeholder with a distinct positive quantity, and return whether there were any.
 
-    Whatever they stand for, a container asks for something then. A pod-level block that is a placeholder stays.
+    A placeholder for the whole of ``spec.resources`` is kept, because it may be empty.
     """
-    known: dict[str, str] = {}
-    for path, holder in _holders(spec):
-        if path and _is_placeholder(holder["resources"]):
-            holder["resources"] = {"requests": holder["resources"]}
-        resources = holder["resources"]
+    quantities: dict[str, str] = {}
+    for path, owner in _find_resource_owners(spec):
+        if path and _is_placeholder(owner["resources"]):
+            owner["resources"] = {"requests": owner["resources"]}
+        resources = owner["resources"]
         for key in ("requests", "limits") if isinstance(resources, dict) else ():
             if _is_placeholder(resources.get(key)):
                 resources[key] = {"cpu": resources[key]}
-            amounts = resources.get(key)
-            for name, value in amounts.items() if isinstance(amounts, dict) else ():
+            for name, value in get_mapping(resources, key).items():
                 if _is_placeholder(value):
-                    amounts[name] = known.setdefault(value, str(len(known) + 1))
-    return bool(known)
+                    resources[key][name] = quantities.setdefault(value, str(len(quantities) + 1))
+    return bool(quantities)
 
 
-def wrong_amount(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
-    """Path and value of the first amount that is no quantity."""
-    for path, holder in _holders(spec):
+def find_invalid_quantity(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
+    """Return the path and value of the first invalid quantity."""
+    for path, owner in _find_resource_owners(spec):
         for key in ("requests", "limits"):
-            amounts = holder["resources"].get(key) if isinstance(holder["resources"], dict) else None
-            for name, value in amounts.items() if isinstance(amounts, dict) else ():
+            for name, value in get_mapping(get_mapping(owner, "resources"), key).items():
                 try:
                     parse_quantity(str(value).strip() if value is not None else 0)
                 except ParseError:
@@ -47,15 +46,14 @@ def wrong_amount(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
     return None
 
 
-def _holders(spec: dict[str, Any]) -> Iterator[tuple[KeyPath, dict[str, Any]]]:
-    """The pod and its containers, where they have ``resources``."""
+def _find_resource_owners(spec: dict[str, Any]) -> Iterator[tuple[KeyPath, dict[str, Any]]]:
     if spec.get("resources") is not None:
         yield (), spec
     for key in ("initContainers", "containers"):
         containers = spec.get(key)
-        for index, each in enumerate(containers if isinstance(containers, list) else ()):
-            if isinstance(each, dict) and each.get("resources") is not None:
-                yield (key, index), each
+        for index, container in enumerate(containers if isinstance(containers, list) else ()):
+            if isinstance(container, dict) and container.get("resources") is not None:
+                yield (key, index), container
 
 
 def _is_placeholder(value: Any) -> bool:

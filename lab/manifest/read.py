@@ -1,4 +1,4 @@
-"""Texts to objects: YAML (KYAML is YAML), JSON, and the items of lists."""
+"""Parse YAML (including KYAML) and JSON into Kubernetes objects with their source locations."""
 
 from __future__ import annotations
 
@@ -12,12 +12,13 @@ from typing import Any
 
 import yaml
 
-from lab.manifest.json_values import read_json, without_half_characters
-from lab.manifest.yaml_values import Element, Place, kind_in, read_places, read_values
+from lab.core.texts import printable
+from lab.manifest.json_values import read_json, replace_lone_surrogates
+from lab.manifest.yaml_values import Element, Position, get_item_kind, read_positions, read_values
 
-TERRAFORM, PARTS = ".tf", (".tpl", ".tftpl", ".gotmpl")
-"""Files with texts in them, and those that may be a part of a template."""
-SUFFIXES = (".yaml", ".yml", ".json", ".toml", TERRAFORM, *PARTS)
+TERRAFORM, PARTIAL_SUFFIXES = ".tf", (".tpl", ".tftpl", ".gotmpl")
+MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
+SUFFIXES = (*MANIFEST_SUFFIXES, ".toml", TERRAFORM, *PARTIAL_SUFFIXES)
 KeyPath = tuple[str | int, ...]
 
 _DOCUMENT = re.compile(r"\n---(?=\s|$)")
@@ -27,49 +28,51 @@ _BRACES = re.compile(r"\$(?:\{\{[^{}\n]*\}\}|\{[^{}\n]*\})")
 _AS_TEXT = str.maketrans({"{": "(", "}": ")", '"': None, "'": None})
 _DIRECTIVE = re.compile(r"%\{[^{}\n]*\}")
 _TABLE = re.compile(r"(?:NAMESPACE +)?NAME +[A-Z]{3}")
-_SIGNS = {
+_HINTS = {
     r"^ *\t": "a tab at the beginning of the line, where YAML takes spaces only",
     "\u00a0": "a no-break space, as copied from a web page: type a space",
     "^```": "a fence of Markdown: leave that line out",
     "\ufffd": "a letter that is not UTF-8: save the file as UTF-8",
 }
-"""What stops a parser, and what that means."""
 _BLANK = re.compile(r"(?:---)?\s*")
 _LONG_JSON = 1 << 20
-"""Characters of a single JSON object beyond which no lines are looked up: it takes seconds."""
+"""Line numbers are not looked up in a JSON object with more characters than this: it would take seconds."""
 
 
 @dataclass
 class Text:
-    """A text of a file. ``first`` is the number of its first line; without ``exact`` all of it is that line."""
+    """Source text that starts at line ``first`` of a file. Unless ``exact``, all of it maps to that line."""
 
     text: str
     first: int = 1
     exact: bool = True
+    strict: bool = False
+    """For experiments: repair and skip nothing, and keep PyYAML's types (``0.5`` is a float), as stamps hash them."""
 
     @functools.cached_property
-    def _places(self) -> Place | None:
+    def _positions(self) -> Position | None:
         try:
-            return read_places(without_half_characters(self.text))
+            return read_positions(replace_lone_surrogates(self.text))
         except (yaml.YAMLError, RecursionError):
-            # JSON may hold what YAML may not, such as a key of more than 1,024 characters.
+            # Valid JSON can be invalid YAML, for example with a key of more than 1,024 characters.
             return None
 
-    def place(self, path: KeyPath) -> Place | None:
-        """Where the value at ``path`` stands, or the nearest thing around it; None if not known."""
-        return None if self._places is None else self._places.find(path)
+    def locate(self, path: KeyPath) -> Position | None:
+        """Return the position of the value at ``path`` or of its nearest ancestor, if known."""
+        return None if self._positions is None else self._positions.find(path)
 
     def line(self, number: int) -> int:
-        """Line in the file of a line of this text, counted from 0."""
+        """Convert a zero-based line of this text to a line number in the file."""
         return self.first + number * self.exact
+
+    def derive(self, text: str, line: int = 0) -> Text:
+        """Return a part of this text that starts at the zero-based ``line``."""
+        return Text(text, self.line(line), self.exact, self.strict)
 
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """Something that could not be read; ``source`` is its text, if there is one.
-
-    With ``harmless`` it has not one word of Kubernetes: it is said, and the answer stands.
-    """
+    """A read error. It is ``harmless`` if the file is unrelated to Kubernetes, and then only reported."""
 
     file: str
     line: int | None
@@ -88,9 +91,9 @@ class Problem:
 
 @dataclass(frozen=True, kw_only=True)
 class Item:
-    """One object. ``kind`` is what its list implies (``Pod`` in a PodList); ``source`` the template that Helm names.
+    """A parsed object. If it is embedded in a string, that string is at ``parent_path`` in ``parent``.
 
-    ``around`` is the object in whose text this one stands, at ``around_path``.
+    ``kind`` is implied by its list (``Pod`` in a PodList). ``source`` is the template named in Helm's output.
     """
 
     value: Any
@@ -99,154 +102,161 @@ class Item:
     path: KeyPath = ()
     kind: str | None = None
     source: str | None = None
-    around: Item | None = field(default=None, repr=False)
-    around_path: KeyPath = ()
+    parent: Item | None = field(default=None, repr=False)
+    parent_path: KeyPath = ()
 
     def line(self, path: KeyPath = ()) -> int | None:
-        """Line of a key in the file; None for live objects and for some JSON."""
-        place = None if self.text is None else self.text.place((*self.path, *path))
-        return None if place is None or self.text is None else self.text.line(place.key_line)
+        """Return the line number of a key; None for live objects and some JSON."""
+        position = None if self.text is None else self.text.locate((*self.path, *path))
+        return None if position is None or self.text is None else self.text.line(position.key_line)
 
-    def inner(self, path: KeyPath, text: str) -> Text:
-        """The text at ``path`` as a text of its own; only in a literal block do its lines follow one another."""
-        place = None if self.text is None else self.text.place((*self.path, *path))
-        if place is None or self.text is None:
+    def extract(self, path: KeyPath, text: str) -> Text:
+        """Return the string at ``path`` as a Text. Only a literal block has exact line numbers."""
+        position = None if self.text is None else self.text.locate((*self.path, *path))
+        if position is None or self.text is None:
             return Text(text, 0, exact=False)
-        literal = self.text.exact and place.style == "|"
-        return Text(text, self.text.line(place.line) + literal, literal)
+        literal = self.text.exact and position.style == "|"
+        return Text(text, self.text.line(position.line) + literal, literal)
 
 
 def read(
-    text: str | Text, file: str, around: Item | None = None, around_path: KeyPath = ()
+    text: str | Text, file: str, parent: Item | None = None, parent_path: KeyPath = ()
 ) -> Iterator[Item | Problem]:
-    """Objects of YAML or JSON, those of a list one by one; what cannot be read is a Problem, and costs only itself."""
+    """Yield the objects of a text, expanding lists. An invalid document yields a Problem and parsing continues."""
     whole = text if isinstance(text, Text) else Text(text)
     line = 0
     starts = [match.start() + 1 for match in _DOCUMENT.finditer(whole.text)]
+    if starts and re.search("(?m)^%(YAML|TAG) ", whole.text[: starts[0]]):
+        del starts[0]  # Directives belong to the document that follows them.
     for start, stop in itertools.pairwise([0, *starts, len(whole.text)]):
-        document = Text(whole.text[start:stop], whole.line(line), whole.exact)
+        document = whole.derive(whole.text[start:stop], line)
         line += document.text.count("\n")
         source = _SOURCE.search(document.text, 0, 1000)
-        for found in _objects(document, file):
-            if isinstance(found, Problem):
-                yield found
+        for entry in _parse_document(document, file):
+            if isinstance(entry, Problem):
+                yield entry
                 continue
-            part, path, value, kind = found
-            yield Item(
-                value=value, file=file, text=part, path=path, kind=kind, around=around, around_path=around_path,
-                source=source[1].strip() if source else None,
-            )  # fmt: skip
+            part, path, value, kind = entry
+            if isinstance(value, dict):
+                yield Item(
+                    value=value, file=file, text=part, path=path, kind=kind, parent=parent, parent_path=parent_path,
+                    source=source[1].strip() if source else None,
+                )  # fmt: skip
+            elif whole.strict:
+                yield Problem(file, document.first, "not a Kubernetes object: it has no kind")
 
 
-def files_in(folder: str, on_error: Callable[[OSError], None]) -> Iterator[str]:
-    """Files of a folder and below it in order, without hidden folders and what editors and macOS put next to files."""
-    for here, folders, names in os.walk(folder, onerror=on_error):
+def format_path(path: KeyPath) -> str:
+    """Format a path as in ``spec.groups[0].template``."""
+    return printable("".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix("."))
+
+
+def find_files(folder: str, on_error: Callable[[OSError], None], suffixes: tuple[str, ...] = SUFFIXES) -> Iterator[str]:
+    """Yield the files of a directory tree in order, skipping hidden directories and editor and macOS metadata."""
+    for directory, folders, names in os.walk(folder, onerror=on_error):
         folders[:] = sorted(name for name in folders if not name.startswith("."))
         for name in sorted(names):
-            if name.lower().endswith(SUFFIXES) and not name.startswith((".#", "._")):
-                yield os.path.join(here, name)
+            if name.lower().endswith(suffixes) and not name.startswith((".#", "._")):
+                yield os.path.join(directory, name)
 
 
-_Found = tuple[Text | None, KeyPath, Any, str | None]
-"""An object: the text that has its lines, its path there, its value, and the kind that its list implies."""
+_Entry = tuple[Text | None, KeyPath, Any, str | None]
+"""The source text of a value, its path in that text, the value, and the kind implied by its list."""
 
 
-def _objects(document: Text, file: str) -> Iterator[Problem | _Found]:
-    """Objects of one document: JSON values that follow one another, then YAML, which may begin with a brace."""
-    text = without_half_characters(document.text)
-    at = _skip(text, 0)
-    if text[at : at + 1] not in ("{", "["):
-        yield from _yaml_objects(document, file, 0)
+def _parse_document(document: Text, file: str) -> Iterator[Problem | _Entry]:
+    """Parse concatenated JSON values, then the rest as YAML, which can also start with a brace."""
+    text = replace_lone_surrogates(document.text)
+    offset = _skip(text, 0)
+    if text[offset : offset + 1] not in ("{", "[") or (document.strict and not file.lower().endswith(".json")):
+        yield from _parse_yaml(document, file, 0)
         return
-    line = counted = given = 0
-    while text[at : at + 1] in ("{", "["):
-        line, counted, given = line + text.count("\n", counted, at), at, 0
+    line = counted = yielded = 0
+    while text[offset : offset + 1] in ("{", "["):
+        line, counted, yielded = line + text.count("\n", counted, offset), offset, 0
         try:
-            for found in read_json(text, at):
-                if isinstance(found, Element):
-                    given += 1
-                    yield from _items(_part(document, found, line), found.value, found.kind)
+            for entry in read_json(text, offset):
+                if isinstance(entry, Element):
+                    yielded += 1
+                    yield from _expand(document.derive(entry.text, line + entry.line), entry.value, entry.kind)
                 else:
-                    value, stop = found
-        except ValueError:
-            break
-        part = Text(text[at:stop], document.line(line), document.exact) if stop - at <= _LONG_JSON else None
-        yield from _items(part, value)
-        at = _skip(text, stop)
-    if at < len(text):
-        line += text.count("\n", counted, at)
-        yield from _yaml_objects(Text(text[at:], document.line(line), document.exact), file, given)
+                    value, stop = entry
+        except ValueError as error:
+            if not document.strict:
+                break
+            yield Problem(file, None, f"not JSON: {error}")
+            return
+        part = document.derive(text[offset:stop], line) if stop - offset <= _LONG_JSON else None
+        yield from _expand(part, value)
+        offset = _skip(text, stop)
+    if offset < len(text):
+        line += text.count("\n", counted, offset)
+        yield from _parse_yaml(document.derive(text[offset:], line), file, yielded)
 
 
-def _yaml_objects(document: Text, file: str, given: int) -> Iterator[Problem | _Found]:
-    """Objects of YAML but for the first of a list, if they were ``given`` when it was taken for JSON."""
+def _parse_yaml(document: Text, file: str, yielded: int) -> Iterator[Problem | _Entry]:
+    """Parse YAML, skipping the list items that the JSON parser has already ``yielded``."""
     number = 0
     try:
-        for found in read_values(document.text):
-            if isinstance(found, Element):
+        for entry in (yaml.safe_load_all if document.strict else read_values)(document.text):
+            if isinstance(entry, Element):
                 number += 1
-                if number > given:
-                    yield from _items(_part(document, found), found.value, found.kind)
-            elif isinstance(found, str) and _TABLE.match(found):
+                if number > yielded:
+                    yield from _expand(document.derive(entry.text, entry.line), entry.value, entry.kind)
+            elif isinstance(entry, str) and _TABLE.match(entry):
                 yield Problem(file, document.first, "a table of kubectl, not objects: add -o yaml", document)
             else:
-                yield from _items(document, found)
-    except (yaml.YAMLError, RecursionError) as error:
-        repaired = _repaired(document.text)
-        if repaired != document.text:
-            yield from _yaml_objects(Text(repaired, document.first, document.exact), file, max(number, given))
+                yield from _expand(document, entry)
+    except (yaml.YAMLError, RecursionError, ValueError) as error:
+        repaired = _repair(document.text)
+        if repaired != document.text and not document.strict:
+            yield from _parse_yaml(document.derive(repaired), file, max(number, yielded))
         else:
-            yield _problem(document, file, error)
+            yield _describe_yaml_error(document, file, error)
 
 
-def _repaired(text: str) -> str:
-    """A text without what other programs take away first.
-
-    These are comments in JSON, ``%{ if … }`` of Terraform, and braces and quotes in ``${CPU}``.
-    """
+def _repair(text: str) -> str:
+    """Remove preprocessor syntax: JSON comments, Terraform's ``%{ if … }``, and braces and quotes in ``${CPU}``."""
     text = _DIRECTIVE.sub("", text)
     text = _BRACES.sub(lambda match: match[0].translate(_AS_TEXT), text)
     bare = _COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text)
     return bare if bare.lstrip()[:1] in ("{", "[") else text
 
 
-def _part(document: Text, element: Element, line: int = 0) -> Text:
-    return Text(element.text, document.line(line + element.line), document.exact)
+def _skip(text: str, offset: int) -> int:
+    return _BLANK.match(text, offset).end()  # type: ignore[union-attr]
 
 
-def _skip(text: str, at: int) -> int:
-    """Where something begins that is no blank; a text may begin with ``---``."""
-    return _BLANK.match(text, at).end()  # type: ignore[union-attr]
-
-
-def _items(text: Text | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Found]:
-    """``value``, or the items of a list of objects with the kind that the list implies."""
-    implied = kind_in(value) if isinstance(value, dict) else None
+def _expand(text: Text | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
+    implied = get_item_kind(value) if isinstance(value, dict) else None
     items = value if isinstance(value, list) else value.get("items") if implied is not None else None
     if isinstance(items, list):
         step: KeyPath = () if isinstance(value, list) else ("items",)
-        for index, each in enumerate(items):
-            yield from _items(text, each, implied or None, (*path, *step, index))
-    elif isinstance(value, dict):
+        for index, child in enumerate(items):
+            yield from _expand(text, child, implied or None, (*path, *step, index))
+    # Go serializes an empty list as `items: null`.
+    elif value is not None and not (text and text.strict and implied is not None and value.get("items", ()) is None):
         yield text, path, value, kind
 
 
-def _problem(text: Text, file: str, error: Exception) -> Problem:
+def _describe_yaml_error(text: Text, file: str, error: Exception) -> Problem:
     mark = getattr(error, "problem_mark", None)
-    cause = getattr(error, "problem", None) or getattr(error, "reason", None) or "it is nested too deeply"
+    cause = getattr(error, "problem", None) or getattr(error, "reason", None) or error
+    if isinstance(error, RecursionError):
+        cause = "it is nested too deeply"
     number = mark.line if mark else text.text.count("\n", 0, getattr(error, "position", 0))
-    return unreadable(text, file, number, f"not YAML: {cause}")
+    return describe_error(text, file, number, f"not YAML: {cause}")
 
 
-def unreadable(text: Text, file: str, number: int, cause: str) -> Problem:
-    """The problem of a text that its parser refuses at a line, counted from 0, with what people did to it."""
-    # A parser often notices only in the next line.
+def describe_error(text: Text, file: str, number: int, cause: str) -> Problem:
+    """Return the Problem for a syntax error at a zero-based line, with a hint for common mistakes."""
+    # Parsers often report an error one line late.
     lines = "\n".join(text.text.split("\n", number + 1)[max(number - 1, 0) : number + 1])
-    for sign, meaning in _SIGNS.items():
-        if re.search(sign, lines, re.MULTILINE):
-            cause += f" ({meaning})"
+    for pattern, hint in _HINTS.items():
+        if re.search(pattern, lines, re.MULTILINE):
+            cause += f" ({hint})"
             break
     else:
-        if "{{" in text.text:
+        if "{{" in text.text and not text.strict:
             cause += " (an unrendered template? use --helm CHART, or --templates to read it as it is)"
     return Problem(file, text.line(number), cause, text)

@@ -1,7 +1,6 @@
-"""YAML to plain data as the API server reads it (``sigs.k8s.io/yaml``), from the events of libyaml.
+"""Parse YAML as the API server does (``sigs.k8s.io/yaml``), from libyaml events.
 
-A tree of YAML nodes takes some fifty times the memory of its text, so none is built, and the objects of a list are
-given one by one.
+A YAML node tree takes about 50 times the memory of its text, so none is built and list items are streamed.
 """
 
 from __future__ import annotations
@@ -23,11 +22,13 @@ from yaml.events import (
 )
 
 MAX_DEPTH = 200
-"""Mappings and lists inside one another: several times what the deepest objects of Kubernetes have."""
+"""The nesting limit: several times the depth of the deepest Kubernetes objects."""
 
 _LOADER: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
 _NAMES = ((None, ("", "~", "null")), (True, ("true", "yes", "on", "y")), (False, ("false", "no", "off", "n")))
-_WORDS = {word: value for value, names in _NAMES for name in names for word in (name, name.capitalize(), name.upper())}
+_LITERALS = {
+    form: value for value, names in _NAMES for name in names for form in (name, name.capitalize(), name.upper())
+}
 _DECIMAL = re.compile(r"[+-]?(?:0|[1-9][0-9]{0,17})", re.ASCII)
 _OTHER_BASE = re.compile(r"([+-]?)0(?:[xX]([0-9a-fA-F]+)|[bB]([01]+)|[oO]?([0-7]+))", re.ASCII)
 _FLOAT = re.compile(r"[+-]?[0-9]*\.?[0-9]+(?:[eE][+-]?[0-9]+)?", re.ASCII)
@@ -35,10 +36,7 @@ _FLOAT = re.compile(r"[+-]?[0-9]*\.?[0-9]+(?:[eE][+-]?[0-9]+)?", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Element:
-    """An object of a list: its value, and its text, which begins in ``line`` (the first is 0).
-
-    ``kind`` is what the list implies, ``Pod`` in a PodList.
-    """
+    """A list item with its source text, its zero-based line, and the kind that the list implies."""
 
     value: dict[str, Any]
     text: str
@@ -46,152 +44,147 @@ class Element:
     kind: str | None
 
 
-def kind_in(holder: Mapping[str, Any]) -> str | None:
-    """``Pod`` for a PodList, and an empty text for a List; None for what is no list of objects."""
-    kind = str(holder.get("kind"))
+def get_item_kind(obj: Mapping[str, Any]) -> str | None:
+    """Return ``Pod`` for a PodList, an empty string for a List, and None for any other object."""
+    kind = str(obj.get("kind"))
     return kind.removesuffix("List") if kind.endswith("List") else None
 
 
 def is_object(value: Any, kind: str | None) -> bool:
-    """Whether a value is an object by itself, or by the kind of its list."""
+    """Return whether a value is a Kubernetes object, by its own fields or by the kind of its list."""
     return isinstance(value, dict) and (kind is not None or ("apiVersion" in value and "kind" in value))
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
-    """Lines of a value's key and of the value itself, from 0; ``style`` is that of a text, such as ``|``."""
+class Position:
+    """The zero-based lines of a key and its value. ``style`` is the scalar style, such as ``|``."""
 
     key_line: int
     line: int
     style: str = ""
-    inside: dict[str | int, Place] = field(default_factory=dict, repr=False)
+    children: dict[str | int, Position] = field(default_factory=dict, repr=False)
 
-    def find(self, path: tuple[str | int, ...]) -> Place:
-        """Place of the value at ``path``, or of the nearest thing around it."""
-        found = self
+    def find(self, path: tuple[str | int, ...]) -> Position:
+        """Return the position of the value at ``path``, or of its nearest ancestor."""
+        node = self
         for step in path:
-            if step not in found.inside:
-                return Place(found.key_line, found.line)
-            found = found.inside[step]
-        return found
+            if step not in node.children:
+                return Position(node.key_line, node.line)
+            node = node.children[step]
+        return node
 
 
 def read_values(text: str) -> Iterator[Element | Any]:
-    """The value of each document; before it, one by one, the objects of its list, which has None for them.
-
-    ``yaml.YAMLError`` for what the API server does not take.
-    """
+    """Yield each document's list items, then the document with None in their place. Raise YAMLError if invalid."""
     reader = _Reader(_LOADER(text).get_event)
-    while _next_document(reader.next):
+    while _seek_document(reader.next):
         reader.anchors.clear()
         event = reader.next()
         if type(event) is SequenceStartEvent and not event.anchor:
-            yield (yield from reader.objects(text, None))
+            yield (yield from reader.stream_objects(text, None))
         elif type(event) is MappingStartEvent and not event.anchor:
             value: dict[str, Any] = {}
             while type(key := reader.next()) is not MappingEndEvent:
                 event = reader.next()
                 if type(event) is SequenceStartEvent and not event.anchor and getattr(key, "value", None) == "items":
-                    value["items"] = yield from reader.objects(text, kind_in(value))
+                    value["items"] = yield from reader.stream_objects(text, get_item_kind(value))
                 else:
                     reader.add(value, key, event)
             yield value
         else:
-            yield reader.value(event)
+            yield reader.read_value(event)
 
 
-def read_places(text: str) -> Place:
-    """Where the values of a document stand; ``yaml.YAMLError`` if it is no YAML."""
+def read_positions(text: str) -> Position:
+    """Return the positions of a document's values. Raise YAMLError if it is invalid."""
     next_event = _LOADER(text).get_event
-    return _place(next_event, next_event(), None, {}) if _next_document(next_event) else Place(0, 0)
+    return _read_position(next_event, next_event(), None, {}) if _seek_document(next_event) else Position(0, 0)
 
 
-def _next_document(next_event: Any) -> bool:
+def _seek_document(next_event: Any) -> bool:
     while type(event := next_event()) is not DocumentStartEvent:
         if event is None:
             return False
     return True
 
 
-def _place(next_event: Any, event: Any, key: Any, anchors: dict[Any, Place]) -> Place:
+def _read_position(next_event: Any, event: Any, key: Any, anchors: dict[Any, Position]) -> Position:
     line = event.start_mark.line
     key_line = line if key is None else key.start_mark.line
     if type(event) is AliasEvent:
-        target = anchors.get(event.anchor, Place(line, line))
-        return Place(key_line, target.line, target.style, target.inside)
-    place = Place(key_line, line, getattr(event, "style", None) or "")
+        target = anchors.get(event.anchor, Position(line, line))
+        return Position(key_line, target.line, target.style, target.children)
+    position = Position(key_line, line, getattr(event, "style", None) or "")
     if event.anchor:
-        anchors[event.anchor] = place
+        anchors[event.anchor] = position
     if type(event) is SequenceStartEvent:
         while type(event := next_event()) is not SequenceEndEvent:
-            place.inside[len(place.inside)] = _place(next_event, event, None, anchors)
+            position.children[len(position.children)] = _read_position(next_event, event, None, anchors)
     elif type(event) is MappingStartEvent:
         while type(key := next_event()) is not MappingEndEvent:
-            value = _place(next_event, next_event(), key, anchors)
+            value = _read_position(next_event, next_event(), key, anchors)
             name = getattr(key, "value", "")
-            place.inside.update(value.inside if name == "<<" else {name: value})
-    return place
+            position.children.update(value.children if name == "<<" else {name: value})
+    return position
 
 
 class _Reader:
-    """Values of the events that ``next_event`` gives."""
-
     def __init__(self, next_event: Any) -> None:
         self.next = next_event
         self.anchors: dict[str, tuple[Any, int]] = {}
-        """Values by their anchors, each with the number of values in it."""
+        """The value and node count of each anchor."""
         self._depth = self._count = self._repeated = 0
 
-    def value(self, event: Any) -> Any:
-        """The value that begins with ``event``."""
+    def read_value(self, event: Any) -> Any:
+        """Read the value that starts with ``event``."""
         kind = type(event)
         if kind is AliasEvent:
-            return self._repeat(event)
+            return self._resolve_alias(event)
         before, unfinished = self._count, (event, 0)
         self._count += 1
         if event.anchor:
             self.anchors[event.anchor] = unfinished
         if kind is ScalarEvent:
-            value: Any = _scalar(event)
+            value: Any = _parse_scalar(event)
         else:
             self._depth += 1
             if self._depth > MAX_DEPTH:
-                raise _error(f"nested deeper than {MAX_DEPTH} levels", event)
+                raise _make_error(f"nested deeper than {MAX_DEPTH} levels", event)
             if kind is MappingStartEvent:
                 value = {}
                 while type(key := self.next()) is not MappingEndEvent:
                     self.add(value, key, self.next())
             else:
                 value = []
-                while type(each := self.next()) is not SequenceEndEvent:
-                    value.append(self.value(each))
+                while type(child := self.next()) is not SequenceEndEvent:
+                    value.append(self.read_value(child))
             self._depth -= 1
-        # A value inside may have taken the name.
+        # A nested value may have redefined the anchor.
         if event.anchor and self.anchors[event.anchor] is unfinished:
             self.anchors[event.anchor] = (value, self._count - before)
         return value
 
     def add(self, mapping: dict[str, Any], key: Any, event: Any) -> None:
-        """Add what begins with ``event`` under ``key``; a merge writes over what stands before it."""
-        name = self._name(key) if type(key) is not ScalarEvent or key.anchor else key.value
+        """Read a value into ``mapping[key]``. A merge key overwrites earlier entries."""
+        name = self._read_key(key) if type(key) is not ScalarEvent or key.anchor else key.value
         if name == "<<" and type(key) is ScalarEvent and not key.style:
-            merged = self.value(event)
-            for each in reversed(merged) if isinstance(merged, list) else [merged]:
-                if not isinstance(each, dict):
-                    raise _error("<< merges no mapping", key)
-                mapping.update(each)
+            merged = self.read_value(event)
+            for source in reversed(merged) if isinstance(merged, list) else [merged]:
+                if not isinstance(source, dict):
+                    raise _make_error("<< merges no mapping", key)
+                mapping.update(source)
         elif type(event) is ScalarEvent and not event.anchor:
             self._count += 1
-            mapping[name] = _scalar(event)
+            mapping[name] = _parse_scalar(event)
         else:
-            mapping[name] = self.value(event)
+            mapping[name] = self.read_value(event)
 
-    def objects(self, text: str, kind: str | None) -> Generator[Element, None, list[Any]]:
-        """Give the objects of a list one by one; the rest is returned."""
+    def stream_objects(self, text: str, kind: str | None) -> Generator[Element, None, list[Any]]:
+        """Yield the objects of a list and return its other items."""
         rest: list[Any] = []
         while type(event := self.next()) is not SequenceEndEvent:
             if type(event) is not MappingStartEvent or event.anchor:
-                rest.append(self.value(event))
+                rest.append(self.read_value(event))
                 continue
             value: dict[str, Any] = {}
             while type(key := self.next()) is not MappingEndEvent:
@@ -204,35 +197,35 @@ class _Reader:
             rest.append(None if is_object(value, kind) else value)
         return rest
 
-    def _name(self, key: Any) -> str:
+    def _read_key(self, key: Any) -> str:
         if type(key) not in (ScalarEvent, AliasEvent):
-            # An action of a template, {{ … }}, is YAML so far.
-            raise _error("a key that is no text", key)
-        return str(self.value(key))
+            # A template action, {{ … }}, is valid YAML up to this point.
+            raise _make_error("a key that is no text", key)
+        return str(self.read_value(key))
 
-    def _repeat(self, event: Any) -> Any:
+    def _resolve_alias(self, event: Any) -> Any:
         value, size = self.anchors.get(event.anchor, (None, 0))
         if not size:
-            raise _error(f"*{event.anchor} repeats nothing: no &{event.anchor} ends before it", event)
+            raise _make_error(f"*{event.anchor} repeats nothing: no &{event.anchor} ends before it", event)
         self._count += size
         self._repeated += size
-        if self._repeated > 100 and self._count > 1000 and self._repeated > self._count * _allowed_share(self._count):
-            raise _error("excessive aliasing: * repeats more than the API server takes", event)
+        if self._repeated > 100 and self._count > 1000 and self._repeated > self._count * _allowed_ratio(self._count):
+            raise _make_error("excessive aliasing: * repeats more than the API server takes", event)
         return value
 
 
-def _allowed_share(count: int) -> float:
-    """The share of repeated values that the API server's reader takes (``allowedAliasRatio`` of go-yaml)."""
+def _allowed_ratio(count: int) -> float:
+    """Return the fraction of nodes that may come from aliases (``allowedAliasRatio`` in go-yaml)."""
     return 0.99 - 0.89 * min(max(count - 400_000, 0) / 3_600_000, 1)
 
 
-def _scalar(event: Any) -> Any:
-    """Text, integer, boolean or None. Other numbers stay text, as quantities and versions are written."""
+def _parse_scalar(event: Any) -> Any:
+    """Return a string, integer, boolean or None. Floats stay strings, to preserve quantities and versions."""
     text = event.value
     if event.style or event.tag:
         return text
-    if text in _WORDS:
-        return _WORDS[text]
+    if text in _LITERALS:
+        return _LITERALS[text]
     if text[0] not in "+-.0123456789":
         return text
     if _DECIMAL.fullmatch(text):
@@ -240,11 +233,11 @@ def _scalar(event: Any) -> Any:
     plain = text.replace("_", "")
     if match := _OTHER_BASE.fullmatch(plain):
         sign, *digits = match.groups()
-        return next(int(sign + each, base) for each, base in zip(digits, (16, 2, 8), strict=True) if each)
+        return next(int(sign + group, base) for group, base in zip(digits, (16, 2, 8), strict=True) if group)
     if _DECIMAL.fullmatch(plain):
         return int(plain)
     return plain if _FLOAT.fullmatch(plain) else text
 
 
-def _error(problem: str, event: Any) -> yaml.MarkedYAMLError:
+def _make_error(problem: str, event: Any) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)

@@ -1,4 +1,4 @@
-"""Why an API server refuses a pod for how it is written: names of containers, and fields that are none. Pure."""
+"""Validate a pod's container names and the spelling and placement of its resource fields."""
 
 from __future__ import annotations
 
@@ -13,17 +13,30 @@ _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LISTS = {"containers": "container", "initContainers": "init container"}
 _FIELDS = ("requests", "limits", "claims")
 _RESOURCES = ("cpu", "memory", "ephemeral-storage")
-"""Beside huge pages, and names with a domain such as ``nvidia.com/gpu``."""
+
+
+def is_resource_name(name: str) -> bool:
+    """Return whether this is a built-in resource, or an extended one such as ``nvidia.com/gpu``."""
+    return name in _RESOURCES or "/" in name or name.startswith(HUGE_PAGES)
+
+
+def find_structure_error(spec: Mapping[str, Any]) -> str:
+    """Return why the containers cannot be read, or an empty string."""
+    for key in _LISTS:
+        entries = [] if spec.get(key) is None else spec[key]
+        if not isinstance(entries, list) or not all(isinstance(entry, dict) for entry in entries):
+            return f"{key} must be a list of containers"
+    return "" if spec.get("containers") else "a pod needs a container"
 
 
 def miswritten(spec: Mapping[str, Any]) -> Iterator[str]:
-    """Sentences on what kubectl or the API server does not take of a pod, whatever the amounts are.
+    """Yield the reasons why kubectl or the API server rejects a pod, regardless of its quantities.
 
-    These are ``validateContainerCommon`` and ``ValidateContainerResourceName``, the same since 1.34, and unknown
-    fields, which kubectl has refused by default since 1.27.
+    Covers ``validateContainerCommon`` and ``ValidateContainerResourceName`` (unchanged since 1.34), and unknown fields,
+    which kubectl rejects by default since 1.27.
     """
-    yield from (f"next to `containers`: {problem}" for problem in _misplaced(spec))
-    known = set()
+    yield from (f"next to `containers`: {problem}" for problem in _check_fields(spec))
+    names = set()
     for key, kind in _LISTS.items():
         for number, entry in enumerate(spec.get(key) or (), 1):
             name = entry.get("name")
@@ -33,27 +46,26 @@ def miswritten(spec: Mapping[str, Any]) -> Iterator[str]:
                 yield f"{title} has no name"
             elif not isinstance(name, str):
                 yield f"{kind} {number}: its name must be text; write it in quotes"
-            elif name in known:
+            elif name in names:
                 yield f"two containers have the name `{name}`"
             # A placeholder such as ${APP} is filled in later.
             elif "$" not in name and not _LABEL.fullmatch(name):
                 yield f"{title}: a name is made of up to 63 of a-z, 0-9 and `-`, with no `-` at either end"
-            known.add(str(name))
-            yield from (f"{title}: {problem}" for problem in _misplaced(entry))
+            names.add(str(name))
+            yield from (f"{title}: {problem}" for problem in _check_fields(entry))
 
 
-def _misplaced(holder: Mapping[str, Any]) -> Iterator[str]:
-    """Amounts of a pod or a container that are not where they count."""
-    for field in holder:
+def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
+    for field in owner:
         if field in (*_FIELDS, *_RESOURCES):
             yield f"`{field}` belongs below `resources`"
         elif field != "resources" and get_close_matches(str(field), ["resources"], 1, 0.8):
             yield f"there is no field `{field}`, but `resources`"
-    resources = holder.get("resources")
+    resources = owner.get("resources")
     for field, value in resources.items() if isinstance(resources, dict) else ():
         if field not in _FIELDS:
             yield f"`resources` has no field `{field}`: amounts stand below `requests` or `limits`"
         for name in value if isinstance(value, dict) else ():
-            if "/" not in str(name) and name not in _RESOURCES and not str(name).startswith(HUGE_PAGES):
-                meant = str(name).lower()
-                yield f"there is no resource `{name}`" + (f", but `{meant}`" if meant in _RESOURCES else "")
+            if not is_resource_name(str(name)):
+                lowercase = str(name).lower()
+                yield f"there is no resource `{name}`" + (f", but `{lowercase}`" if lowercase in _RESOURCES else "")

@@ -1,1 +1,1 @@
-"""`lab scan`: which pods and templates get another class on 1.34-1.36 than on 1.37, without a node."""
+"""`lab scan`: find pods and templates whose QoS class on 1.34-1.36 differs from that on 1.37."""

@@ -1,4 +1,4 @@
-"""The answer to a scan: a sentence, an exit code, and what is affected by cause."""
+"""The result of a scan: its headline, exit code, and diagnoses grouped by cause."""
 
 from __future__ import annotations
 
@@ -12,17 +12,17 @@ from lab.core.texts import printable, shown_name
 from lab.manifest.read import Problem
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import behaviour_of
-from lab.scan.advice import RECREATE, ROLLED, RUNNER_UPGRADE
+from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_UPGRADE
 from lab.scan.diagnosis import EMPTY_BLOCK, RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.producers import RUNNER
 
 Line = tuple[str, str]
-"""A line for people with its style: affected, possible, fine, fix or plain."""
+"""A line of output and its style: affected, possible, fine, fix or plain."""
 
 
 @dataclass
 class Cause:
-    """Diagnoses that one change fixes: the pods of an owner in a cluster, one place in a file."""
+    """Diagnoses that one change fixes: the pods of one owner in a cluster, or one location in a file."""
 
     name: str
     diagnoses: list[Diagnosis] = field(default_factory=list)
@@ -38,21 +38,21 @@ class Cause:
 
     @property
     def title(self) -> str:
-        """Its name; for a GitLab Runner in a cluster that of its configuration, which is what can be changed."""
-        found = self.diagnoses if self.diagnoses[0].file == "cluster" else ()
-        titles = list(dict.fromkeys(title(each) for each in found if each.reason == RUNNER_CONFIG))
+        """The display name. For GitLab Runner in a cluster, it names the configuration to change."""
+        live = self.diagnoses if self.diagnoses[0].file == "cluster" else ()
+        titles = list(dict.fromkeys(title(entry) for entry in live if entry.reason == RUNNER_CONFIG))
         return f"{titles[0]}{f' and {len(titles) - 1} more' * (len(titles) > 1)}" if titles else self.name
 
     @property
     def should_be(self) -> str:
-        """The right class, where a pod spec tells it."""
+        """The correct class, if a pod spec determines it."""
         first = self.diagnoses[0]
         classes = sorted({diagnosis.right for diagnosis in self.diagnoses if diagnosis.right})
         return f"should be {' or '.join(classes)}" if classes and (first.affected or first.after_upgrade) else ""
 
     @property
     def fixes(self) -> tuple[str, ...]:
-        """The fixes that suit all: of a runner that must not be patched, else of a running pod, if there is one."""
+        """The shared fixes. A runner that must not be patched takes precedence, then a running pod."""
         for diagnosis in self.diagnoses:
             if diagnosis.reason == RUNNER_CONFIG and RUNNER_UPGRADE in diagnosis.fixes:
                 return diagnosis.fixes
@@ -63,18 +63,18 @@ class Cause:
         """Namespace and name for ``kubectl rollout restart``, where that is the fix."""
         first = self.diagnoses[0]
         kind, _, name = first.owners[-1].partition("/") if first.owners else ("", "", "")
-        if kind not in ROLLED or self.fixes != (RECREATE,):
+        if kind not in ROLLOUT_KINDS or self.fixes != (RECREATE,):
             return None
         return first.namespace or "default", f"{kind.lower()}/{name}"
 
     def texts(self, name: str) -> list[str]:
-        """Different texts of the diagnoses under ``effects``, ``no_help`` or ``note``, the most frequent first."""
+        """Return the distinct values of ``effects``, ``no_help`` or ``note``, most frequent first."""
         values = (getattr(diagnosis, name) for diagnosis in self.diagnoses)
         texts = Counter(text for value in values for text in ([value] if isinstance(value, str) else value) if text)
         return [text for text, _ in texts.most_common()]
 
     def as_json(self) -> JSON:
-        """Plain form: what the diagnoses have in common once, then the diagnoses."""
+        """Return the JSON representation."""
         return {
             "cause": self.name,
             "producer": str(self.diagnoses[0].producer or "") or None,
@@ -87,12 +87,10 @@ class Cause:
 
 @dataclass
 class Report:
-    """What a scan came to.
+    """The diagnoses, errors and counts of a scan.
 
-    ``files`` counts texts that were read, ``objects`` what they and a cluster hold, ``other_namespaces`` objects that
-    ``--namespace`` leaves out, ``pods`` live pods and ``specs`` other pod specs. ``minor`` is the version that runs, 36
-    for 1.36. ``flags`` lead kubectl to the cluster that was scanned, ``cured`` says that it has the policy of ``lab
-    cure``.
+    ``other_namespaces`` counts objects excluded by ``--namespace``, ``pods`` live pods, and ``specs`` other pod specs.
+    ``flags`` select the cluster for kubectl. ``cured`` means that it has the policy of ``lab cure``.
     """
 
     diagnoses: list[Diagnosis] = field(default_factory=list)
@@ -111,12 +109,12 @@ class Report:
 
     @property
     def hits(self) -> list[Diagnosis]:
-        """What is affected or possibly so."""
+        """The diagnoses that are affected or possibly affected."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.affected is not False]
 
     @property
     def later_hits(self) -> list[Diagnosis]:
-        """What an upgrade to 1.34 will affect."""
+        """The diagnoses that an upgrade to 1.34 will affect."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.after_upgrade]
 
     @property
@@ -126,7 +124,7 @@ class Report:
 
     @property
     def is_incomplete(self) -> bool:
-        """Whether something that could not be read may be affected."""
+        """Whether an unreadable input may be affected."""
         return any(not problem.harmless for problem in self.problems)
 
     @property
@@ -136,82 +134,78 @@ class Report:
 
     @property
     def exit_code(self) -> int:
-        """2 if something could not be read or nothing was, else 1 if something is affected or possibly so, else 0."""
+        """2 for unreadable or missing input, 1 if anything is or may be affected, otherwise 0."""
         if self.is_incomplete or self.found_nothing:
             return EXIT_USAGE
         return EXIT_FALSIFIED if self.hits else EXIT_OK
 
     def causes(self, diagnoses: Sequence[Diagnosis]) -> list[Cause]:
-        """Diagnoses by cause, the largest first."""
-        found: dict[tuple[str, ...], Cause] = {}
+        """Group diagnoses by cause, largest group first."""
+        groups: dict[tuple[str, ...], Cause] = {}
         for diagnosis in diagnoses:
-            name = _cause(diagnosis)
+            name = _name_cause(diagnosis)
             place = "" if diagnosis.file == "cluster" else f"{diagnosis.where} {diagnosis.path}"
-            found.setdefault((name, place, str(diagnosis.affected)), Cause(name)).diagnoses.append(diagnosis)
-        return sorted(found.values(), key=lambda cause: -len(cause.diagnoses))
+            groups.setdefault((name, place, str(diagnosis.affected)), Cause(name)).diagnoses.append(diagnosis)
+        return sorted(groups.values(), key=lambda cause: -len(cause.diagnoses))
 
     def headline(self) -> Line:
-        """The answer in a sentence."""
+        """Summarize the result in one sentence."""
         affected = [diagnosis for diagnosis in self.hits if diagnosis.affected]
         running = [diagnosis for diagnosis in affected if diagnosis.stored_wrong]
         if running:
             verb = "runs" if len(running) == 1 else "run"
-            part = f"{len(running)} of {count(self.pods, 'pod')} {verb} {_fate(running, len(running))}"
+            part = f"{len(running)} of {count(self.pods, 'pod')} {verb} {_describe(running, len(running))}"
             return f"AFFECTED: {part}.", "affected"
         if affected:
-            where = self._share_of(affected) or f"{count(len(affected), 'pod')} when replaced"
-            return f"AFFECTED: on Kubernetes 1.34 to 1.36 pods run {_fate(affected)} ({where}).", "affected"
+            where = self._format_share(affected) or f"{count(len(affected), 'pod')} when replaced"
+            return f"AFFECTED: on Kubernetes 1.34 to 1.36 pods run {_describe(affected)} ({where}).", "affected"
         if self.hits:
             return f"POSSIBLY AFFECTED: {count(len(self.hits), 'place')} to check.", "possible"
         if self.found_nothing:
-            return f"NOTHING READ: {self._why_nothing()}.", "affected"
+            return f"NOTHING READ: {self._explain_empty()}.", "affected"
         totals = (self.pods, "pod"), (self.specs, "pod spec"), (self.runners, "GitLab Runner configuration")
-        seen = [count(total, noun) for total, noun in totals if total]
+        counts = [count(total, noun) for total, noun in totals if total]
         place = count(self.objects, "object") if self.objects else count(self.files, "file")
-        text = f"{' and '.join(seen) or 'no pod spec'} in {place}"
+        text = f"{' and '.join(counts) or 'no pod spec'} in {place}"
         if self.is_incomplete:
             return f"INCOMPLETE: nothing affected in what could be read ({text}).", "possible"
         if later := self.later_hits:
             verb = "may run" if all(diagnosis.depends for diagnosis in later) else "run"
             return (
                 f"Not affected on Kubernetes 1.{self.minor}. After an upgrade to 1.34, 1.35 or 1.36 new pods {verb} "
-                f"{_fate(later)} ({self._share_of(later)}).", "possible",
+                f"{_describe(later)} ({self._format_share(later)}).", "possible",
             )  # fmt: skip
         if self.warnings:
-            return (
-                f"WARNING: a patch deletes the pod-level resources of jobs ({self._share_of(self.warnings)}).",
-                "possible",
-            )
+            share = self._format_share(self.warnings)
+            return f"WARNING: a patch deletes the pod-level resources of jobs ({share}).", "possible"
         if not self.objects:
             return f"Nothing to judge: no Kubernetes object in {place}.", "plain"
-        if not seen:
+        if not counts:
             return f"Nothing to judge: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
         return f"Not affected: {text}.", "fine"
 
     def cure(self) -> tuple[str, str] | None:
-        """What ``lab cure`` does for these pods without a change to them, and its command; None if it does nothing."""
-        blocks = (EMPTY_BLOCK, TEMPLATE, RUNNER_CONFIG)
-        if self.cured or self.minor not in (None, 34, 35, 36) or not any(each.reason in blocks for each in self.hits):
+        """Return a description and the command line of ``lab cure``, or None if it would not help."""
+        reasons = (EMPTY_BLOCK, TEMPLATE, RUNNER_CONFIG)
+        if self.cured or self.minor not in (None, 34, 35, 36) or not any(hit.reason in reasons for hit in self.hits):
             return None
         version = [] if self.live or self.minor is None else [f"--cluster-version=1.{self.minor}"]
         command = f"{shlex.join(['lab', 'cure', *self.flags, *version])} | {self.kubectl('apply', '-f', '-')}"
         if self.minor in (34, 35):
-            return f"Kubernetes 1.{self.minor} can warn of every new one:", command
+            return f"Kubernetes 1.{self.minor} can warn about each new affected pod:", command
         if self.live:
-            return "Or by a policy that removes the empty `resources` from every new pod of this cluster:", command
+            return "Or apply a policy that removes the empty `resources` from every new pod of this cluster:", command
+        policy = "this policy removes the line from every new pod"
         if self.minor is None:
-            return (
-                "Or leave the files alone: on 1.36 this policy removes the line from every new pod (on 1.34 and 1.35 "
-                "it only warns):", command,
-            )  # fmt: skip
-        return "Or leave the files alone: this policy removes the line from every new pod:", command
+            policy = f"on 1.36 {policy} (on 1.34 and 1.35 it only warns)"
+        return f"Or leave the files alone: {policy}:", command
 
-    def kubectl(self, *words: str) -> str:
-        """A command for the cluster that was scanned, ready to paste."""
-        return shlex.join(["kubectl", *self.flags, *words])
+    def kubectl(self, *args: str) -> str:
+        """Return a kubectl command line for the scanned cluster."""
+        return shlex.join(["kubectl", *self.flags, *args])
 
     def as_json(self) -> JSON:
-        """Plain form for ``-o json``. ``findings`` and ``possible`` are what the first release had."""
+        """Return the output of ``-o json``. ``findings`` and ``possible`` are legacy keys."""
         possible = sum(diagnosis.affected is None for diagnosis in self.diagnoses)
         return {
             "answer": self.headline()[0],
@@ -224,15 +218,14 @@ class Report:
             "possible": possible,
             "affected_after_upgrade": len(self.later_hits),
             "causes": [cause.as_json() for cause in self.causes(self.diagnoses)],
-            "findings": [self._flat(diagnosis) for diagnosis in self.diagnoses],
+            "findings": [self._flatten(diagnosis) for diagnosis in self.diagnoses],
             "problems": [
-                {"file": shown_name(each.file), "line": each.line, "text": printable(each.text)}
-                for each in self.problems
+                {"file": shown_name(problem.file), "line": problem.line, "text": printable(problem.text)}
+                for problem in self.problems
             ],
         }
 
-    def _flat(self, diagnosis: Diagnosis) -> JSON:
-        """A finding with all that belongs to it."""
+    def _flatten(self, diagnosis: Diagnosis) -> JSON:
         producer = diagnosis.producer
         today = None if self.minor is None else diagnosis.classes.get(behaviour_of(self.minor, {}).label)
         return diagnosis.as_json() | {
@@ -246,8 +239,8 @@ class Report:
             "does_not_help": list(diagnosis.no_help),
         }
 
-    def _share_of(self, diagnoses: Sequence[Diagnosis]) -> str:
-        """``1 of 3 pod specs, 1 of 1 GitLab Runner configuration``; empty for pods alone."""
+    def _format_share(self, diagnoses: Sequence[Diagnosis]) -> str:
+        """Format counts such as ``1 of 3 pod specs``; return an empty string if there are only live pods."""
         runners = sum(diagnosis.reason == RUNNER_CONFIG for diagnosis in diagnoses)
         templates = sum(diagnosis.reason == TEMPLATE for diagnosis in diagnoses)
         specs = sum(diagnosis.stored is None for diagnosis in diagnoses) - runners - templates
@@ -258,7 +251,7 @@ class Report:
         )
         return ", ".join(f"{number} of {count(total, noun)}" for number, total, noun in kinds if number)
 
-    def _why_nothing(self) -> str:
+    def _explain_empty(self) -> str:
         if self.problems:
             return "see the errors"
         if self.other_namespaces:
@@ -269,12 +262,12 @@ class Report:
 
 
 def count(number: int, noun: str) -> str:
-    """``1 pod`` or ``2 pods``."""
+    """Format a count, as in ``1 pod`` or ``2 pods``."""
     return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def title(diagnosis: Diagnosis) -> str:
-    """``Deployment web, namespace team``, as far as it is known."""
+    """Return a title such as ``Deployment web, namespace team``."""
     kind = str(diagnosis.producer) if diagnosis.reason == RUNNER_CONFIG else diagnosis.kind
     name = " ".join(part for part in (kind, diagnosis.name) if part) or diagnosis.reason
     if diagnosis.inside and diagnosis.file == "cluster":
@@ -282,19 +275,18 @@ def title(diagnosis: Diagnosis) -> str:
     return ", ".join([name, *([f"namespace {diagnosis.namespace}"] if diagnosis.namespace else [])])
 
 
-def _cause(diagnosis: Diagnosis) -> str:
-    """What is to be changed: a runner, or the topmost owner of a live pod; else the object itself."""
+def _name_cause(diagnosis: Diagnosis) -> str:
+    """Name the object to change: a runner, the top-level owner of a live pod, or the object itself."""
     if diagnosis.file != "cluster":
         return title(diagnosis)
-    if diagnosis.producer_name == RUNNER:
+    if diagnosis.producer and diagnosis.producer.name == RUNNER:
         return f"{diagnosis.producer}, namespace {diagnosis.namespace}"
     if diagnosis.owners:
         return f"{diagnosis.owners[-1].replace('/', ' ')}, namespace {diagnosis.namespace}"
     return title(diagnosis)
 
 
-def _fate(diagnoses: Sequence[Diagnosis], pods: int = 2) -> str:
-    """What becomes of these pods."""
+def _describe(diagnoses: Sequence[Diagnosis], pods: int = 2) -> str:
     if {diagnosis.wrong for diagnosis in diagnoses} == {BEST_EFFORT}:
         return f"as BestEffort although {'it requests' if pods == 1 else 'they request'} CPU or memory"
     return "with the wrong QoS class"

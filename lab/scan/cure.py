@@ -1,32 +1,32 @@
-"""Cures for the empty pod-level block that need no upgrade: an admission policy, and a patch of GitLab Runner."""
+"""Mitigations for an empty ``spec.resources``: an admission policy and a GitLab Runner patch."""
 
 from __future__ import annotations
 
 POLICY = "remove-empty-pod-resources"
 WARNING = "warn-of-empty-pod-resources"
 PATCH_FLAG = "FF_USE_ADVANCED_POD_SPEC_CONFIGURATION"
-"""Switch of GitLab Runner for patches of its job pods."""
+"""The GitLab Runner feature flag that enables pod_spec patches."""
 
 
-def for_cluster(minor: int, *, beta: bool = False) -> str:
-    """The policy for Kubernetes 1.``minor``, 34 to 36. ``beta``: its API server has policies that change pods."""
+def render_policy(minor: int, *, beta: bool = False) -> str:
+    """Return the policy for 1.34 to 1.36. ``beta`` means that MutatingAdmissionPolicy is enabled before 1.36."""
     if minor == 36 or beta:
         return _REMOVE.format(name=POLICY, api="v1beta1" if minor < 36 else "v1")
     return _WARN.format(name=WARNING, minor=minor)
 
 
-def for_runner() -> str:
-    """What belongs into the configuration of GitLab Runner."""
+def render_runner_patch() -> str:
+    """Return the lines to add to GitLab Runner's configuration."""
     return _RUNNER.format(flag=PATCH_FLAG)
 
 
 _REMOVE = """\
 # Removes an empty `resources: {{}}` next to `containers:` from every pod that is created, so that the pod gets the QoS
-# class of its containers. It leaves alone:
-#   - pods that exist: recreate them, but not before it is in force, some seconds after it was applied
-#     (`lab scan --live` names those that are left)
-#   - `resources` with values in it, and those of containers
-# If the policy itself fails, pods are created as they are. Kubernetes 1.37 does not need it.
+# class of its containers. It does not change:
+#   - existing pods: recreate them once the policy takes effect, a few seconds after you apply it
+#     (`lab scan --live` lists the remaining ones)
+#   - non-empty pod-level `resources`, and container `resources`
+# If the policy itself fails, pods are created unchanged. Kubernetes 1.37 does not need it.
 #
 # To remove it: kubectl delete mutatingadmissionpolicybinding,mutatingadmissionpolicy {name}
 apiVersion: admissionregistration.k8s.io/{api}
@@ -61,12 +61,12 @@ spec:
 """
 
 _WARN = """\
-# Warns of every new pod and workload with an empty `resources: {{}}` next to `containers:`, in kubectl and in the audit
-# log. It changes and refuses nothing.
+# Warns about each new pod and workload with an empty `resources: {{}}` next to `containers:`, in kubectl and the audit
+# log. It does not change or reject anything.
 #
-# A policy that removes the block needs an API server 1.36, or one of 1.{minor} that is started with
+# A policy that removes the block needs Kubernetes 1.36, or a 1.{minor} API server started with
 #   --feature-gates=MutatingAdmissionPolicy=true --runtime-config=admissionregistration.k8s.io/v1beta1=true
-# If yours is: `lab cure --beta`. For GitLab Runner on any version: `lab cure --for runner`.
+# In that case: `lab cure --beta`. For GitLab Runner on any version: `lab cure --for runner`.
 #
 # To remove it: kubectl delete validatingadmissionpolicybinding,validatingadmissionpolicy {name}
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,13 +1,10 @@
-"""What a pod has otherwise by a wrong class, part of the kubelet by part. Pure.
+"""The effects of a wrong QoS class: the differences between a pod on 1.34-1.36 and on 1.37.
 
-The places in Kubernetes that read the class, read at v1.34.4, v1.35.4, v1.36.3 and v1.37.2: cgroup parent and limits
-(``pkg/kubelet/cm/pod_container_manager_linux.go``, ``helpers_linux.go``), OOM score (``pkg/kubelet/qos/policy.go``),
-admission under pressure (``pkg/kubelet/eviction/eviction_manager.go``), preemption (``pkg/kubelet/preemption``), static
-CPU and memory managers (``pkg/kubelet/cm/cpumanager``, ``memorymanager``), swap (``pkg/kubelet/kuberuntime``) and quota
-(``pkg/quota/v1/evaluator/core/pods.go``). The eviction ranking does not read it.
-
-Both sides are computed, the wrong class with what 1.34-1.36 make of the block and the right one with what 1.37 makes of
-it, and only what differs is reported.
+In v1.34.4, v1.35.4, v1.36.3 and v1.37.2, the class is used under ``pkg/kubelet`` for the cgroup parent and limits
+(``cm/pod_container_manager_linux.go``, ``cm/helpers_linux.go``), the OOM score (``qos/policy.go``), admission under
+pressure (``eviction/eviction_manager.go``), ``preemption``, the static policies (``cm/cpumanager``,
+``cm/memorymanager``) and swap (``kuberuntime``), and for quota (``pkg/quota/v1/evaluator/core/pods.go``). The eviction
+ranking does not use it.
 """
 
 from __future__ import annotations
@@ -34,11 +31,8 @@ _ZERO = Fraction(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Standing:
-    """What else than resources and class decides how a kubelet treats a pod.
-
-    ``preempted_by`` names whom the pod makes room for, empty for none.
-    """
+class Priority:
+    """A pod's priority and tolerations. ``preempted_by`` describes the pods that can preempt it, if any."""
 
     critical: bool
     node_critical: bool
@@ -46,57 +40,52 @@ class Standing:
     tolerates_pressure: bool
 
 
-def effects(
+def list_effects(
     spec: Mapping[str, Any],
     wrong: str,
     right: str,
     limit_ranges: Sequence[Mapping[str, Any]] = (),
     *,
-    standing: Standing | None = None,
+    priority: Priority | None = None,
 ) -> tuple[str, ...]:
-    """What a pod of class ``wrong`` has otherwise than the same pod of class ``right``, a text per reader of it.
-
-    ``standing`` is that of ``spec`` alone when it is not given. Nothing is said of a ``wrong`` that is no class, as a
-    posted status may have one. ParseError for amounts that are none.
-    """
+    """Describe the effects of class ``wrong`` instead of ``right``; none if a posted ``wrong`` is not a QoS class."""
     if wrong not in _SLICES:
         return ()
-    standing = standing_of(spec) if standing is None else standing
+    priority = read_priority(spec) if priority is None else priority
     before = apply_defaults(spec, Behaviour.EMPTY_BLOCK_SHADOWS.defaults, limit_ranges)
     after = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
     overhead = amounts(spec, "overhead")
-    has, should = pod_numbers(before, wrong, overhead, 36), pod_numbers(after, right, overhead, 37)
-    found = [*_cgroup(has, should, wrong, right, after)]
-    if not standing.node_critical:
-        found.append(f"OOM score: oom_score_adj {_oom_score(before, wrong)} instead of {_oom_score(after, right)}")
+    actual, correct = pod_numbers(before, wrong, overhead, 36), pod_numbers(after, right, overhead, 37)
+    effects = [*_diff(actual, correct, wrong, right, after)]
+    if not priority.node_critical:
+        effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
     if wrong == BEST_EFFORT:
-        found.append("quota: a ResourceQuota of scope BestEffort counts it, or refuses it")
+        effects.append("quota: a ResourceQuota of scope BestEffort counts it, or refuses it")
     elif right == BEST_EFFORT:
-        found.append("quota: a ResourceQuota of scope BestEffort does not count it")
-    found += _treatment(wrong, right, standing)
+        effects.append("quota: a ResourceQuota of scope BestEffort does not count it")
+    effects += _describe_admission(wrong, right, priority)
     if right == GUARANTEED and after.filled_block is None:
-        # With pod-level values the static managers pass over a pod in every class (allocateForAdd, policy_static.go).
-        found.append(
+        # The static managers skip pods with pod-level values in any class (allocateForAdd, policy_static.go).
+        effects.append(
             "CPU manager: no exclusive CPUs and no pinned memory under the static policies"
-            if asks_for_whole_cpus(after)
+            if _has_whole_cpus(after)
             else "memory manager: no pinned memory under the static policy"
         )
-    if right == BURSTABLE and not standing.critical and any(map(_may_swap, after.every_container)):
-        found.append("swap: none under LimitedSwap")
+    if right == BURSTABLE and not priority.critical and any(map(_may_swap, after.every_container)):
+        effects.append("swap: none under LimitedSwap")
     # ValidatePodResize of 1.37 compares the stored class with the one it computes.
-    found.append(
+    effects.append(
         'resize: after an upgrade to 1.37 a pod from before cannot be resized in place ("Pod QOS Class may not '
         'change"), so the Vertical Pod Autoscaler evicts it'
     )
-    return tuple(found)
+    return tuple(effects)
 
 
-def standing_of(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool = False) -> Standing:
-    """Standing of a pod: ``mirror`` for that of a static pod, ``daemon`` for one of a DaemonSet.
+def read_priority(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool = False) -> Priority:
+    """Return a pod's priority and tolerations after admission. ``mirror`` marks a static pod.
 
-    ``IsCriticalPod``, ``IsNodeCriticalPod`` and ``Preemptable``, ``pkg/kubelet/types/pod_update.go``. Without a
-    priority in the spec that of its priorityClassName counts, as the admission plugin Priority will set it. The
-    DaemonSet controller adds the toleration (``AddOrUpdateDaemonPodTolerations``, ``pkg/controller/daemon/util``).
+    See ``IsCriticalPod``, ``IsNodeCriticalPod`` and ``Preemptable`` in ``pkg/kubelet/types/pod_update.go``. For a
+    ``daemon``, the DaemonSet controller adds the toleration (``AddOrUpdateDaemonPodTolerations``).
     """
     name, priority = spec.get("priorityClassName"), spec.get("priority")
     if not isinstance(priority, int) or isinstance(priority, bool):
@@ -107,7 +96,7 @@ def standing_of(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool =
     else:
         preempted_by = f"a {NODE_CRITICAL} pod" if priority is not None and priority < NODE_CRITICAL_PRIORITY else ""
     tolerations = spec.get("tolerations")
-    return Standing(
+    return Priority(
         critical=critical,
         node_critical=critical and name == NODE_CRITICAL,
         preempted_by=preempted_by,
@@ -115,68 +104,63 @@ def standing_of(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool =
     )
 
 
-def asks_for_whole_cpus(pod: PodResources) -> bool:
-    """Whether a container requests whole CPUs, one at least: the static policy looks at each container, not at sums.
-
-    ``guaranteedCPUs``, ``pkg/kubelet/cm/cpumanager/policy_static.go``.
-    """
-    asked = (own.requests.get("cpu", _ZERO) for own in pod.every_container)
-    return any(amount >= 1 and amount.denominator == 1 for amount in asked)
+def _has_whole_cpus(pod: PodResources) -> bool:
+    """Return whether any one container requests whole CPUs (``guaranteedCPUs``, ``cpumanager/policy_static.go``)."""
+    requests = (container.requests.get("cpu", _ZERO) for container in pod.every_container)
+    return any(cpus >= 1 and cpus.denominator == 1 for cpus in requests)
 
 
-def _cgroup(has: CgroupNumbers, should: CgroupNumbers, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
-    """What differs in the pod's cgroup and in its place."""
-    if has.weight != should.weight:
+def _diff(actual: CgroupNumbers, correct: CgroupNumbers, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
+    if actual.weight != correct.weight:
         share = ", and its share of the weight of the Burstable slice" if right == BURSTABLE else ""
-        yield f"weight: cpu.weight {has.weight} instead of {should.weight}{share}"
+        yield f"weight: cpu.weight {actual.weight} instead of {correct.weight}{share}"
     yield f"slice: {_SLICES[wrong]} instead of {_SLICES[right].rstrip(',')}"
     missing, other = [], []
-    for file, is_set, wanted in (
-        ("cpu.max", has.cpu_max, should.cpu_max),
-        ("memory.max", has.memory_max, should.memory_max),
+    for file, value, expected in (
+        ("cpu.max", actual.cpu_max, correct.cpu_max),
+        ("memory.max", actual.memory_max, correct.memory_max),
     ):
-        if is_set == wanted:
+        if value == expected:
             continue
-        if is_set.startswith("max"):
+        if value.startswith("max"):
             missing.append(file)
         else:
-            other.append(f"{file} {is_set} instead of {'none' if wanted.startswith('max') else wanted}")
+            other.append(f"{file} {value} instead of {'none' if expected.startswith('max') else expected}")
     parts = [f"no {' and '.join(missing)} for the pod as a whole"] if missing else []
     if parts or other:
-        exclusive = "cpu.max" in missing and right == GUARANTEED and asks_for_whole_cpus(pod)
+        exclusive = "cpu.max" in missing and right == GUARANTEED and _has_whole_cpus(pod)
         lifted = exclusive and pod.filled_block is None
         note = " (exclusive CPUs of the static policy go without cpu.max too)" if lifted else ""
         yield f"limits at pod level: {', '.join([*parts, *other])}{note}"
 
 
-def _treatment(wrong: str, right: str, standing: Standing) -> Iterator[str]:
-    """What admission under pressure and preemption do with it."""
-    if wrong == BEST_EFFORT and not (standing.critical or standing.tolerates_pressure):
+def _describe_admission(wrong: str, right: str, priority: Priority) -> Iterator[str]:
+    if wrong == BEST_EFFORT and not (priority.critical or priority.tolerates_pressure):
         yield "memory pressure: the kubelet of a node under memory pressure rejects it as a new pod"
-    if wrong == BEST_EFFORT and standing.preempted_by:
-        yield f"preemption: among the first to make room for {standing.preempted_by}"
-    elif (wrong, right) == (BURSTABLE, GUARANTEED) and standing.preempted_by:
-        yield f"preemption: makes room for {standing.preempted_by} before Guaranteed pods do"
+    if wrong == BEST_EFFORT and priority.preempted_by:
+        yield f"preemption: among the first to make room for {priority.preempted_by}"
+    elif (wrong, right) == (BURSTABLE, GUARANTEED) and priority.preempted_by:
+        yield f"preemption: makes room for {priority.preempted_by} before Guaranteed pods do"
 
 
-def _oom_score(pod: PodResources, qos: str) -> str:
-    """``GetContainerOOMScoreAdjust`` of a pod that is not node-critical, over containers and sizes of node."""
+def _format_oom(pod: PodResources, qos: str) -> str:
+    """Return the range of ``GetContainerOOMScoreAdjust`` for a pod that is not node-critical."""
     if qos != BURSTABLE:
         return {BEST_EFFORT: "1000", GUARANTEED: "-997"}[qos]
     parts: tuple[Requirements, ...] = pod.every_container if pod.block is None else (*pod.every_container, pod.block)
-    if all(own.requests.get("memory", _ZERO) == 0 for own in parts):
+    if all(part.requests.get("memory", _ZERO) == 0 for part in parts):
         return "999"
     return "3 to 999 (lower the more memory is requested)"
 
 
-def _may_swap(own: Requirements) -> bool:
-    """``GetContainerSwapBehavior`` for a container of a Burstable pod: a memory request, and another limit or none."""
-    request = own.requests.get("memory", _ZERO)
-    return request != 0 and request != own.limits.get("memory", _ZERO)
+def _may_swap(container: Requirements) -> bool:
+    """Apply ``GetContainerSwapBehavior`` to a container of a Burstable pod."""
+    request = container.requests.get("memory", _ZERO)
+    return request != 0 and request != container.limits.get("memory", _ZERO)
 
 
 def _tolerates(toleration: Any) -> bool:
-    """``ToleratesTaint`` for the taint of memory pressure, which has no value and the effect NoSchedule."""
+    """Apply ``ToleratesTaint`` to the memory pressure taint, which has no value and the effect NoSchedule."""
     if not isinstance(toleration, Mapping):
         return False
     operator = toleration.get("operator") or "Equal"

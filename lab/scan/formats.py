@@ -1,4 +1,4 @@
-"""The answer for programs and pages: Markdown, SARIF and GitLab's code quality report; and queries for Prometheus."""
+"""Output formats of a scan: Markdown, SARIF, GitLab Code Quality, and Prometheus queries."""
 
 from __future__ import annotations
 
@@ -11,81 +11,74 @@ from urllib.parse import quote
 
 from lab.core.model import JSON
 from lab.core.texts import printable, shown_name
-from lab.scan.advice import nearest
+from lab.scan.advice import select_primary
 from lab.scan.answer import Report, title
 from lab.scan.diagnosis import Diagnosis
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
 
-def markdown(report: Report) -> str:
-    """A table to paste into an issue."""
-    rows = [f"**{_escaped(report.headline()[0])}**"]
+def render_markdown(report: Report) -> str:
+    """Render the report as a Markdown table."""
+    rows = [f"**{_escape(report.headline()[0])}**"]
     listed = [*report.hits, *report.later_hits]
     if listed:
         rows += ["", "| where | what | has, or gets on 1.34-1.36 | should be | fix |", "|:--|:--|:--|:--|:--|"]
     for cause in report.causes(listed):
         first = cause.diagnoses[0]
-        fix = _fix(cause.fixes)
+        fix = _join_fixes(cause.fixes)
         if cause.restarts:
             namespace, name = cause.restarts
             fix = f"`{report.kubectl('rollout', 'restart', '-n', namespace, name)}`"
-        has = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
-        cells = [*map(_escaped, (cause.place, cause.title, has, first.right or "")), _outside_code(fix)]
+        actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
+        cells = [*map(_escape, (cause.place, cause.title, actual, first.right or "")), _escape_prose(fix)]
         rows.append(f"| {' | '.join(cells)} |")
     for diagnosis in report.warnings:
-        rows += ["", _escaped(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
+        rows += ["", _escape(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
     if cure := report.cure():
         rows += ["", cure[0], "", f"    {cure[1]}"]
-    rows += [f"\nCould not be read: {_escaped(printable(str(problem)))}" for problem in report.problems]
+    rows += [f"\nCould not be read: {_escape(printable(str(problem)))}" for problem in report.problems]
     return "\n".join(rows)
 
 
-def sarif(report: Report, version: str) -> JSON:
-    """A SARIF 2.1.0 log for code-scanning pages. ``version`` is the lab's."""
+def render_sarif(report: Report, version: str) -> JSON:
+    """Render the report as a SARIF 2.1.0 log. ``version`` is the lab's version."""
     results = [
         {
-            "ruleId": _rule(diagnosis),
+            "ruleId": _make_rule_id(diagnosis),
             "level": "error" if diagnosis.affected else "warning",
-            "message": {"text": _message(diagnosis)},
-            "locations": [_location(diagnosis)],
+            "message": {"text": _format_message(diagnosis)},
+            "locations": [_locate_finding(diagnosis)],
             "partialFingerprints": {"podSpec/v1": fingerprint},
         }
-        for diagnosis, fingerprint in _with_fingerprints(_select_findings(report))
+        for diagnosis, fingerprint in _add_fingerprints(_select_findings(report))
     ]
     notes = [
-        {
-            "level": "error",
-            "message": {"text": printable(problem.text)},
-            "locations": [_physical(problem.file, problem.line)],
-        }
-        for problem in report.problems
+        {"level": "error", "message": {"text": printable(error.text)}, "locations": [_locate(error.file, error.line)]}
+        for error in report.problems
     ]
-    rules = {_rule(diagnosis): diagnosis.reason for diagnosis in _select_findings(report)}
+    rules = {_make_rule_id(diagnosis): diagnosis.reason for diagnosis in _select_findings(report)}
     driver = {
         "name": "node lab scan",
         "version": version,
         "rules": [{"id": rule, "shortDescription": {"text": text}} for rule, text in rules.items()],
     }
     invocation = {"executionSuccessful": not notes, "toolExecutionNotifications": notes}
-    return {
-        "$schema": _SCHEMA,
-        "version": "2.1.0",
-        "runs": [{"tool": {"driver": driver}, "invocations": [invocation], "results": results}],
-    }
+    run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
+    return {"$schema": _SCHEMA, "version": "2.1.0", "runs": [run]}
 
 
-def codequality(report: Report) -> list[JSON]:
-    """GitLab's code quality report, which merge requests show."""
+def render_codequality(report: Report) -> list[JSON]:
+    """Render the report in GitLab's Code Quality format."""
     return [
         {
-            "description": _message(diagnosis),
-            "check_name": _rule(diagnosis),
+            "description": _format_message(diagnosis),
+            "check_name": _make_rule_id(diagnosis),
             "fingerprint": fingerprint,
             "severity": "major" if diagnosis.affected else "minor",
-            "location": {"path": _path(diagnosis.file), "lines": {"begin": diagnosis.line or 1}},
+            "location": {"path": _relativize(diagnosis.file), "lines": {"begin": diagnosis.line or 1}},
         }
-        for diagnosis, fingerprint in _with_fingerprints(_select_findings(report))
+        for diagnosis, fingerprint in _add_fingerprints(_select_findings(report))
     ]
 
 
@@ -93,62 +86,61 @@ def _select_findings(report: Report) -> list[Diagnosis]:
     return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
 
 
-def _escaped(text: str) -> str:
-    """Text that Markdown shows as it is, also in a table."""
+def _escape(text: str) -> str:
     return re.sub(r"([\\`*_\[\]<>|~&$])", r"\\\1", text)
 
 
-def _outside_code(text: str) -> str:
-    """Our own sentence with `code` in it: code needs no escapes but for what ends a cell."""
+def _escape_prose(text: str) -> str:
+    """Escape Markdown, but only the cell separator inside code spans."""
     parts = enumerate(text.split("`"))
-    return "`".join(part.replace("|", "\\|") if index % 2 else _escaped(part) for index, part in parts)
+    return "`".join(part.replace("|", "\\|") if index % 2 else _escape(part) for index, part in parts)
 
 
-def _fix(fixes: tuple[str, ...]) -> str:
-    """The nearest fix in one line: settings to paste are for people at a terminal."""
-    return "; ".join(fix for fix in nearest(fixes) if "\n" not in fix)
+def _join_fixes(fixes: tuple[str, ...]) -> str:
+    """Join the primary fixes into one line, omitting multi-line snippets."""
+    return "; ".join(fix for fix in select_primary(fixes) if "\n" not in fix)
 
 
-def _rule(diagnosis: Diagnosis) -> str:
+def _make_rule_id(diagnosis: Diagnosis) -> str:
     return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
 
 
-def _message(diagnosis: Diagnosis) -> str:
+def _format_message(diagnosis: Diagnosis) -> str:
     if diagnosis.warning:
         return f"{title(diagnosis)}: {diagnosis.warning}"
     becomes = (
         f"{diagnosis.wrong} on Kubernetes 1.34-1.36 instead of {diagnosis.right}" if diagnosis.right else diagnosis.note
     )
-    return f"{title(diagnosis)}: {becomes or diagnosis.reason}. Fix: {_fix(diagnosis.fixes)}."
+    return f"{title(diagnosis)}: {becomes or diagnosis.reason}. Fix: {_join_fixes(diagnosis.fixes)}."
 
 
-def _with_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosis, str]]:
-    """Each with a fingerprint of its own, which stays the same for the same object when lines move."""
-    seen: Counter[str] = Counter()
+def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosis, str]]:
+    """Pair each diagnosis with a unique fingerprint that does not depend on line numbers."""
+    counts: Counter[str] = Counter()
     for diagnosis in diagnoses:
-        key = "|".join([_path(diagnosis.file), title(diagnosis), diagnosis.path, diagnosis.reason])
-        seen[key] += 1
-        # Objects without a name of their own are told apart by their order.
-        text = key if seen[key] == 1 else f"{key}|{seen[key]}"
+        key = "|".join([_relativize(diagnosis.file), title(diagnosis), diagnosis.path, diagnosis.reason])
+        counts[key] += 1
+        # Objects without a unique name are distinguished by their order.
+        text = key if counts[key] == 1 else f"{key}|{counts[key]}"
         yield diagnosis, hashlib.sha256(text.encode()).hexdigest()
 
 
-def _path(file: str) -> str:
-    """Relative to the working directory where it is inside: such pages know files by their path in the repository."""
+def _relativize(file: str) -> str:
+    """Make a path under the working directory relative, as code scanning expects repository paths."""
     file = shown_name(file)
     path = os.path.relpath(file)
     return file if path.startswith("..") else path
 
 
-def _location(diagnosis: Diagnosis) -> JSON:
+def _locate_finding(diagnosis: Diagnosis) -> JSON:
     if diagnosis.file == "cluster":
         return {"logicalLocations": [{"fullyQualifiedName": title(diagnosis), "kind": "resource"}]}
-    return _physical(diagnosis.file, diagnosis.line)
+    return _locate(diagnosis.file, diagnosis.line)
 
 
-def _physical(file: str, line: int | None) -> JSON:
+def _locate(file: str, line: int | None) -> JSON:
     region = {"region": {"startLine": line}} if line else {}
-    return {"physicalLocation": {"artifactLocation": {"uri": quote(_path(file))}, **region}}
+    return {"physicalLocation": {"artifactLocation": {"uri": quote(_relativize(file))}, **region}}
 
 
 PROMQL = """\
@@ -164,6 +156,6 @@ and on (namespace, pod, uid)
   and on (namespace, pod, uid)
     (kube_pod_status_phase{phase=~"Pending|Running"} == 1)
 
-# API servers from 1.37 on with the fix switched off. Needs their /metrics.
+# API servers from 1.37 on with the fix disabled. Needs their /metrics.
 kubernetes_feature_enabled{name="PodLevelResourcesFixKubeletQOSClass"} == 0
 """

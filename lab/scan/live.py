@@ -1,22 +1,22 @@
-"""Objects of a live cluster, read page by page through kubectl: it knows how to log in wherever its user can."""
+"""List the objects of a live cluster through kubectl, which handles authentication."""
 
 from __future__ import annotations
 
 import json
 import shutil
 import subprocess
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
 from lab.core.model import UsageError
-from lab.manifest.podspecs import mapping_in
 from lab.manifest.read import Item, Problem
+from lab.manifest.workloads import get_mapping, get_namespace
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import owner_of
+from lab.scan.diagnosis import get_controller
 
 PAGE = 500
-# Owners come before what they own.
+# Owners come before their dependents.
 RESOURCES = (
     ("apis/apps/v1", "deployments", "Deployment"),
     ("apis/apps/v1", "statefulsets", "StatefulSet"),
@@ -30,71 +30,70 @@ RESOURCES = (
 )
 
 
-class Refused(Exception):
-    """What kubectl says when it gets no answer, or no good one."""
+class KubectlError(Exception):
+    """A kubectl request failed."""
 
 
 class ClusterReader:
-    """The cluster that ``flags`` of kubectl lead to (--context, --kubeconfig); nothing in it is changed."""
+    """Read-only access to a cluster."""
 
-    def __init__(self, flags: Sequence[str], namespace: str | None) -> None:
+    def __init__(self, context: str | None, kubeconfig: str | None, namespace: str | None = None) -> None:
         if shutil.which("kubectl") is None:
             raise UsageError("--live reads the cluster through kubectl, which is not on PATH")
-        self.flags = flags
+        self.flags = [f"--{key}={value}" for key, value in (("context", context), ("kubeconfig", kubeconfig)) if value]
         self._namespace = namespace
         self._owners: dict[str, tuple[str, str | None]] = {}
 
-    def version(self) -> str:
-        """Version of the API server, such as ``v1.36.3``; Refused if the cluster cannot be read."""
+    def get_version(self) -> str:
+        """Return the API server's version, such as ``v1.36.3``, or raise KubectlError."""
         return str(self._get("version").get("gitVersion"))
 
     def has_policy(self, minor: int) -> bool:
-        """Whether the policy of ``lab cure`` is in a cluster 1.``minor``; False also if that may not be read."""
+        """Return whether the policy of ``lab cure`` is installed; False if access is denied."""
         version = "v1" if minor >= 36 else "v1beta1"
         path = f"apis/admissionregistration.k8s.io/{version}/mutatingadmissionpolicybindings/{POLICY}"
-        with suppress(Refused):
+        with suppress(KubectlError):
             return bool(self._get(path).get("metadata"))
         return False
 
-    def limit_ranges(self) -> dict[str, list[Mapping[str, Any]]]:
-        """LimitRanges by namespace; Refused if they may not be listed."""
-        found: dict[str, list[Mapping[str, Any]]] = {}
+    def list_limit_ranges(self) -> dict[str, list[Mapping[str, Any]]]:
+        """Return the LimitRanges by namespace, or raise KubectlError."""
+        ranges: dict[str, list[Mapping[str, Any]]] = {}
         for value in self._list("api/v1", "limitranges"):
-            found.setdefault(str(mapping_in(value, "metadata").get("namespace")), []).append(value)
-        return found
+            ranges.setdefault(str(get_namespace(value)), []).append({**value, "kind": "LimitRange"})
+        return ranges
 
-    def items(self) -> Iterator[Item | Problem]:
-        """Every workload, every ConfigMap and every pod that has not finished; a Problem for what may not be listed.
+    def list_items(self) -> Iterator[Item | Problem]:
+        """Yield workloads, ConfigMaps and unfinished pods, and a Problem for each resource that cannot be listed.
 
-        A workload is left out if its controller was listed, whose template is the same. Custom resources are not
-        listed, so what they control is given.
+        A workload is skipped if its controller, which has the same template, was listed.
         """
         for api, resource, kind in RESOURCES:
             try:
                 for value in self._list(api, resource):
-                    owner, metadata = owner_of(value), mapping_in(value, "metadata")
-                    above = None if owner is None else str(owner.get("uid"))
+                    owner, metadata = get_controller(value), get_mapping(value, "metadata")
+                    owner_uid = None if owner is None else str(owner.get("uid"))
                     if kind != "Pod":
-                        self._owners[str(metadata.get("uid"))] = (f"{kind}/{metadata.get('name')}", above)
-                        if above in self._owners:
+                        self._owners[str(metadata.get("uid"))] = (f"{kind}/{metadata.get('name')}", owner_uid)
+                        if owner_uid in self._owners:
                             continue
-                    elif mapping_in(value, "status").get("phase") in ("Succeeded", "Failed"):
+                    elif get_mapping(value, "status").get("phase") in ("Succeeded", "Failed"):
                         continue
                     value = {"apiVersion": api.partition("/")[2], "kind": kind, **value}
                     yield Item(value=value, file="cluster", kind=kind)
-            except Refused as error:
+            except KubectlError as error:
                 yield Problem("cluster", None, str(error))
 
-    def owners(self, value: Mapping[str, Any]) -> tuple[str, ...]:
-        """Owner chain of an object, nearest first, as far as what was listed shows."""
-        owner = owner_of(value)
+    def get_owners(self, value: Mapping[str, Any]) -> tuple[str, ...]:
+        """Return an object's owner chain among the listed objects, nearest first."""
+        owner = get_controller(value)
         if owner is None:
             return ()
         chain = [f"{owner.get('kind')}/{owner.get('name')}"]
-        known = self._owners.get(str(owner.get("uid")))
-        while known is not None and known[1] is not None:
-            known = self._owners.get(known[1])
-            chain += [known[0]] if known else []
+        entry = self._owners.get(str(owner.get("uid")))
+        while entry is not None and entry[1] is not None:
+            entry = self._owners.get(entry[1])
+            chain += [entry[0]] if entry else []
         return tuple(chain)
 
     def _list(self, api: str, resource: str) -> Iterator[dict[str, Any]]:
@@ -103,15 +102,15 @@ class ClusterReader:
         while True:
             page = self._get(f"{api}/{where}?limit={PAGE}{token}")
             yield from page.get("items") or []
-            more = mapping_in(page, "metadata").get("continue")
+            more = get_mapping(page, "metadata").get("continue")
             if not more:
                 return
             token = f"&continue={more}"
 
     def _get(self, path: str) -> dict[str, Any]:
         command = ["kubectl", *self.flags, "--request-timeout=60s", "get", "--raw", f"/{path}"]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
-        if done.returncode != 0:
-            raise Refused(done.stderr.decode(errors="replace").strip().rpartition("\n")[2])
-        found: dict[str, Any] = json.loads(done.stdout)
-        return found
+        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        if result.returncode != 0:
+            raise KubectlError(result.stderr.decode(errors="replace").strip().rpartition("\n")[2])
+        response: dict[str, Any] = json.loads(result.stdout)
+        return response

@@ -1,28 +1,26 @@
-"""Who makes a pod, as far as its labels, annotations and images show."""
+"""Identify the tool that creates a pod from its labels, annotations and images."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from lab.core.texts import printable
-from lab.manifest.podspecs import PodSpec, mapping_in
-from lab.scan.runner_version import versions_in_pod
+from lab.manifest.workloads import Workload, get_mapping
+from lab.scan.runner_version import find_pod_versions
 
 RUNNER_FIRST = (18, 10, 0)
 RUNNER_FIXED = (19, 5, 0)
-"""GitLab Runner's Kubernetes executor sends an empty block from the first to below the second of these versions."""
+"""The Kubernetes executor sends an empty ``spec.resources`` if RUNNER_FIRST <= version < RUNNER_FIXED."""
 
 POD_KEYS = ("pod_cpu_request", "pod_memory_request", "pod_cpu_limit", "pod_memory_limit")
-"""Settings of the executor that fill the block."""
+"""The executor settings that fill ``spec.resources``."""
 
 RUNNER = "GitLab Runner"
 
 _GITLAB = ("job.runner.gitlab.com/pod", "job.runner.gitlab.com/id", "job.runner.gitlab.com/url")
 
-# Label or annotation, who sets it, and where the pod's form is decided. The first that is there counts.
-_MARKS: tuple[tuple[str, str, str], ...] = (
+# A label or annotation, the tool that sets it, and where its pods are defined. The first match wins.
+_LABELS: tuple[tuple[str, str, str], ...] = (
     ("workflows.argoproj.io/workflow", "Argo Workflows", "the workflow's podSpecPatch"),
     ("tekton.dev/taskRun", "Tekton", "the TaskRun's podTemplate"),
     ("actions.github.com/scale-set-name", "GitHub Actions Runner Controller", "the scale set's pod template"),
@@ -42,7 +40,7 @@ _MARKS: tuple[tuple[str, str, str], ...] = (
 
 @dataclass(frozen=True, slots=True)
 class Producer:
-    """Who makes a pod. ``detail`` is a name or version, ``where`` the place to change it; both may be empty."""
+    """A tool that creates pods. ``detail`` is a name or version, ``where`` the place to change the pod."""
 
     name: str
     detail: str = ""
@@ -52,22 +50,21 @@ class Producer:
         return f"{self.name} {self.detail}".strip()
 
 
-def producer_of(value: Mapping[str, Any], site: PodSpec, source: str | None) -> Producer | None:
-    """Producer of a pod spec; None when nothing tells it. ``source`` is the template that Helm names in its output.
-
-    Marks of the whole ``value`` count, of the object inside it that the spec belongs to, and of the pod's template.
-    """
-    marks: dict[str, str] = {}
-    for metadata in (mapping_in(value, "metadata"), mapping_in(site.holder, "metadata"), site.metadata):
+def identify_producer(workload: Workload) -> Producer | None:
+    """Identify the producer from the metadata of the top-level object, the owner and the template."""
+    source = workload.item.source
+    labels: dict[str, str] = {}
+    for obj in (workload.item.value, workload.owner, {"metadata": workload.metadata}):
+        metadata = get_mapping(obj, "metadata")
         for key in ("annotations", "labels"):
-            marks |= {str(name): printable(str(text)) for name, text in mapping_in(metadata, key).items()}
-    if any(name in marks for name in _GITLAB):
+            labels |= {str(name): printable(str(text)) for name, text in get_mapping(metadata, key).items()}
+    if any(name in labels for name in _GITLAB):
         # The helper image carries the runner's own version.
-        return Producer(RUNNER, next(versions_in_pod(site.spec), ""))
-    for mark, name, where in _MARKS:
-        if mark in marks and not (name == "Helm" and source):
-            return Producer(name, marks[mark], where)
+        return Producer(RUNNER, next(find_pod_versions(workload.spec), ""))
+    for label, name, where in _LABELS:
+        if label in labels and not (name == "Helm" and source):
+            return Producer(name, labels[label], where)
     if source is not None:
         return Producer("Helm", printable(source), "the chart's template or its values")
-    managed = marks.get("app.kubernetes.io/managed-by")
+    managed = labels.get("app.kubernetes.io/managed-by")
     return Producer(managed, "", f"what {managed} makes it from") if managed else None

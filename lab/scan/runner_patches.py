@@ -1,4 +1,4 @@
-"""What the ``pod_spec`` patches of a GitLab Runner do to pod-level resources, and whether one may delete them."""
+"""The effect of GitLab Runner's ``pod_spec`` patches on pod-level resources."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from lab.core.texts import printable
-from lab.manifest.podspecs import mapping_in
+from lab.manifest.workloads import get_mapping
 from lab.scan.cure import PATCH_FLAG
 from lab.scan.producers import POD_KEYS
 
@@ -20,7 +20,7 @@ _TRUE = ("1", "t", "T", "true", "True", "TRUE")
 
 
 class Effect(enum.Enum):
-    """What a patch does to ``spec.resources``."""
+    """The effect of a patch on ``spec.resources``."""
 
     NONE = enum.auto()
     DELETES = enum.auto()
@@ -54,7 +54,7 @@ class Patches:
 
     @property
     def warning(self) -> str:
-        """Which values an active patch deletes; empty if none."""
+        """A warning if an active patch deletes pod-level values, otherwise empty."""
         deleted, _ = self._split_at_deletion()
         if not (self.enabled and deleted and (sources := self._list_sources(deleted))):
             return ""
@@ -91,7 +91,7 @@ class Patches:
 
 def read_patches(runner: Mapping[str, Any]) -> Patches:
     """Read the patches of one ``[[runners]]``."""
-    settings = mapping_in(runner, "kubernetes")
+    settings = get_mapping(runner, "kubernetes")
     patches = tuple(
         Patch(f'pod_spec patch "{printable(str(table.get("name", number)))}"', _read_effect(table))
         for number, table in enumerate(_as_list(settings.get("pod_spec")), 1)
@@ -103,7 +103,7 @@ def read_patches(runner: Mapping[str, Any]) -> Patches:
 def _is_enabled(runner: Mapping[str, Any]) -> bool:
     """``feature_flags`` takes precedence over ``environment``."""
     variables = dict(str(entry).partition("=")[::2] for entry in _as_list(runner.get("environment")))
-    return mapping_in(runner, "feature_flags").get(PATCH_FLAG, variables.get(PATCH_FLAG) in _TRUE) is True
+    return get_mapping(runner, "feature_flags").get(PATCH_FLAG, variables.get(PATCH_FLAG) in _TRUE) is True
 
 
 def _read_effect(table: Mapping[str, Any]) -> Effect:

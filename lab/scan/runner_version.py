@@ -1,4 +1,4 @@
-"""The version of GitLab Runner, by whatever names it: images of its pods and the versions of its Helm chart."""
+"""Infer the GitLab Runner version from image tags and Helm chart versions."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ _IMAGE = re.compile(r"gitlab-runner(?:-helper)?:[^\s\"']*?v(\d+\.\d+\.\d+)", re.
 _CHART = re.compile(r"(?:~> *(?=0\.\d+\.)|[~=v ]*)0\.(\d+)(?:\.(\d+))?(?:[.+-].*)?", re.ASCII)
 
 
-def version_around(text: str, objects: Sequence[Any]) -> str | None:
-    """By the helper image in a configuration, else by the images and then the charts of the objects around it."""
+def infer_version(text: str, objects: Sequence[Any]) -> str | None:
+    """Infer the version from a configuration's helper image, then from the images and charts of its parents."""
     helper = _IMAGE.search(text)
-    return helper[1] if helper else next(_image_versions(objects), None) or next(_chart_versions(objects), None)
+    return helper[1] if helper else next(_search_images(objects), None) or next(_search_charts(objects), None)
 
 
-def versions_in_pod(spec: Mapping[str, Any]) -> Iterator[str]:
-    """Versions of GitLab Runner by the images of a pod."""
+def find_pod_versions(spec: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the GitLab Runner versions in a pod's image tags."""
     for key in ("containers", "initContainers"):
         items = spec.get(key)
         for item in items if isinstance(items, list) else ():
@@ -30,10 +30,10 @@ def versions_in_pod(spec: Mapping[str, Any]) -> Iterator[str]:
                 yield match[1]
 
 
-def version_of_chart(version: str) -> str | None:
-    """The version of GitLab Runner that a version of its Helm chart installs: 18.0.1 for 0.77.1, 19.5.2 for 0.94.2.
+def convert_chart_version(version: str) -> str | None:
+    """Convert a chart version to the runner version: 0.77.1 installs 18.0.1, and 0.94.2 installs 19.5.2.
 
-    There are twelve releases a year, and the chart counts them on. Lower numbers are those of other charts.
+    Each major version has twelve minor releases. Versions below 0.65 are assumed to belong to other charts.
     """
     match = _CHART.fullmatch(version)
     if match is None or int(match[1]) < 65:
@@ -42,38 +42,36 @@ def version_of_chart(version: str) -> str | None:
     return f"{18 + years}.{month}.{match[2] or 0}"
 
 
-def version_next_to(file: str) -> str | None:
-    """The version by the ``Chart.yaml`` in the same folder: the runner's chart, or one that depends on it."""
+def read_chart_version(file: str) -> str | None:
+    """Infer the version from a sibling ``Chart.yaml``: the runner's chart, or one that depends on it."""
     try:
         chart = yaml.safe_load(read_text(os.path.join(os.path.dirname(file), "Chart.yaml")))
     except (UnreadableText, yaml.YAMLError):
         return None
-    return next(_chart_versions(chart), None)
+    return next(_search_charts(chart), None)
 
 
-def _image_versions(value: Any) -> Iterator[str]:
-    """Versions of GitLab Runner by image tags, as pod specs and the values of its chart write them."""
-    for each in _mappings(value):
-        image = each.get("image")
+def _search_images(value: Any) -> Iterator[str]:
+    for node in _walk_mappings(value):
+        image = node.get("image")
         if isinstance(image, dict):
-            name = image.get("image") or image.get("repository") or ("gitlab-runner" if "runners" in each else "")
+            name = image.get("image") or image.get("repository") or ("gitlab-runner" if "runners" in node else "")
             image = f"{name}:{image.get('tag')}"
         if match := _IMAGE.search(str(image)):
             yield match[1]
 
 
-def _chart_versions(value: Any) -> Iterator[str]:
-    """The same by that of the chart, as Flux, Argo CD, Helmfile and Kustomize write it."""
-    for each in _mappings(value):
-        if any(str(each.get(key)).split("/")[-1] == "gitlab-runner" for key in ("chart", "name")):
-            version = version_of_chart(str(each.get("version") or each.get("targetRevision")))
+def _search_charts(value: Any) -> Iterator[str]:
+    """Yield versions from the chart references of Flux, Argo CD, Helmfile and Kustomize."""
+    for node in _walk_mappings(value):
+        if any(str(node.get(key)).split("/")[-1] == "gitlab-runner" for key in ("chart", "name")):
+            version = convert_chart_version(str(node.get("version") or node.get("targetRevision")))
             if version is not None:
                 yield version
 
 
-def _mappings(value: Any) -> Iterator[Mapping[str, Any]]:
-    """A mapping, and all that are inside it."""
+def _walk_mappings(value: Any) -> Iterator[Mapping[str, Any]]:
     if isinstance(value, dict):
         yield value
-    for each in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from _mappings(each)
+    for child in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        yield from _walk_mappings(child)

@@ -1,7 +1,6 @@
-"""Helm templates that may render an empty pod-level block, read by lines: a template is no YAML until it is rendered.
+"""Find Helm templates that may render an empty ``spec.resources``. Templates are not YAML, so this reads lines.
 
-Looked for is ``resources`` next to ``containers``, with nothing in it but ``{}`` or values that may be empty, and no
-``with`` or ``if`` on these values around it. Rendering the chart and scanning the output leaves nothing to guess.
+A match is ``resources`` next to ``containers`` that holds only ``{}`` or values not guarded by ``with`` or ``if``.
 """
 
 from __future__ import annotations
@@ -17,64 +16,62 @@ _KEY = re.compile(r"(\s*)[\"']?resources[\"']?:\s*(.*)")
 _CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:")
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 _EMPTY = re.compile(r"\{?(?:[\"']?(?:requests|limits)[\"']?:(?:\{\}|null|~)?,?)*\}?,?")
-"""A line of a block, without blanks, that has no amount."""
+"""Matches a line that has no quantity, after whitespace is removed."""
 _VALUE = re.compile(r"\$?(?:\.\w+)+|(?<=\s)\.(?=\s|$)")
 _REMOVE = "remove the empty `resources` next to `containers`"
 
 
 def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
-    """A diagnosis for each pod-level ``resources`` that may be rendered empty."""
+    """Yield a diagnosis for each pod-level ``resources`` that may render empty."""
     lines = text.text.split("\n")
-    around: list[str] = []
+    scopes: list[str] = []
     for number, line in enumerate(lines):
         match = _KEY.fullmatch(line)
         if match and _is_next_to_containers(lines, number, len(match[1])):
-            block = [match[2], *_block(lines, number, len(match[1]))]
-            if not _is_guarded([*around, *_ACTION.findall("\n".join(block))]) and _may_be_empty(block):
-                written = not _renders_values(block)
+            block = [match[2], *_read_block(lines, number, len(match[1]))]
+            if not _is_guarded([*scopes, *_ACTION.findall("\n".join(block))]) and _may_be_empty(block):
+                literal = not _renders_values(block)
                 note = "its value may be empty, and the key is then rendered with an empty block"
                 yield Diagnosis(
                     file=file, line=text.line(number), path="resources", affected=None, reason=TEMPLATE, classes={},
-                    note="an empty block stands in a text that is read as it is" if written else note,
-                    fixes=(_REMOVE if written else _guard(block),),
+                    note="an empty block stands in a text that is read as it is" if literal else note,
+                    fixes=(_REMOVE if literal else _suggest_guard(block),),
                 )  # fmt: skip
         for action in _ACTION.findall(line):
-            word = action.partition(" ")[0]
-            if word in ("with", "if", "range", "define", "block"):
-                around.append(action)
-            elif word == "else" and around:
-                around[-1] = action.removeprefix("else").strip()
-            elif word == "end" and around:
-                around.pop()
+            keyword = action.partition(" ")[0]
+            if keyword in ("with", "if", "range", "define", "block"):
+                scopes.append(action)
+            elif keyword == "else" and scopes:
+                scopes[-1] = action.removeprefix("else").strip()
+            elif keyword == "end" and scopes:
+                scopes.pop()
 
 
-def _guard(block: list[str]) -> str:
-    """How to render a block only with content. `if` leaves the dot as it is, so what is between need not change."""
-    rendered = _rendered(_ACTION.findall("\n".join(block)))
+def _suggest_guard(block: list[str]) -> str:
+    """Suggest `if` rather than `with`: it does not rebind the dot, so the body can stay unchanged."""
+    rendered = _find_rendered_values(_ACTION.findall("\n".join(block)))
     condition = f"if {rendered.pop()}" if len(rendered) == 1 else "if …"
     return f"render `resources` only if it has content: {{{{- {condition} }}}} before it, {{{{- end }}}} after it"
 
 
-def _indent(line: str) -> int | None:
-    """Indentation of a line; None for blank lines and those that are comments or actions alone."""
+def _measure_indent(line: str) -> int | None:
+    """Return a line's indentation; None if it is blank, a comment, or only actions."""
     bare = _ACTION.sub("", line).strip()
     return None if not bare or bare.startswith("#") else len(line) - len(line.lstrip())
 
 
 def _is_next_to_containers(lines: list[str], number: int, indent: int) -> bool:
-    """Whether the block around a line has a key ``containers`` at the same indentation."""
     for part in (reversed(lines[:number]), lines[number + 1 :]):
         for line in part:
-            own = _indent(line)
-            if own is not None and (own < indent or line.startswith("---")):
+            depth = _measure_indent(line)
+            if depth is not None and (depth < indent or line.startswith("---")):
                 break
-            if own == indent and _CONTAINERS.match(line):
+            if depth == indent and _CONTAINERS.match(line):
                 return True
     return False
 
 
-def _block(lines: list[str], number: int, indent: int) -> Iterator[str]:
-    """What belongs to the key on a line."""
+def _read_block(lines: list[str], number: int, indent: int) -> Iterator[str]:
     for line in lines[number + 1 :]:
         renders = "indent" in line and line.lstrip().startswith("{{")
         is_comment = line.lstrip().startswith("#")
@@ -84,24 +81,22 @@ def _block(lines: list[str], number: int, indent: int) -> Iterator[str]:
 
 
 def _may_be_empty(block: list[str]) -> bool:
-    """Whether nothing is certain to be in a block: only ``{}``, or the values of actions, also under a bare key."""
-    written = ["".join(_COMMENT.sub("", _ACTION.sub("", line)).split()) for line in block]
-    # A key with nothing behind it is null: no block.
-    return (any(written) or _renders_values(block)) and all(map(_EMPTY.fullmatch, written))
+    literals = ["".join(_COMMENT.sub("", _ACTION.sub("", line)).split()) for line in block]
+    # A key without a value is null, which is not an empty block.
+    return (any(literals) or _renders_values(block)) and all(map(_EMPTY.fullmatch, literals))
 
 
 def _renders_values(block: list[str]) -> bool:
     return any("toYaml" in line or "toJson" in line for line in block)
 
 
-def _rendered(actions: list[str]) -> set[str]:
-    """Values of which actions write the content."""
+def _find_rendered_values(actions: list[str]) -> set[str]:
     return {value for action in actions if _renders_values([action]) for value in _VALUE.findall(f"{action} ")}
 
 
 def _is_guarded(actions: list[str]) -> bool:
-    """Whether a ``with`` or ``if`` lets a value through only if it has content."""
-    rendered = _rendered(actions)
+    """Return whether a ``with`` or ``if`` skips the rendered value when it is empty."""
+    rendered = _find_rendered_values(actions)
     guards = [
         action
         for action in actions

@@ -1,4 +1,4 @@
-"""What Terraform hands to Kubernetes: texts in its files, and the version of GitLab Runner's chart next to them."""
+"""Extract heredocs and the GitLab Runner version from Terraform files."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterator
 
 from lab.manifest.read import Text
-from lab.scan.runner_version import version_of_chart
+from lab.scan.runner_version import convert_chart_version
 
 _HEREDOC = re.compile(r"<<-?(?P<end>\w+)[ \t]*\n(?P<text>.*?)^[ \t]*(?P=end)\b", re.DOTALL | re.MULTILINE)
 _BLOCK = re.compile(r"^(?:resource|module)\b.*?^\}", re.DOTALL | re.MULTILINE)
@@ -15,15 +15,15 @@ _CHART = re.compile(r'^\s*chart\s*=\s*"(?:.*/)?gitlab-runner"', re.MULTILINE)
 _VERSION = re.compile(r'^\s*version\s*=\s*"(.*?)"', re.MULTILINE)
 
 
-def heredocs(text: str) -> Iterator[Text]:
-    """The longer texts, such as the values of a chart."""
+def find_heredocs(text: str) -> Iterator[Text]:
+    """Yield the heredocs, such as a chart's values."""
     for match in _HEREDOC.finditer(text):
         yield Text(textwrap.dedent(match["text"]), text.count("\n", 0, match.start("text")) + 1)
 
 
-def runner_version(text: str) -> str | None:
-    """That of GitLab Runner, if its chart is installed with a version that is written there."""
+def find_runner_version(text: str) -> str | None:
+    """Return the GitLab Runner version, if the file installs its chart with a literal version."""
     for block in _BLOCK.findall(text):
         if _CHART.search(block) and (version := _VERSION.search(block)):
-            return version_of_chart(version[1])
+            return convert_chart_version(version[1])
     return None

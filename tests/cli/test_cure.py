@@ -53,7 +53,7 @@ def test_what_it_prints_was_measured(capsys, argv, name):
 def test_other_versions_need_none(capsys, version):
     assert main(["cure", "--cluster-version", version]) == 0
     out, err = capsys.readouterr()
-    assert (out, f"{version} needs no cure" in err) == ("", True)
+    assert (out, f"{version} needs no mitigation" in err) == ("", True)
 
 
 def test_a_runner_with_the_patch_is_not_affected(capsys, tmp_path):

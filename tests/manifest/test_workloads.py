@@ -12,32 +12,34 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.explain import tree, why
 from lab.kubernetes.node_facts import feature_gates, parse_node_facts
-from lab.manifest import workloads as trial
+from lab.manifest.load import load_workloads, parse_workloads
+from lab.manifest.pods import build_node_pod, build_pod, list_omitted
 from lab.observe.node import node_rules, see
 from lab.rules.qos import Behaviour
+from lab.stages.adhoc import size_node
 from tests.conftest import ROOT
 
 CHARTS = ROOT / "tests" / "charts.yaml"
 
 
 def test_every_pod_template_is_found_and_what_is_left_out_is_said():
-    found = {each.title: each for each in trial.pods_in(CHARTS.read_text(), "charts.yaml")}
+    found = {each.title: each for each in parse_workloads(CHARTS.read_text(), "charts.yaml")}
 
     assert len(found) == 10
-    assert found["CronJob backup"].on_node()["spec"]["containers"][0]["name"] == "backup"
-    assert found["Deployment llama"].left_out == ("nvidia.com/gpu",)
-    assert "volumes" in found["Deployment ingress-nginx-controller"].left_out
+    assert build_node_pod(found["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
+    assert list_omitted(found["Deployment llama"]) == ("nvidia.com/gpu",)
+    assert "volumes" in list_omitted(found["Deployment ingress-nginx-controller"])
 
 
 def test_only_priority_classes_that_every_cluster_has_reach_the_node():
     text = "{{apiVersion: v1, kind: Pod, spec: {{priorityClassName: {}, containers: [{{name: a}}]}}}}"
-    (own,) = trial.pods_in(text.format("gold"), "pod.yaml")
-    (system,) = trial.pods_in(text.format("system-node-critical"), "pod.yaml")
+    (own,) = parse_workloads(text.format("gold"), "pod.yaml")
+    (system,) = parse_workloads(text.format("system-node-critical"), "pod.yaml")
 
-    assert "priorityClassName" not in own.on_node()["spec"]
-    assert own.manifest()["spec"]["priorityClassName"] == "gold"
-    assert own.left_out == ("priorityClassName",)
-    assert system.on_node() == system.manifest()
+    assert "priorityClassName" not in build_node_pod(own)["spec"]
+    assert build_pod(own)["spec"]["priorityClassName"] == "gold"
+    assert list_omitted(own) == ("priorityClassName",)
+    assert build_node_pod(system) == build_pod(system)
 
 
 def test_a_cluster_is_asked_with_what_its_admission_looks_at():
@@ -45,17 +47,17 @@ def test_a_cluster_is_asked_with_what_its_admission_looks_at():
         "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}, spec: {template: "
         "{metadata: {labels: {app: web}}, spec: {containers: [{name: a}]}}}}"
     )
-    (found,) = trial.pods_in(text, "web.yaml")
+    (found,) = parse_workloads(text, "web.yaml")
 
-    assert found.manifest()["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
-    assert found.on_node()["metadata"] == {"name": "web-1"}
+    assert build_pod(found)["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
+    assert build_node_pod(found)["metadata"] == {"name": "web-1"}
 
 
 def test_devices_that_a_node_does_not_have_are_left_out():
     text = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {claims: [{name: gpu}]}}]}}"
-    (found,) = trial.pods_in(text, "pod.yaml")
+    (found,) = parse_workloads(text, "pod.yaml")
 
-    assert found.left_out == ("resource claims",)
+    assert list_omitted(found) == ("resource claims",)
 
 
 PATCH = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {template: {spec: {priorityClassName: b}}}}"
@@ -67,7 +69,7 @@ MALFORMED = [f"{{apiVersion: v1, kind: Pod, spec: {{containers: {each}}}}}" for 
 @pytest.mark.parametrize("text", [PATCH, *MALFORMED, "kind: Service\napiVersion: v1", "", "a: [", "{{ .Values }}"])
 def test_a_manifest_without_pods_is_one_clear_error(text):
     with pytest.raises(UsageError, match=r"pod\.yaml"):
-        trial.pods_in(text, "pod.yaml")
+        parse_workloads(text, "pod.yaml")
 
 
 ONE = "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: a, resources: {}}}]}}}}"
@@ -84,38 +86,38 @@ spec: {limits: [{type: Container, default: {cpu: 1, memory: 1Gi}}]}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: two, namespace: b}, spec: {containers: [{name: c}]}}
 """
-    classes = [why.answers(each, [37], 4 << 30)[0].reason.qos for each in trial.pods_in(text, "all.yaml")]
+    classes = [why.explain_versions(each, [37], 4 << 30)[0].reason.qos for each in parse_workloads(text, "all.yaml")]
 
     assert classes == ["Guaranteed", "BestEffort"]
 
 
 def test_limit_ranges_of_several_namespaces_leave_a_pod_without_one_alone():
     ranges = "{{apiVersion: v1, kind: LimitRange, metadata: {{namespace: {}}}, spec: {{limits: []}}}}\n---\n"
-    (one,) = trial.pods_in(ranges.format("a") + ONE.format("{}"), "all.yaml")
-    (none,) = trial.pods_in(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
+    (one,) = parse_workloads(ranges.format("a") + ONE.format("{}"), "all.yaml")
+    (none,) = parse_workloads(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
 
-    assert (len(one.limit_ranges), len(none.limit_ranges)) == (1, 0)
+    assert (len(one.get_context("LimitRange")), len(none.get_context("LimitRange"))) == (1, 0)
 
 
 def test_more_cpus_than_a_node_can_have_are_refused_before_it_boots():
-    pods = trial.pods_in(ONE.format("{requests: {cpu: 8}}"), "pod.yaml")
+    pods = parse_workloads(ONE.format("{requests: {cpu: 8}}"), "pod.yaml")
 
-    assert trial.node_size(pods, most_cpus=8) == (8, 4096)
-    assert trial.node_size(pods * 2, most_cpus=None)[0] == 16
+    assert size_node(pods, most_cpus=8) == (8, 4096)
+    assert size_node(pods * 2, most_cpus=None)[0] == 16
     with pytest.raises(UsageError, match=r"16 CPUs.* 8 at most"):
-        trial.node_size(pods * 2, most_cpus=8)
+        size_node(pods * 2, most_cpus=8)
 
 
 def test_more_memory_than_a_node_here_can_seem_to_have_is_refused_before_it_boots():
-    pods = trial.pods_in(ONE.format("{requests: {memory: 900Ti}}"), "pod.yaml")
+    pods = parse_workloads(ONE.format("{requests: {memory: 900Ti}}"), "pod.yaml")
 
     with pytest.raises(UsageError, match="GiB of memory"):
-        trial.node_size(pods, most_cpus=None)
+        size_node(pods, most_cpus=None)
 
 
 def test_500m_is_20_at_the_pod_and_59_at_its_container():
-    (pod,) = trial.pods_in(ONE.format("{requests: {cpu: 500m}}"), "pod.yaml")
-    (answer,) = why.answers(pod, [36, 37], 4 << 30)
+    (pod,) = parse_workloads(ONE.format("{requests: {cpu: 500m}}"), "pod.yaml")
+    (answer,) = why.explain_versions(pod, [36, 37], 4 << 30)
 
     assert (answer.tree.value(("", "cpu.weight")), answer.tree.value(("a", "cpu.weight"))) == (20, 59)
     assert "512 shares" in answer.formulas["", "cpu.weight"]
@@ -126,11 +128,11 @@ def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
     node = node_rules(parse_node_facts(raw["node-facts.txt"]), feature_gates(raw["gates-kubelet.txt"]))
     held = see(raw).pods
-    pods = trial.pods_in(raw["web.yaml"], "web.yaml")
+    pods = parse_workloads(raw["web.yaml"], "web.yaml")
     for pod in pods:
-        wanted = why.answer(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree
-        found = tree.seen(held[pod.title.removeprefix("Pod ")])
-        for row in tree.rows([wanted]):
+        wanted = why.explain(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree
+        found = tree.build_observed(held[pod.title.removeprefix("Pod ")])
+        for row in tree.build_rows([wanted]):
             if row.key is not None:
                 assert found.value(row.key) == wanted.value(row.key), (pod.title, row.key)
 
@@ -142,17 +144,17 @@ def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
         "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: "
         "{spec: {resources: {}, containers: [{image: x}, {name: a}, {name: a}]}}}}"
     )
-    (pod,) = trial.pods_in(text, "web.yaml")
-    (answer,) = why.answers(pod, [36, 37], 4 << 30)
+    (pod,) = parse_workloads(text, "web.yaml")
+    (answer,) = why.explain_versions(pod, [36, 37], 4 << 30)
 
     assert answer.refused == ("container 1 has no name", "two containers have the name `a`")
 
 
 def test_versions_that_agree_are_one_answer_which_names_no_others():
-    (pod,) = trial.pods_in(ONE.format("{requests: {cpu: 1}}"), "pod.yaml")
+    (pod,) = parse_workloads(ONE.format("{requests: {cpu: 1}}"), "pod.yaml")
 
-    assert [each.versions for each in why.answers(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
-    assert [each.versions for each in why.answers(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
+    assert [each.versions for each in why.explain_versions(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
+    assert [each.versions for each in why.explain_versions(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
 
 
 def test_what_one_pod_lacks_costs_the_others_no_answer(tmp_path, capsys):
@@ -169,7 +171,7 @@ def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
     (tmp_path / "pod.yaml").write_text(ONE.format("{}").replace("name: a,", ""))
 
     assert main(["try", str(tmp_path / "pod.yaml")]) == EXIT_OK
-    assert "Refused: container 1 has no name" in capsys.readouterr().out
+    assert "Rejected: container 1 has no name" in capsys.readouterr().out
 
 
 def test_in_a_folder_what_cannot_be_read_costs_only_itself(tmp_path, capsys):
@@ -250,9 +252,9 @@ def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    from lab.stages.adhoc import why_stuck
+    from lab.stages.adhoc import explain_stuck
 
-    found = why_stuck({"status": status})
+    found = explain_stuck({"status": status})
 
     assert bool(found) == bool(part)
     assert part in found
@@ -275,8 +277,8 @@ def test_a_folder_is_read_as_one_manifest(tmp_path):
     (tmp_path / "below" / "pod.yaml").write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a}]}}")
     (tmp_path / "limits.yml").write_text("{apiVersion: v1, kind: LimitRange, spec: {limits: []}}")
     (tmp_path / "config.toml").write_text("a = 1")
-    [found] = trial.pods_at(str(tmp_path))
+    [found] = load_workloads(str(tmp_path))
 
-    assert len(found.limit_ranges) == 1
+    assert len(found.get_context("LimitRange")) == 1
     (tmp_path / "below" / "pod.yaml").unlink()
     assert main(["why", str(tmp_path)]) == EXIT_USAGE

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
-from lab.manifest.podspecs import PodSpec, search
+from dataclasses import replace
+
+from lab.manifest.podspecs import search
 from lab.manifest.read import Item
+from lab.manifest.workloads import Workload
 from lab.scan.diagnosis import diagnose
 
 
-def findings(value, *, kind=None, source=None, **options):
+def findings(value, *, kind=None, source=None, limit_ranges=(), **options):
     """Findings of the pod specs of one object."""
     item = Item(value=value, file="f", kind=kind, source=source)
-    found = [diagnose(item, site, **options) for site in search(item) if isinstance(site, PodSpec)]
+    context = tuple({**obj, "kind": "LimitRange"} for obj in limit_ranges)
+    found = [
+        diagnose(replace(workload, context=context), **options)
+        for workload in search(item)
+        if isinstance(workload, Workload)
+    ]
     return [finding for finding in found if finding is not None]

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
-from lab.scan.effects import effects, standing_of
+from lab.scan.effects import list_effects, read_priority
 from tests.scan.helper import findings
 
 CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)
@@ -178,8 +178,8 @@ def test_swap_is_for_containers_below_their_memory_limit(resources, swaps):
 
 @pytest.mark.parametrize("wrong", [BURSTABLE, BEST_EFFORT, "nonsense"])
 def test_a_class_that_is_none_loses_nothing(wrong):
-    assert bool(effects(burstable(), wrong, GUARANTEED)) == (wrong in CLASSES)
+    assert bool(list_effects(burstable(), wrong, GUARANTEED)) == (wrong in CLASSES)
 
 
 def test_standing_survives_any_spec():
-    assert standing_of({"tolerations": {"a": 1}, "priority": "9", "priorityClassName": 3}).preempted_by
+    assert read_priority({"tolerations": {"a": 1}, "priority": "9", "priorityClassName": 3}).preempted_by

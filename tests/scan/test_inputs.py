@@ -36,8 +36,8 @@ concurrent = 4
 
 def scan(text, file="f.yaml", **options):
     found = Scan(None, False, None)
-    found.text(text, file, **options)
-    return found.end()
+    found.add_text(text, file, **options)
+    return found.finish()
 
 
 def answers(text, file="f.yaml"):
@@ -266,11 +266,11 @@ def test_texts_in_terraform_are_read(folder):
 
 def test_a_namespace_keeps_what_names_none():
     found = Scan("team", False, None)
-    found.text(
+    found.add_text(
         "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")]), "f"
     )
 
-    assert [diagnosis.name for diagnosis in found.end().hits] == ["web", "a"]
+    assert [diagnosis.name for diagnosis in found.finish().hits] == ["web", "a"]
 
 
 # --- what cannot be read ----------------------------------------------------------------------------------------------
@@ -312,8 +312,8 @@ def folder(tmp_path, monkeypatch):
 def scan_paths(*paths):
     found = Scan(None, False, None)
     for path in paths:
-        found.path(path)
-    return found.end()
+        found.add_path(path)
+    return found.finish()
 
 
 def test_foreign_files_do_not_spoil_a_folder(folder):

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.cli.main import main
-from lab.scan.cure import PATCH_FLAG, for_runner
+from lab.scan.cure import PATCH_FLAG, render_runner_patch
 from lab.scan.inputs import Scan
 
 RUNNER = '[[runners]]\nexecutor = "kubernetes"\n[runners.kubernetes]\ncpu_request = "1"\n'
@@ -23,8 +23,8 @@ def patch(content, key="patch"):
 def scan(*texts, file="input"):
     scanner = Scan(None, False, None)
     for text in texts:
-        scanner.text(text, file)
-    return scanner.end()
+        scanner.add_text(text, file)
+    return scanner.finish()
 
 
 def advice(report):
@@ -43,7 +43,7 @@ def job_pod(resources):
 @pytest.mark.parametrize("config", [RUNNER, ENABLED + patch("hostname: a"), ENABLED + patch("resources: {limits: {}}")])
 def test_a_safe_patch_is_recommended_and_works(config):
     assert RECOMMENDATION in advice(scan(config))
-    assert scan(config + for_runner()).headline()[0].startswith("Not affected")
+    assert scan(config + render_runner_patch()).headline()[0].startswith("Not affected")
 
 
 @pytest.mark.parametrize(
@@ -81,18 +81,18 @@ def test_the_patch_is_not_recommended_for_a_pod_with_pod_level_values():
     ],
 )
 def test_deleted_values_are_named(settings, source):
-    report = scan(RUNNER + settings + for_runner())
+    report = scan(RUNNER + settings + render_runner_patch())
     assert report.headline()[0].startswith("WARNING")
     assert source in report.warnings[0].warning
-    assert not scan(RUNNER + settings + for_runner().replace("= true", "= false")).warnings
+    assert not scan(RUNNER + settings + render_runner_patch().replace("= true", "= false")).warnings
 
 
 def test_a_later_patch_keeps_its_values():
-    assert not scan(RUNNER + for_runner() + patch("resources: {limits: {cpu: 2}}")).warnings
+    assert not scan(RUNNER + render_runner_patch() + patch("resources: {limits: {cpu: 2}}")).warnings
 
 
 @pytest.mark.parametrize("flag", ["--cluster-version=1.37", "-ojson", "-omarkdown", "-osarif", "-ocodequality"])
 def test_every_format_has_the_warning(tmp_path, capsys, flag):
-    (tmp_path / "config.toml").write_text(RUNNER + OVERRIDE + for_runner())
+    (tmp_path / "config.toml").write_text(RUNNER + OVERRIDE + render_runner_patch())
     assert main(["scan", flag, str(tmp_path)]) == 0
     assert "deletes the pod-level requests and limits" in " ".join(capsys.readouterr().out.split())

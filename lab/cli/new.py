@@ -1,0 +1,64 @@
+"""`lab new`: create a minimal experiment."""
+
+import os
+import shlex
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from lab.cli import console
+from lab.core.model import UsageError
+
+NEW_CLAIMS = """\
+# Claims
+
+```yaml
+id: web-is-burstable
+stage: class
+title: A pod that requests less than its limits is Burstable
+when: "True"
+predict: pods['web'].status_class == 'Burstable'
+falsify: pods['web'].status_class != 'Burstable'
+```
+
+<!-- With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
+.containers['app'].cpu_max and .oom_score_adj. `lab why` computes them; docs/experiments.md lists all names. -->
+"""
+NEW_ATTRIBUTES = """\
+# Stored results are checksummed: Git on Windows must not convert their line endings.
+results/** -text
+"""
+NEW_POD = """\
+apiVersion: v1
+kind: Pod
+metadata:
+  name: web
+spec:
+  containers:
+    - name: app
+      image: any
+      resources:
+        requests: {cpu: 100m, memory: 64Mi}
+        limits: {cpu: 500m, memory: 128Mi}
+"""
+
+
+def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one without an experiment.")]) -> None:
+    """Create an experiment with one claim and one pod, ready to run."""
+    for path in (folder / "CLAIM.md", folder / "manifests"):
+        if os.path.lexists(path):
+            raise UsageError(f"{path} already exists: name a new folder")
+    try:
+        (folder / "manifests").mkdir(parents=True)
+    except OSError as error:
+        raise UsageError(f"cannot create an experiment in {folder}: {error.strerror}; name another folder") from None
+    for name, text in {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}.items():
+        try:
+            with (folder / name).open("x", encoding="utf-8") as file:
+                file.write(text)
+        except FileExistsError:
+            console.show_line(f"{folder / name} already exists and was not changed. Add these lines to it:\n{text}")
+    console.show(f"Created a claim in {folder}/CLAIM.md and a pod in {folder}/manifests/web.yaml.")
+    command = shlex.join(["lab", "run", str(folder), "--quick", "--versions", "1.36,1.37"])
+    console.show(f"Try it: {command}. Commit CLAIM.md before a full run.")
