@@ -16,8 +16,8 @@ from lab.results.migration import find_prior_claims
 from lab.results.reading import read
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
-from tests.claims.conftest import Repository
 from tests.conftest import ROOT
+from tests.git_helper import Repository
 
 EXPERIMENTS = [
     path.parent.parent for path in [ROOT / "results" / "summary.md", *ROOT.glob("experiments/*/results/summary.md")]

@@ -1,0 +1,1 @@
+from tests.git_helper import repository  # noqa: F401
