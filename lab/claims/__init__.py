@@ -1,1 +1,1 @@
-"""The language of CLAIM.md, its history in git, and the judge."""
+"""The claim language, the git history of CLAIM.md, and verdicts."""

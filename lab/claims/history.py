@@ -1,8 +1,4 @@
-"""CLAIM.md on disk and in git: whether it is committed, and its earlier revisions.
-
-Runs ``git`` in the folder of CLAIM.md. The state decides whether a new attempt counts. Only :mod:`lab.results.migration` needs
-the revisions.
-"""
+"""Read CLAIM.md with its git state, which determines whether a new attempt is valid, and its past revisions."""
 
 from __future__ import annotations
 
@@ -34,8 +30,8 @@ _STATE_REASONS: Mapping[State, str] = {
 class ClaimFile:
     """CLAIM.md as it is on disk.
 
-    ``state`` is about this one file; ``no-git`` also covers a git that is not installed or refuses the folder. The
-    bundled file is ``clean`` without git as long as it has exactly the released claims.
+    The state is also ``no-git`` if git is not installed or rejects the folder. The bundled file is ``clean`` without
+    git if it has exactly the released claims.
     """
 
     path: Path
@@ -45,11 +41,11 @@ class ClaimFile:
 
     @property
     def uncountable_reasons(self) -> tuple[str, ...]:
-        """Why an attempt that starts now does not count; empty if it does."""
+        """The reasons why an attempt started now would be invalid."""
         return () if self.state == "clean" else (_STATE_REASONS[self.state],)
 
     def select_digests(self, stage: str, cell: Cell) -> frozenset[str]:
-        """The digests of the claims about this stage and cell."""
+        """Return the digests of the claims about this stage and cell."""
         return frozenset(
             claim.digest for claim in self.claims if claim.stage == stage and language.applies(claim, cell)
         )
@@ -64,30 +60,30 @@ class Revision:
     claims: tuple[language.Claim, ...]
 
     def select_digests(self, stage: str) -> frozenset[str]:
-        """The digests of the claims about this stage. An old ``when`` may fail, so it is not evaluated."""
+        """Return the digests of the claims about this stage. An old ``when`` may fail, so it is not evaluated."""
         return frozenset(claim.digest for claim in self.claims if claim.stage == stage)
 
 
 def read(path: Path) -> ClaimFile:
-    """CLAIM.md with its claims and its state; UsageError if it is unreadable or invalid."""
+    """Read and parse CLAIM.md. Raise UsageError if it is unreadable or invalid."""
     text = read_text(path)
     claims = language.parse_claims(text)
-    state = _state(path)
+    state = _read_state(path)
     if state in ("untracked", "no-git") and read_released(path).keys() == {claim.digest for claim in claims}:
         state = "clean"
     return ClaimFile(path=path, text=text, claims=claims, state=state)
 
 
 def read_released(path: Path) -> dict[str, datetime]:
-    """For the bundled CLAIM.md, the commit time of every released claim by digest; empty for any other file."""
+    """Return the commit times of the released claims by digest, if this is the bundled CLAIM.md."""
     if path.resolve() != (BUNDLED / "CLAIM.md").resolve():
         return {}
     return tomllib.loads(read_text(Path(__file__).with_name("released.toml")))
 
 
 def list_revisions(path: Path) -> tuple[Revision, ...]:
-    """The committed revisions of the file, newest first, across renames."""
-    output = _git(path.parent, "rev-parse", "--show-toplevel", "--show-prefix", "HEAD")
+    """Return the committed revisions of the file, newest first, across renames."""
+    output = _run_git(path.parent, "rev-parse", "--show-toplevel", "--show-prefix", "HEAD")
     if output is None:
         return ()
     root, prefix, head = output.splitlines()
@@ -95,30 +91,30 @@ def list_revisions(path: Path) -> tuple[Revision, ...]:
 
 
 def is_shallow(folder: Path) -> bool:
-    """Whether the folder is in a clone with truncated history."""
-    return (_git(folder, "rev-parse", "--is-shallow-repository") or "").strip() == "true"
+    """Return whether the folder is in a clone with truncated history."""
+    return (_run_git(folder, "rev-parse", "--is-shallow-repository") or "").strip() == "true"
 
 
 def is_in_commit(folder: Path, commit: str, file: Path) -> bool:
-    """Whether a commit of the folder's repository has a file with this content, under any name."""
-    blob = (_git(folder, "hash-object", "--", str(file.resolve())) or "").strip()
-    return bool(blob) and blob in (_git(folder, "ls-tree", "-r", "--full-tree", commit) or "")
+    """Return whether a commit of the folder's repository has a file with this content, under any name."""
+    blob = (_run_git(folder, "hash-object", "--", str(file.resolve())) or "").strip()
+    return bool(blob) and blob in (_run_git(folder, "ls-tree", "-r", "--full-tree", commit) or "")
 
 
-def _git(folder: Path, *arguments: str) -> str | None:
-    """Standard output of git, None when it refuses or is not there."""
+def _run_git(folder: Path, *arguments: str) -> str | None:
+    """Return git's standard output, or None if git fails or is not installed."""
     argv = ["git", "--no-optional-locks", "--literal-pathspecs", *arguments]
     try:
-        done = subprocess.run(argv, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        process = subprocess.run(argv, cwd=folder, stdin=subprocess.DEVNULL, capture_output=True, check=False)
     except FileNotFoundError:
         return None
-    return os.fsdecode(done.stdout) if done.returncode == 0 else None
+    return os.fsdecode(process.stdout) if process.returncode == 0 else None
 
 
-def _state(path: Path) -> State:
-    if (_git(path.parent, "rev-parse", "--is-inside-work-tree") or "").strip() != "true":
+def _read_state(path: Path) -> State:
+    if (_run_git(path.parent, "rev-parse", "--is-inside-work-tree") or "").strip() != "true":
         return "no-git"
-    status = _git(path.parent, "status", "--porcelain", "--ignored", "--untracked-files=all", "--", path.name)
+    status = _run_git(path.parent, "status", "--porcelain", "--ignored", "--untracked-files=all", "--", path.name)
     if status is None:
         return "no-git"
     if status and all(line.startswith(("??", "!!")) for line in status.splitlines()):
@@ -127,8 +123,8 @@ def _state(path: Path) -> State:
 
 
 def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
-    """Uses plumbing: ``git log --follow`` skips merges, follows copies and depends on the user's configuration."""
-    lines = (_git(root, "rev-list", "--timestamp", start, "--", name) or "").splitlines()
+    """Use plumbing: ``git log --follow`` skips merges, follows copies and depends on the user's configuration."""
+    lines = (_run_git(root, "rev-list", "--timestamp", start, "--", name) or "").splitlines()
     revisions = tuple(
         Revision(commit=commit, committed_unix=int(unix), claims=_read_claims(root, commit, name))
         for unix, commit in map(str.split, lines)
@@ -136,7 +132,7 @@ def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
     if not revisions:
         return ()
     oldest = revisions[-1].commit
-    renames = _git(root, "diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", f"{oldest}^", oldest)
+    renames = _run_git(root, "diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", f"{oldest}^", oldest)
     columns = (renames or "").split("\0")
     previous = dict(zip(columns[2::3], columns[1::3], strict=True)).get(name)
     return revisions + (_walk(root, f"{oldest}^", previous) if previous else ())
@@ -144,7 +140,7 @@ def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
 
 @functools.cache
 def _read_claims(root: Path, commit: str, name: str) -> tuple[language.Claim, ...]:
-    content = os.fsencode(_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
+    content = os.fsencode(_run_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
     try:
         return language.parse_claims(decoded(content, name))
     except UsageError:

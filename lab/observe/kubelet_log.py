@@ -1,8 +1,4 @@
-"""What the kubelet's eviction manager did, from its log as ``journalctl -o short-unix`` gives it. Pure.
-
-The messages are those of ``pkg/kubelet/eviction/eviction_manager.go`` and ``helpers.go`` next to it. Other lines are
-skipped; a line of the eviction manager that is not whole raises ParseError, so that no order is read from a part.
-"""
+"""Parse eviction manager events (``pkg/kubelet/eviction``) from ``journalctl -o short-unix`` output."""
 
 from __future__ import annotations
 
@@ -13,7 +9,7 @@ from dataclasses import dataclass
 from lab.core.model import ParseError
 
 PREFIX = "Eviction manager: "
-# Message to kind, and the key that the line is not whole without.
+# Log message: (event kind, required key).
 MESSAGES = {
     "Evicting pod": ("evicting", "pod"),
     PREFIX + "attempting to reclaim": ("reclaim", "resourceName"),
@@ -36,7 +32,7 @@ PAIR = re.compile(rf" ([\w.]+)=({VALUE})")
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class EvictionEvent:
-    """One line of the eviction manager: ``pods`` as ``namespace/name``, in a ranking the next victim first."""
+    """An eviction manager log line. ``pods`` are ``namespace/name``; in a ranking, the next to be evicted is first."""
 
     time_s: float
     kind: str
@@ -46,22 +42,22 @@ class EvictionEvent:
 
 
 def parse_events(text: str) -> list[EvictionEvent]:
-    """The events of a log, in its order."""
+    """Return the events in log order. Raise ParseError for a truncated event, which could give a wrong ranking."""
     events = []
     for number, line in enumerate(text.splitlines(), start=1):
         if not any(mark in line for mark in MARKS):
             continue
         match = LINE.fullmatch(line)
         if match is None:
-            raise ParseError("a line of the eviction manager that is not whole", line)
-        kind, needed = MESSAGES.get(match["message"], ("", ""))
+            raise ParseError("truncated eviction manager log line", line)
+        kind, required = MESSAGES.get(match["message"], ("", ""))
         if not kind:
             continue
         detail = {key: value.strip('"') for key, value in PAIR.findall(match["pairs"])}
-        if needed not in detail:
-            raise ParseError(f"a line of the eviction manager without {needed}", line)
+        if required not in detail:
+            raise ParseError(f"eviction manager log line without {required}", line)
         pods = tuple(re.findall(r"[a-z0-9.-]+/[a-z0-9.-]+", detail.get("pod", "") + detail.get("pods", "")))
-        if needed in ("pod", "pods") and not pods:
-            raise ParseError("a line of the eviction manager that names no pod", line)
+        if required in ("pod", "pods") and not pods:
+            raise ParseError("eviction manager log line without a pod name", line)
         events.append(EvictionEvent(time_s=float(match["time"]), kind=kind, pods=pods, detail=detail, line=number))
     return events

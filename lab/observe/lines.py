@@ -1,4 +1,4 @@
-"""Output of the node programs, pure: JSON objects, one a line, first "start" (program, version), last "end"."""
+"""Parse the JSON Lines output of node scripts, which begins with a "start" record and finishes with an "end" record."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ Record = dict[str, Any]
 
 
 def records(text: str, program: str, version: int = 1, *, or_version: int | None = None) -> list[Record]:
-    """All records of one program's output, each with its ``line``.
+    """Return the records, each with its ``line``. ``or_version`` is a compatible older format version.
 
-    ParseError when it is another program's, another version's, or cut. ``or_version``: an older form that reads alike.
+    Raise ParseError if the output is truncated or comes from another program or version.
     """
-    found: list[Record] = []
+    parsed: list[Record] = []
     for number, line in enumerate(text.splitlines(), start=1):
         try:
             record = json.loads(line)
@@ -24,16 +24,16 @@ def records(text: str, program: str, version: int = 1, *, or_version: int | None
             raise ParseError(f"{program}: a line is not JSON", line) from error
         if not isinstance(record, dict) or "kind" not in record:
             raise ParseError(f"{program}: a line is not a record", line)
-        found.append({**record, "line": number})
-    if not found or found[0]["kind"] != "start" or found[0].get("program") != program:
+        parsed.append({**record, "line": number})
+    if not parsed or parsed[0]["kind"] != "start" or parsed[0].get("program") != program:
         raise ParseError(f"not the output of {program}", text)
-    if found[0].get("version") not in (version, or_version or version):
-        raise ParseError(f"{program}: format version {found[0].get('version')}, this lab reads {version}", text)
-    if found[-1]["kind"] != "end":
-        raise ParseError(f"{program}: the output is cut, its end is missing", text[-200:])
-    return found
+    if parsed[0].get("version") not in (version, or_version or version):
+        raise ParseError(f"{program}: format version {parsed[0].get('version')}, this lab reads {version}", text)
+    if parsed[-1]["kind"] != "end":
+        raise ParseError(f"{program}: truncated output, the end record is missing", text[-200:])
+    return parsed
 
 
-def of_kind(found: Iterable[Record], kind: str) -> list[Record]:
-    """Records of one kind, in order."""
-    return [record for record in found if record["kind"] == kind]
+def of_kind(parsed: Iterable[Record], kind: str) -> list[Record]:
+    """Return the records of one kind, in order."""
+    return [record for record in parsed if record["kind"] == kind]

@@ -1,4 +1,4 @@
-"""Pods as the API server listed them: kubectl's JSON is taken apart here, and nowhere behind. Pure."""
+"""Parse kubectl's JSON pod lists into typed records."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
 MIRROR = "kubernetes.io/config.hash"
-"""Annotation of the pod that stands for a static one in the API server: the UID that the kubelet knows it by."""
+"""The annotation of a mirror pod that holds the UID of its static pod."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Container:
-    """``kind``: ``container``, ``sidecar`` or ``init``. ``id`` is bare; None before it has one.
+    """A container's status. ``position`` is its index in the status list.
 
-    ``said`` is what an init container left in its termination log, ``position`` the place of its status. ``ended`` is
-    why it ended last, such as ``OOMKilled``; empty when it never did. ``ids`` has that of before the last restart too.
+    ``id`` has no runtime prefix and is None until the container is created; ``ids`` includes the previous instance.
+    ``ended`` is the last termination reason, such as ``OOMKilled``. Only init containers have a message.
     """
 
     name: str
@@ -32,16 +32,13 @@ class Container:
     ids: tuple[str, ...]
     restarts: int
     ended: str
-    said: str
+    termination_message: str
     position: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedPod:
-    """One pod of a list. ``spec`` is as stored, for the rules to read; ``uid`` is the kubelet's.
-
-    ``resize`` says how a resize stands, such as ``PodResizeInProgress Error``.
-    """
+    """A stored pod. ``uid`` is the kubelet's; ``resize`` holds conditions such as ``PodResizeInProgress Error``."""
 
     namespace: str
     name: str
@@ -59,21 +56,21 @@ class ListedPod:
 
     @property
     def stored(self) -> str:
-        """The pod-level block as stored: ``absent``, or its JSON."""
+        """The stored ``spec.resources`` as JSON, or ``absent``."""
         return json.dumps(self.spec["resources"], sort_keys=True) if "resources" in self.spec else "absent"
 
     @property
     def priority(self) -> int:
-        """The priority that its class gave it."""
+        """The priority resolved from the PriorityClass."""
         return int(self.spec.get("priority", 0))
 
     def source(self, *path: str | int) -> str:
-        """Where a part of it stands in the list, as ``pods.json:12``; empty when it is not there."""
+        """Return the location of a field, such as ``pods.json:12``, or an empty string."""
         return self.lines.source("items", self.position, *path)
 
 
 class PodLines:
-    """Where values stand in a text of JSON. YAML's reader knows the lines, and JSON is YAML; it reads when asked."""
+    """A lazy line index of a JSON document. It uses the YAML parser, which tracks line numbers."""
 
     def __init__(self, name: str, text: str) -> None:
         self._name, self._text = name, text
@@ -83,7 +80,7 @@ class PodLines:
         return yaml.compose(self._text, Loader=yaml.CSafeLoader)
 
     def source(self, *path: str | int) -> str:
-        """``name:line`` of what a path of keys and positions leads to; empty when nothing is there."""
+        """Return the ``name:line`` at a path of keys and indexes, or an empty string."""
         node = self._root
         for part in path:
             if isinstance(node, yaml.MappingNode):
@@ -95,29 +92,29 @@ class PodLines:
         return "" if node is None else f"{self._name}:{node.start_mark.line + 1}"
 
 
-def listed_pods(text: str, name: str = "pods.json") -> list[ListedPod]:
-    """A pod list in JSON, in its order; ParseError when it is not one. ``name`` is that of the raw text."""
+def parse_pod_list(text: str, name: str = "pods.json") -> list[ListedPod]:
+    """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
     lines = PodLines(name, text)
     try:
-        return [_listed(item, position, lines) for position, item in enumerate(json.loads(text)["items"])]
+        return [_parse_pod(item, position, lines) for position, item in enumerate(json.loads(text)["items"])]
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
 
 def lab_pods(text: str, name: str = "pods.json", namespace: str = "lab") -> dict[str, ListedPod]:
-    """The pods of one namespace by name."""
-    return {pod.name: pod for pod in listed_pods(text, name) if pod.namespace == namespace}
+    """Return the pods of one namespace by name."""
+    return {pod.name: pod for pod in parse_pod_list(text, name) if pod.namespace == namespace}
 
 
 def critical_pods(text: str) -> set[str]:
-    """Critical pods of a pod list as ``namespace/name``."""
-    return {f"{pod.namespace}/{pod.name}" for pod in listed_pods(text) if pod.priority >= CRITICAL_PRIORITY}
+    """Return the critical pods of a pod list as ``namespace/name``."""
+    return {f"{pod.namespace}/{pod.name}" for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY}
 
 
-def _listed(item: Mapping[str, Any], position: int, lines: PodLines) -> ListedPod:
+def _parse_pod(item: Mapping[str, Any], position: int, lines: PodLines) -> ListedPod:
     metadata, spec, status = item["metadata"], item["spec"], item.get("status", {})
     resizing = [entry for entry in status.get("conditions", []) if entry["type"].startswith("PodResize")]
-    containers = tuple(_containers(spec, status))
+    containers = tuple(_parse_containers(spec, status))
     return ListedPod(
         namespace=metadata["namespace"],
         name=metadata["name"],
@@ -127,7 +124,7 @@ def _listed(item: Mapping[str, Any], position: int, lines: PodLines) -> ListedPo
         phase=status.get("phase"),
         reason=status.get("reason", ""),
         message=status.get("message", ""),
-        restarts=sum(each.restarts for each in containers),
+        restarts=sum(container.restarts for container in containers),
         resize=" ".join(f"{entry['type']} {entry.get('reason', '')}".strip() for entry in resizing),
         containers=containers,
         lines=lines,
@@ -135,22 +132,24 @@ def _listed(item: Mapping[str, Any], position: int, lines: PodLines) -> ListedPo
     )
 
 
-def _containers(spec: Mapping[str, Any], status: Mapping[str, Any]) -> Iterator[Container]:
-    """Containers first, then init containers, as a spec lists them."""
+def _parse_containers(spec: Mapping[str, Any], status: Mapping[str, Any]) -> Iterator[Container]:
+    """Yield the regular containers, then the init containers."""
     for key, statuses in (("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")):
-        by_name = {entry["name"]: (place, entry) for place, entry in enumerate(status.get(statuses, []))}
+        by_name = {entry["name"]: (index, entry) for index, entry in enumerate(status.get(statuses, []))}
         for entry in spec.get(key, []):
             kind = CONTAINER if key == "containers" else SIDECAR if entry.get("restartPolicy") == "Always" else INIT
-            place, mine = by_name.get(entry["name"], (0, {}))
-            ends = [mine.get(state, {}).get("terminated") for state in ("state", "lastState")]
-            ids = [each.get("containerID", "") for each in (mine, *ends) if each]
+            index, current = by_name.get(entry["name"], (0, {}))
+            terminations = [current.get(state, {}).get("terminated") for state in ("state", "lastState")]
+            ids = [instance.get("containerID", "") for instance in (current, *terminations) if instance]
             yield Container(
                 name=entry["name"],
                 kind=kind,
                 ids=tuple(dict.fromkeys(id.rpartition("//")[2] for id in ids if id)),
-                restarts=mine.get("restartCount", 0),
-                ended=next((each.get("reason", "") for each in ends if each), ""),
-                id=mine.get("containerID", "").rpartition("//")[2] or None,
-                said=mine.get("state", {}).get("terminated", {}).get("message", "") if kind == INIT else "",
-                position=place,
+                restarts=current.get("restartCount", 0),
+                ended=next((instance.get("reason", "") for instance in terminations if instance), ""),
+                id=current.get("containerID", "").rpartition("//")[2] or None,
+                termination_message=current.get("state", {}).get("terminated", {}).get("message", "")
+                if kind == INIT
+                else "",
+                position=index,
             )

@@ -1,1 +1,1 @@
-"""Stored attempts to what people read: summary, page, difference, table of values, continuous integration."""
+"""Render stored attempts as a summary, HTML report, diff, CSV or JUnit XML."""

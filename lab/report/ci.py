@@ -1,4 +1,4 @@
-"""The verdicts for continuous integration: JUnit."""
+"""Render verdicts as JUnit XML."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from lab.core.model import Outcome
 from lab.report.finding import Finding
 
 _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
-"""What XML cannot hold in whatever way it is written; the text of a node may have it."""
+"""Characters that node output can contain but XML cannot represent, even escaped."""
 
 
 def junit(finding: Finding) -> str:
-    """One suite a cell, one test a claim.
+    """Render a test suite per cell and a test case per claim.
 
-    FALSIFIED is a failure and UNKNOWN an error. MISSED passes and says so: a test that failed on it would punish bold
-    predictions. A claim that is not about the cell, or whose stage has not run there, is skipped.
+    FALSIFIED is a failure and UNKNOWN an error. MISSED passes with a note, so that precise predictions are not
+    penalised. Claims that do not apply or were not measured are skipped.
     """
     root = ElementTree.Element("testsuites", name="node lab")
     verdicts = finding.verdicts()
@@ -27,8 +27,8 @@ def junit(finding: Finding) -> str:
             case = ElementTree.SubElement(suite, "testcase", classname=f"{cell.name}.{claim.stage}", name=claim.id)
             verdict = verdicts.get(claim.id, {}).get(cell.name)
             if verdict is None:
-                why = "not measured" if applies(claim, cell) else f"not about {cell.label}"
-                ElementTree.SubElement(case, "skipped", message=why)
+                message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
+                ElementTree.SubElement(case, "skipped", message=message)
                 continue
             text = _NOT_XML.sub("�", f"{claim.title}\n{verdict.outcome.value}: {verdict.reason}")
             kind = {Outcome.FALSIFIED: "failure", Outcome.UNKNOWN: "error"}.get(verdict.outcome, "system-out")

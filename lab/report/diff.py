@@ -1,7 +1,7 @@
-"""`lab diff A B`: what changed between two sets of results, and whether it matters.
+"""Compare two sets of results for `lab diff`.
 
-A side is a set of stored attempts, or numbers that somebody published (a TOML file like ``results/published.toml``).
-Cells are matched by minor version and gates; a single cell is compared with a single other one, whatever they are.
+Each side is a set of stored attempts or a TOML file of published values, like ``results/published.toml``. Cells are
+matched by minor version and feature gates. Two single cells are always compared with each other.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from typing import Any, cast
 from lab.core.markdown import escape, table
 from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
-from lab.report.finding import SIGNS, Finding, value_text
+from lab.report.finding import SIGNS, Finding, format_value
 from lab.report.frames import list_values
-from lab.report.selection import cell_order
+from lab.report.selection import get_sort_key
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
@@ -27,26 +27,26 @@ SLIGHT = 0.1
 Point = float | int | str
 Key = tuple[str, str, str]
 """Stage, pod, quantity."""
-Word = tuple[str, bool | None]
-"""What an effect looks like, and whether that is good."""
+EffectValue = tuple[str, bool | None]
+"""An effect's text, and whether it is good."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Measured:
-    """What one side has of one cell: every point of each quantity, the units, and the effects in words."""
+class CellResults:
+    """One side's data points, units and effects for a cell."""
 
     cell: Cell
     points: Mapping[Key, Sequence[Point]]
     units: Mapping[Key, str] = field(default_factory=dict)
-    effects: Mapping[str, Word] = field(default_factory=dict)
+    effects: Mapping[str, EffectValue] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Side:
-    """Left or right. ``inputs``: the environment and what went in, as far as known: it may explain a difference."""
+    """One side of a diff. ``inputs`` are the known environment facts and parameters, which may explain a difference."""
 
     name: str
-    cells: Sequence[Measured]
+    cells: Sequence[CellResults]
     inputs: Mapping[str, str]
 
 
@@ -64,32 +64,32 @@ class Row:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Diff:
-    """The comparison. ``effects``: label, version, and the words of both sides."""
+    """The result of a comparison. ``effects`` holds the label, version and value on each side."""
 
     a: Side
     b: Side
-    effects: Sequence[tuple[str, str, Word, Word]]
+    effects: Sequence[tuple[str, str, EffectValue, EffectValue]]
     rows: Sequence[Row]
 
     def count(self, change: str) -> int:
-        """Values that changed in this way."""
+        """Count the values with this kind of change."""
         return sum(len(row.versions) for row in self.rows if row.change == change)
 
     def sentence(self) -> str:
-        """What changed, and whether it matters."""
+        """Summarise the changes in one sentence."""
         better = sum(old[1] is False and new[1] is True for _, _, old, new in self.effects)
         worse = sum(old[1] is True and new[1] is False for _, _, old, new in self.effects)
-        matters = f"{better or 'nothing'} better, {worse or 'nothing'} worse; " if self.effects else ""
+        impact = f"{better or 'nothing'} better, {worse or 'nothing'} worse; " if self.effects else ""
         total = sum(len(row.versions) for row in self.rows)
-        return f"From {self.a.name} to {self.b.name}: {matters}{self.count('changed')} of {total} values changed"
+        return f"From {self.a.name} to {self.b.name}: {impact}{self.count('changed')} of {total} values changed"
 
     def inputs(self) -> list[str]:
-        """What both sides state and is not the same."""
+        """List the inputs that both sides record with different values."""
         names = [name for name in self.a.inputs if self.b.inputs.get(name, self.a.inputs[name]) != self.a.inputs[name]]
         return [f"{name} ({self.a.inputs[name][:40]} / {self.b.inputs[name][:40]})" for name in names]
 
     def as_json(self) -> JSON:
-        """Everything, with all points."""
+        """Return the JSON representation, including all data points."""
         return {
             "a": self.a.name,
             "b": self.b.name,
@@ -113,40 +113,36 @@ class Diff:
         }
 
 
-# --- sides ------------------------------------------------------------------------------------------------------------
-
-
 def side(name: str, results: Path, read: Callable[[Path], Sequence[Finding]]) -> Side:
-    """What a word on the command line means: a folder of results, a version or cell in ``results`` or in ``FOLDER:``,
-    or a TOML file with published numbers. ``read`` gives the findings of a folder."""
+    """Load a results folder, ``[FOLDER:]VERSION``, a cell or a TOML file. ``read`` loads the findings of a folder."""
     if name.endswith(".toml"):
-        return published(Path(name))
-    folder, _, wanted = ("", "", name) if not Path(name).is_dir() else (name, "", "")
-    if ":" in wanted:
-        folder, _, wanted = wanted.rpartition(":")
+        return load_published(Path(name))
+    folder, _, selector = ("", "", name) if not Path(name).is_dir() else (name, "", "")
+    if ":" in selector:
+        folder, _, selector = selector.rpartition(":")
     findings = read(Path(folder) if folder else results)
     for finding in findings:
-        cells = _named(wanted, finding.group.cells)
+        cells = _select_cells(selector, finding.group.cells)
         if cells:
-            return _stored(cells[0].label if len(cells) == 1 else name, finding, cells)
-    there = ", ".join(dict.fromkeys(cell.label for finding in findings for cell in finding.group.cells))
+            return _build_side(cells[0].label if len(cells) == 1 else name, finding, cells)
+    available = ", ".join(dict.fromkeys(cell.label for finding in findings for cell in finding.group.cells))
     raise UsageError(
-        f"{name}: no such results; there are {there or 'none'}. Name one of these, a folder of results, "
+        f"{name}: no such results; available: {available or 'none'}. Specify one of these, a folder of results, "
         "FOLDER:VERSION, or a TOML file with published numbers"
     )
 
 
-def _named(wanted: str, cells: Sequence[Cell]) -> list[Cell]:
-    """All cells, the one that is meant, or the newest of a minor version such as ``1.36``."""
-    if not wanted:
+def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
+    """Return the exact match, or the newest patch of a minor version such as ``1.36``. Empty matches all."""
+    if not selector:
         return list(cells)
-    plain = "v" + wanted.removeprefix("v")
-    exact = [cell for cell in cells if wanted == cell.name or plain == cell.label]
-    newest = [cell for cell in cells if not cell.changes and plain == f"v1.{cell.minor}"]
-    return exact or sorted(newest, key=cell_order)[-1:]
+    label = "v" + selector.removeprefix("v")
+    exact = [cell for cell in cells if selector == cell.name or label == cell.label]
+    newest = [cell for cell in cells if not cell.changes and label == f"v1.{cell.minor}"]
+    return exact or sorted(newest, key=get_sort_key)[-1:]
 
 
-def _stored(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
+def _build_side(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
     inputs = dict(finding.group.facts)
     names = {cell.name for cell in cells}
     comparisons = [finding.group.comparisons[stage] for stage in finding.stages if stage in finding.group.comparisons]
@@ -161,9 +157,9 @@ def _stored(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
         stamp = attempt.stamp.inputs
         inputs |= {f"{attempt.stage} {key.removeprefix('param/')}": str(value) for key, value in stamp.items()}
         if attempt.stage in set(values.stage[values.unit == "s"]):
-            # Two nodes on one machine take longer for everything. Older attempts do not say how many there were.
+            # Nodes that run in parallel slow each other down. Legacy attempts do not record their number.
             count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
-            inputs[f"{attempt.stage}: nodes side by side"] = str(count)
+            inputs[f"{attempt.stage}: nodes in parallel"] = str(count)
     measured = []
     for cell in cells:
         rows = values[(values.cell == cell.name) & values.value.notna()]
@@ -171,12 +167,12 @@ def _stored(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
         points = cast(dict[Key, list[Point]], groups["value"].agg(list).to_dict())
         units = cast(dict[Key, str], groups["unit"].max().to_dict())
         effects = {row.label: row.texts[0] for row in finding.effects([cell])}
-        measured.append(Measured(cell=cell, points=points, units=units, effects=effects))
+        measured.append(CellResults(cell=cell, points=points, units=units, effects=effects))
     return Side(name=name, cells=measured, inputs=inputs)
 
 
-def published(path: Path) -> Side:
-    """Numbers that somebody published, by cell, stage, pod and quantity; a list stands for several points."""
+def load_published(path: Path) -> Side:
+    """Load published values by cell, stage, pod and quantity. A list holds several data points."""
     try:
         data = tomllib.loads(read_text(path))
         cells: dict[str, dict[Key, list[Point]]] = {}
@@ -186,128 +182,132 @@ def published(path: Path) -> Side:
                 for pod, quantities in entry["pods"].items():
                     for quantity, value in quantities.items():
                         key = (entry["stage"], "" if pod == "node" else pod, quantity)
-                        points[key] = [_point(each) for each in (value if isinstance(value, list) else [value])]
-        measured = [Measured(cell=_cell(data["distro"], label), points=points) for label, points in cells.items()]
+                        points[key] = [_parse_point(item) for item in (value if isinstance(value, list) else [value])]
+        measured = [
+            CellResults(cell=_parse_cell(data["distro"], label), points=points) for label, points in cells.items()
+        ]
         return Side(name=data["name"], cells=measured, inputs=data.get("inputs", {}))
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        cause = f"it has no {error}" if isinstance(error, KeyError) else error
-        raise UsageError(f"{path}: not a file like results/published.toml: {cause}") from error
+        cause = f"missing key {error}" if isinstance(error, KeyError) else error
+        raise UsageError(f"{path}: expected the format of results/published.toml: {cause}") from error
 
 
-def _point(value: Point) -> Point:
-    """A published value; a number that was written as text is one all the same."""
+def _parse_point(value: Point) -> Point:
     with suppress(ValueError):
         return float(value) if isinstance(value, str) else value
     return value
 
 
-def _cell(distro: str, label: str) -> Cell:
+def _parse_cell(distro: str, label: str) -> Cell:
     version, *gates = label.split()
     return Cell(distro=distro, version=version, gates=tuple(map(Gate.parse, gates)))
 
 
-# --- comparison -------------------------------------------------------------------------------------------------------
-
-
 def compare(a: Side, b: Side) -> Diff:
-    """Every quantity that both sides have; UsageError when no cell of one has a partner in the other."""
-    pairs = [(one, other) for one in a.cells for other in b.cells if _kind(one.cell) == _kind(other.cell)]
+    """Compare the quantities present on both sides. Raise UsageError if no cells match."""
+    pairs = [
+        (left, right)
+        for left in a.cells
+        for right in b.cells
+        if _get_match_key(left.cell) == _get_match_key(right.cell)
+    ]
     if len(a.cells) == len(b.cells) == 1:
         pairs = [(a.cells[0], b.cells[0])]
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
     merged: dict[tuple[Any, ...], list[str]] = {}
-    effects: list[tuple[str, str, Word, Word]] = []
-    for one, other in pairs:
-        label = f"1.{one.cell.minor}" if one.cell.minor == other.cell.minor else ""
-        label = " ".join([label, *one.cell.changes]) if _kind(one.cell) == _kind(other.cell) else label
-        for key in one.points.keys() & other.points.keys():
-            old, new = tuple(one.points[key]), tuple(other.points[key])
-            merged.setdefault((key, one.units.get(key) or other.units.get(key, ""), old, new), []).append(label)
-        shared = [name for name in one.effects if name in other.effects]
-        effects += [(name, label, one.effects[name], other.effects[name]) for name in shared]
-    order = {key: place for place, key in enumerate(key for one in (*a.cells, *b.cells) for key in one.points)}
+    effects: list[tuple[str, str, EffectValue, EffectValue]] = []
+    for left, right in pairs:
+        label = f"1.{left.cell.minor}" if left.cell.minor == right.cell.minor else ""
+        label = (
+            " ".join([label, *left.cell.changes]) if _get_match_key(left.cell) == _get_match_key(right.cell) else label
+        )
+        for key in left.points.keys() & right.points.keys():
+            old, new = tuple(left.points[key]), tuple(right.points[key])
+            merged.setdefault((key, left.units.get(key) or right.units.get(key, ""), old, new), []).append(label)
+        shared = [name for name in left.effects if name in right.effects]
+        effects += [(name, label, left.effects[name], right.effects[name]) for name in shared]
+    order = {key: index for index, key in enumerate(key for left in (*a.cells, *b.cells) for key in left.points)}
     rows = [
-        Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=change(old, new, key, unit))
+        Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, key, unit))
         for (key, unit, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
     ]
     return Diff(a=a, b=b, effects=effects, rows=rows)
 
 
-def _kind(cell: Cell) -> tuple[int, tuple[str, ...]]:
+def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
     return cell.minor, cell.changes
 
 
-def change(a: Sequence[Point], b: Sequence[Point], key: Key, unit: str = "") -> str:
-    """How much two sets of points differ. No test is made of it: few repetitions on different nodes allow none."""
+def classify_change(a: Sequence[Point], b: Sequence[Point], key: Key, unit: str = "") -> str:
+    """Classify a difference. There are too few repetitions, on different nodes, for a significance test."""
     if set(a) == set(b):
         return "same"
-    one, other = _numbers(a), _numbers(b)
-    if not _is_sampled(key) or not one or not other:
+    left, right = _get_numbers(a), _get_numbers(b)
+    if not _is_sampled(key) or not left or not right:
         return "changed"
-    overlap = len(one) > 1 and len(other) > 1 and max(min(one), min(other)) <= min(max(one), max(other))
-    middles = median(one), median(other)
-    is_near = abs(middles[0] - middles[1]) < SLIGHT * max(map(abs, middles))
-    is_chance = unit == "s" and min(len(one), len(other)) == 1
-    return "slight" if overlap or is_near or is_chance else "changed"
+    overlap = len(left) > 1 and len(right) > 1 and max(min(left), min(right)) <= min(max(left), max(right))
+    medians = median(left), median(right)
+    is_near = abs(medians[0] - medians[1]) < SLIGHT * max(map(abs, medians))
+    is_single_timing = unit == "s" and min(len(left), len(right)) == 1
+    return "slight" if overlap or is_near or is_single_timing else "changed"
 
 
 def _is_sampled(key: Key) -> bool:
-    """Whether a quantity varies between runs. All others are exact settings, where any difference is a change."""
+    """Return whether a quantity varies between runs. For all others, any difference is a change."""
     stage, _, quantity = key
     # oom_score follows the memory usage of the process.
     return stage in ("cpu", "eviction", "eviction-priority") or "oom_score" in quantity.split()
 
 
-def _numbers(points: Iterable[Point]) -> list[float]:
-    """The points when all are numbers, else none."""
-    found = [point for point in points if not isinstance(point, str)]
-    return found if len(found) == len(list(points)) else []
-
-
-# --- text -------------------------------------------------------------------------------------------------------------
+def _get_numbers(points: Iterable[Point]) -> list[float]:
+    """Return the points if all are numbers, otherwise an empty list."""
+    numbers = [point for point in points if not isinstance(point, str)]
+    return numbers if len(numbers) == len(list(points)) else []
 
 
 def render(diff: Diff, labels: Mapping[str, str]) -> str:
-    """The comparison as Markdown, for a terminal, an issue or a page. ``labels``: what people call a pod."""
+    """Render the diff as Markdown. ``labels`` maps pod names to display names."""
     effects = [
         [label, version, SIGNS[old[1]] + old[0], SIGNS[new[1]] + new[0]]
         for label, version, old, new in diff.effects
         if old != new
     ]
-    blocks = [f"## {escape(diff.sentence())}", _table(diff, ["What happens"], effects)]
+    blocks = [f"## {escape(diff.sentence())}", _format_table(diff, ["What happens"], effects)]
     if diff.inputs():
-        blocks.append(f"A difference may also come from what went in: {escape(', '.join(diff.inputs()))}.")
+        blocks.append(f"These inputs differ and may affect the results: {escape(', '.join(diff.inputs()))}.")
     changed: dict[str, list[list[str]]] = {}
     for row in diff.rows:
         if row.change == "changed":
             stage, pod, quantity = row.key
-            words = [labels.get(pod, pod) or "node", quantity, ", ".join(row.versions)]
-            changed.setdefault(stage, []).append([*words, points_text(row.a, row.unit), points_text(row.b, row.unit)])
+            columns = [labels.get(pod, pod) or "node", quantity, ", ".join(row.versions)]
+            changed.setdefault(stage, []).append(
+                [*columns, _format_points(row.a, row.unit), _format_points(row.b, row.unit)]
+            )
     for stage, rows in changed.items():
-        blocks += [f"### {escape(stage)}", _table(diff, ["Pod", "What"], rows)]
+        blocks += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
     blocks.append(
         f"{diff.count('same')} values are the same; {diff.count('slight')} measurements differ by "
-        f"less than {SLIGHT:.0%} or no more than their repetitions do."
+        f"less than {SLIGHT:.0%} or are within run-to-run variation."
     )
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
-def _table(diff: Diff, start: Sequence[str], rows: Sequence[list[str]]) -> str:
-    """A table whose last columns are version and both sides; without the version where there is only one pair."""
-    place = len(start)
-    if any(row[place] for row in rows):
-        return table([*start, "Version", diff.a.name, diff.b.name], rows)
-    return table([*start, diff.a.name, diff.b.name], [row[:place] + row[place + 1 :] for row in rows])
+def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]]) -> str:
+    """Format a table that ends with the version and both sides. Omit the version column if it is empty."""
+    index = len(headers)
+    if any(row[index] for row in rows):
+        return table([*headers, "Version", diff.a.name, diff.b.name], rows)
+    return table([*headers, diff.a.name, diff.b.name], [row[:index] + row[index + 1 :] for row in rows])
 
 
-def points_text(points: Sequence[Point], unit: str) -> str:
-    """One point, different words, or the range with the median between."""
-    numbers = _numbers(points)
+def _format_points(points: Sequence[Point], unit: str) -> str:
+    """Format a single value, distinct strings, or the median and range."""
+    numbers = _get_numbers(points)
     if len(set(points)) == 1 or not numbers:
-        text = ", ".join(value_text(point) for point in dict.fromkeys(points))
+        text = ", ".join(format_value(point) for point in dict.fromkeys(points))
     else:
-        text = f"{value_text(min(numbers))} to {value_text(max(numbers))}"
-        # Of two points, which may be a published range, no median is made up.
-        text = f"{value_text(median(numbers))} ({text})" if len(numbers) > 2 else text
+        text = f"{format_value(min(numbers))} to {format_value(max(numbers))}"
+        # Two points may be a published range, which has no known median.
+        text = f"{format_value(median(numbers))} ({text})" if len(numbers) > 2 else text
     return f"{text} {unit}" if unit and numbers else text

@@ -1,4 +1,4 @@
-"""`lab export results.csv`: every value that was measured, a line each, for pandas or a spreadsheet."""
+"""Export the measured values as a table with one row per value."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 
 
 def frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFrame:
-    """All attempts that count; ``frame(…).to_csv(path, index=False)``. What was not measured is empty, never zero."""
+    """Return the values of all selected attempts. Missing values are empty, never zero."""
     values = list_values(selection.attempts, stages)
     # DataFrame.map would turn a column of integers and None into floats.
     return pd.DataFrame({name: list(map(_escape, values[name])) for name in COLUMNS}, dtype=object)

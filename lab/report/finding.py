@@ -1,4 +1,4 @@
-"""What the results of one environment say, in words and small tables. Summary, page and terminal say the same."""
+"""The conclusions from one environment's results, shared by the summary, the HTML report and the terminal."""
 
 from __future__ import annotations
 
@@ -8,22 +8,21 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 
-from lab.claims.language import NOT_MEASURED, Claim, shown
+from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.model import Cell, Outcome, Verdict
 from lab.report.selection import Group
 from lab.stages.contract import Stage
 
-NOTHING = "-"
-LONGEST_REASON = 200
+PLACEHOLDER = "-"
+MAX_REASON_CHARS = 200
 SIGNS = {True: "✅ ", False: "❌ ", None: ""}
-"""Before the words of an effect: it is good, bad, or neither."""
-WEIGHT = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
-"""One bad verdict is never hidden by a good one."""
+"""The prefix of a good, bad or neutral effect."""
+WORST_FIRST = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Row:
-    """One effect: a text for each cell, and whether it is good (None: neither)."""
+    """An effect's text for each cell, and whether it is good (None if neutral)."""
 
     label: str
     stage: str
@@ -32,9 +31,9 @@ class Row:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Finding:
-    """The results of one environment together with the claims about them. ``labels``: what people call a pod.
+    """The results of one environment and the claims about them.
 
-    ``changed`` are stages with the manifests that the experiment has changed since they were measured.
+    ``labels`` maps pod names to display names. ``changed`` lists, by stage, the manifests modified since measurement.
     """
 
     group: Group
@@ -45,68 +44,70 @@ class Finding:
 
     @property
     def plain_cells(self) -> list[Cell]:
-        """Versions as they are released."""
+        """The cells with default feature gates."""
         return [cell for cell in self.group.cells if not cell.changes]
 
     @property
     def gated_cells(self) -> list[Cell]:
-        """Versions with feature gates changed."""
+        """The cells with feature gate overrides."""
         return [cell for cell in self.group.cells if cell.changes]
 
     def verdicts(self) -> dict[str, dict[str, Verdict]]:
-        """By claim, in the order of CLAIM.md, then by cell. Claims that are no longer there come last."""
-        found: dict[str, dict[str, Verdict]] = {claim.id: {} for claim in self.claims}
+        """Return the verdicts by claim and cell, in the order of CLAIM.md. Removed claims come last."""
+        by_claim: dict[str, dict[str, Verdict]] = {claim.id: {} for claim in self.claims}
         for attempt in self.group.attempts:
             for verdict in attempt.verdicts:
-                found.setdefault(verdict.claim, {})[attempt.cell.name] = verdict
-        return {claim: verdicts for claim, verdicts in found.items() if verdicts}
+                by_claim.setdefault(verdict.claim, {})[attempt.cell.name] = verdict
+        return {claim: verdicts for claim, verdicts in by_claim.items() if verdicts}
 
-    def headlines(self) -> dict[str, list[str]]:
-        """By stage the sentences of its claims, as far as they are true of these results."""
-        found: dict[str, list[str]] = {}
+    def collect_headlines(self) -> dict[str, list[str]]:
+        """Return the headlines that the results support, by stage."""
+        by_stage: dict[str, list[str]] = {}
         verdicts = self.verdicts()
         for claim in self.claims:
-            mine = {cell: verdict.outcome for cell, verdict in verdicts.get(claim.id, {}).items()}
-            stands = [cell for cell in self.plain_cells if mine.get(cell.name) in (Outcome.HELD, Outcome.MISSED)]
-            has_failed = worst(mine.values()) in (Outcome.FALSIFIED, Outcome.UNKNOWN)
-            if claim.headline and stands and ("{versions}" in claim.headline or not has_failed):
-                found.setdefault(claim.stage, []).append(claim.headline.replace("{versions}", minors(stands)))
-        return found
+            outcomes = {cell: verdict.outcome for cell, verdict in verdicts.get(claim.id, {}).items()}
+            cells = [cell for cell in self.plain_cells if outcomes.get(cell.name) in (Outcome.HELD, Outcome.MISSED)]
+            has_failed = get_worst(outcomes.values()) in (Outcome.FALSIFIED, Outcome.UNKNOWN)
+            if claim.headline and cells and ("{versions}" in claim.headline or not has_failed):
+                by_stage.setdefault(claim.stage, []).append(claim.headline.replace("{versions}", format_minors(cells)))
+        return by_stage
 
-    def lead(self) -> list[str]:
-        """What follows the title: the other headlines of its stage."""
-        return next(iter(self.headlines().values()), [])[1:]
+    def list_lead_headlines(self) -> list[str]:
+        """Return the remaining headlines of the stage that provides the title."""
+        return next(iter(self.collect_headlines().values()), [])[1:]
 
-    def other_headlines(self) -> dict[str, list[str]]:
-        """Headlines of the stages that title and lead do not speak of."""
-        return dict(list(self.headlines().items())[1:])
+    def collect_other_headlines(self) -> dict[str, list[str]]:
+        """Return the headlines of all stages except the one that provides the title."""
+        return dict(list(self.collect_headlines().items())[1:])
 
     def title(self) -> str:
-        """The first headline, or what was counted."""
-        for sentences in self.headlines().values():
+        """Return the first headline, or else the verdict counts."""
+        for sentences in self.collect_headlines().values():
             return sentences[0]
-        return self.count() if self.claims else f"What was measured on {', '.join(c.label for c in self.group.cells)}"
+        return self.count() if self.claims else f"Measurements on {', '.join(cell.label for cell in self.group.cells)}"
 
     def effects(self, cells: Sequence[Cell]) -> list[Row]:
-        """A row for each claim that has an effect and was measured on one of these cells; what is bad comes first."""
+        """Return a row for each effect measured on any of these cells, bad effects first."""
         rows = []
         for claim in self.claims:
             if claim.effect is None or claim.stage not in self.group.comparisons:
                 continue
-            seen = {attempt.cell.name: attempt.view for attempt in self.group.comparisons[claim.stage].attempts}
-            if any(cell.name in seen for cell in cells):
-                texts = [shown(claim.effect, cell, seen.get(cell.name)) for cell in cells]
+            views = {attempt.cell.name: attempt.view for attempt in self.group.comparisons[claim.stage].attempts}
+            if any(cell.name in views for cell in cells):
+                texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
                 rows.append(Row(label=claim.effect.label, stage=claim.stage, texts=texts))
         return sorted(rows, key=lambda row: all(good is not False for _, good in row.texts))
 
     def differs(self, stage: str) -> bool:
-        """Whether the effects of a stage are not the same on all versions; True when it has none."""
+        """Return whether a stage's effects differ between versions, or it has no effects."""
         rows = [row for row in self.effects(self.plain_cells or self.group.cells) if row.stage == stage]
         return not rows or any(len(set(row.texts)) > 1 for row in rows)
 
     def count(self) -> str:
-        """``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
-        outcomes = Counter(worst(verdict.outcome for verdict in found.values()) for found in self.verdicts().values())
+        """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
+        outcomes = Counter(
+            get_worst(verdict.outcome for verdict in cells.values()) for cells in self.verdicts().values()
+        )
         total = outcomes.total()
         held, missed = outcomes[Outcome.HELD], outcomes[Outcome.MISSED]
         parts = [f"{held} held"]
@@ -114,27 +115,27 @@ class Finding:
             parts.append(f"{missed} missed {'its' if missed == 1 else 'their'} prediction")
         parts.append(f"{outcomes[Outcome.FALSIFIED] or 'none'} falsified")
         parts.append(f"{outcomes[Outcome.UNKNOWN] or 'none'} unknown")
-        if others := sum(claim.stage not in self.group.comparisons for claim in self.claims):
-            parts.append(f"{others} more not measured")
+        if unmeasured := sum(claim.stage not in self.group.comparisons for claim in self.claims):
+            parts.append(f"{unmeasured} more not measured")
         return f"{total} claim{'' if total == 1 else 's'}: {', '.join(parts)}"
 
-    def remarks(self) -> list[tuple[Outcome, str]]:
-        """What did not hold, where and why, the worst first; one line for claims that share a reason."""
+    def list_remarks(self) -> list[tuple[Outcome, str]]:
+        """Describe the claims that did not hold, worst first, grouped by reason."""
         label = {cell.name: cell.label for cell in self.group.cells}
-        found: dict[tuple[Outcome, str], tuple[dict[str, None], dict[str, None]]] = {}
+        by_reason: dict[tuple[Outcome, str], tuple[dict[str, None], dict[str, None]]] = {}
         for claim, verdicts in self.verdicts().items():
             for cell, verdict in verdicts.items():
                 if verdict.outcome is not Outcome.HELD:
-                    claims, versions = found.setdefault((verdict.outcome, verdict.reason), ({}, {}))
+                    claims, versions = by_reason.setdefault((verdict.outcome, verdict.reason), ({}, {}))
                     claims[f"`{claim}`"], versions[label[cell]] = None, None
         lines = [
-            (outcome, f"{', '.join(claims)} on {', '.join(versions)}: {textwrap.shorten(reason, LONGEST_REASON)}")
-            for (outcome, reason), (claims, versions) in found.items()
+            (outcome, f"{', '.join(claims)} on {', '.join(versions)}: {textwrap.shorten(reason, MAX_REASON_CHARS)}")
+            for (outcome, reason), (claims, versions) in by_reason.items()
         ]
-        return sorted(lines, key=lambda line: WEIGHT.index(line[0]))
+        return sorted(lines, key=lambda line: WORST_FIRST.index(line[0]))
 
-    def where(self) -> str:
-        """``Measured on 17 December 2026 on local nodes (user-mode, 2 CPUs, 4096 MiB)``."""
+    def describe_run(self) -> str:
+        """Describe the run: ``Measured on 17 December 2026 on local nodes (user-mode, 2 CPUs, 4096 MiB)``."""
         days = sorted({attempt.started[:10] for attempt in self.group.attempts})
         first, last = (f"{day.day} {day:%B %Y}" for day in map(date.fromisoformat, (days[0], days[-1])))
         facts = self.group.facts
@@ -143,20 +144,20 @@ class Finding:
         return f"Measured {when} on {facts.get('provider', 'unknown')} nodes ({', '.join(filter(None, node))})"
 
 
-def value_text(value: float | int | str | None) -> str:
-    """One measured value for people."""
+def format_value(value: float | int | str | None) -> str:
+    """Format a measured value for display."""
     if value is None:
         return NOT_MEASURED
     return f"{value:.4g}" if isinstance(value, float) else str(value)
 
 
-def worst(outcomes: Iterable[Outcome]) -> Outcome | None:
-    """The outcome that stands for several; None when there is none."""
-    return min(outcomes, key=WEIGHT.index, default=None)
+def get_worst(outcomes: Iterable[Outcome]) -> Outcome | None:
+    """Return the worst outcome, or None if there is none."""
+    return min(outcomes, key=WORST_FIRST.index, default=None)
 
 
-def minors(cells: Iterable[Cell]) -> str:
-    """Kubernetes versions for people: ``1.34 to 1.36``, ``1.34 and 1.36``."""
+def format_minors(cells: Iterable[Cell]) -> str:
+    """Format minor versions as ``1.34 to 1.36`` or ``1.34 and 1.36``."""
     runs: list[list[int]] = []
     for minor in sorted({cell.minor for cell in cells}):
         if runs and runs[-1][-1] == minor - 1:
@@ -170,6 +171,6 @@ def minors(cells: Iterable[Cell]) -> str:
 
 
 def summary_sentence(finding: Finding) -> str:
-    """The result in one or two sentences, for the end of a command."""
+    """Summarise the finding in one or two plain-text sentences."""
     title, count = finding.title(), finding.count()
     return f"{count}." if title == count else f"{title.rstrip('.')}. {count}.".replace("`", "")

@@ -7,7 +7,7 @@ from dataclasses import astuple, fields
 
 import pandas as pd
 
-from lab.report.finding import NOTHING
+from lab.report.finding import PLACEHOLDER
 from lab.results.reading import Reading
 from lab.stages.contract import Labels, Stage, Value
 
@@ -32,7 +32,7 @@ def summarize_stage(stage: Stage, attempts: Sequence[Reading], labels: Labels) -
         {"problem": attempt.problem} if attempt.observation is None else stage.row(attempt.observation, labels)
         for attempt in attempts
     ]
-    return pd.DataFrame(rows, index=[attempt.cell.label for attempt in attempts]).fillna(NOTHING)
+    return pd.DataFrame(rows, index=[attempt.cell.label for attempt in attempts]).fillna(PLACEHOLDER)
 
 
 def to_table(frame: pd.DataFrame, corner: str) -> tuple[list[str], list[list[str]]]:

@@ -1,4 +1,4 @@
-"""``results/notes.md``: what a person has to say about results. Its section "What to do" stands on the first screen."""
+"""Split the user's ``results/notes.md``. Reports show its "What to do" section near the top."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ import re
 ADVICE = re.compile(r"^## What to do\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL)
 
 
-def advice(notes: str) -> str:
-    """The section "What to do", without its heading; "" when there is none."""
-    found = ADVICE.search(notes)
-    return found["text"].strip() if found else ""
+def extract_advice(notes: str) -> str:
+    """Return the body of the "What to do" section, or an empty string."""
+    match = ADVICE.search(notes)
+    return match["text"].strip() if match else ""
 
 
-def other(notes: str) -> str:
-    """Everything else."""
+def remove_advice(notes: str) -> str:
+    """Return the notes without the "What to do" section."""
     return ADVICE.sub("", notes).strip()

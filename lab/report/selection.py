@@ -1,8 +1,7 @@
-"""Which stored attempts may stand in one table.
+"""Select the stored attempts that may share a table.
 
-In each environment the newest attempt of a cell and stage counts. A table holds attempts of one stage, collected from
-the same inputs (one stamp) in the same environment; :class:`Comparison` checks that when it is made, so nobody can
-build a table of mixed results.
+In each environment the newest attempt of a cell and stage is used. A table holds attempts of one stage with the same
+stamp and environment. :class:`Comparison` enforces this on construction.
 """
 
 from __future__ import annotations
@@ -20,27 +19,27 @@ Facts = tuple[tuple[str, str], ...]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Comparison:
-    """The attempts of one stage that one table may hold, by version. ResultsError when they do not belong together."""
+    """The attempts of one table, sorted by version. Raises ResultsError if they are not comparable."""
 
     attempts: tuple[Reading, ...]
 
     def __post_init__(self) -> None:
         newest = max(self.attempts, key=lambda attempt: attempt.started)
         if len({attempt.stage for attempt in self.attempts}) > 1:
-            raise ResultsError("one table holds one stage")
-        if len({facts_of(attempt) for attempt in self.attempts}) > 1:
-            raise ResultsError(f"stage {newest.stage}: results of different environments cannot stand in one table")
+            raise ResultsError("a table cannot mix stages")
+        if len({get_facts(attempt) for attempt in self.attempts}) > 1:
+            raise ResultsError(f"stage {newest.stage}: results of different environments cannot share a table")
         if len({attempt.cell.name for attempt in self.attempts}) < len(self.attempts):
-            raise ResultsError(f"stage {newest.stage}: one table holds one attempt for each cell")
+            raise ResultsError(f"stage {newest.stage}: a table allows only one attempt per cell")
         problems = [
-            f"  {name_of(attempt)} differs from {name_of(newest)} in {', '.join(names)}"
+            f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {', '.join(names)}"
             for attempt in self.attempts
             if (names := attempt.stamp.difference(newest.stamp))
         ]
         if problems:
-            what = f"stage {newest.stage}: results of different inputs cannot stand in one table"
-            advice = "  `lab run --missing` with all versions and the options of the newest run measures them again"
-            raise ResultsError("\n".join([what, *problems, advice]))
+            message = f"stage {newest.stage}: results of different inputs cannot share a table"
+            advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
+            raise ResultsError("\n".join([message, *problems, advice]))
 
     @property
     def stage(self) -> str:
@@ -50,27 +49,27 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """All results of one environment. ``facts`` are those that its cells agree on."""
+    """All results of one environment, and the ``facts`` that define it."""
 
     facts: Mapping[str, str]
     comparisons: Mapping[str, Comparison]
 
     @property
     def attempts(self) -> list[Reading]:
-        """Every attempt in it."""
+        """The attempts of all stages."""
         return [attempt for comparison in self.comparisons.values() for attempt in comparison.attempts]
 
     @property
     def cells(self) -> list[Cell]:
-        """Its cells, by version."""
-        return sorted({attempt.cell.name: attempt.cell for attempt in self.attempts}.values(), key=cell_order)
+        """The cells, sorted by version."""
+        return sorted({attempt.cell.name: attempt.cell for attempt in self.attempts}.values(), key=get_sort_key)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """``groups``: the attempts that count, first the environment with most versions, then the newest.
+    """The selected attempts, grouped by environment: most versions first, then newest first.
 
-    ``replaced`` counted until a newer one came; ``left_out`` maps a reason to attempts.
+    ``replaced`` holds superseded attempts; ``left_out`` holds the names of invalid attempts by reason.
     """
 
     groups: tuple[Group, ...]
@@ -79,32 +78,32 @@ class Selection:
 
     @property
     def attempts(self) -> list[Reading]:
-        """Every attempt that counts."""
+        """The selected attempts of all environments."""
         return [attempt for group in self.groups for attempt in group.attempts]
 
 
 def select(attempts: Iterable[Reading]) -> Selection:
-    """Choose the attempts that count. ResultsError (exit 4) names the inputs in which those of one table differ."""
+    """Select the newest valid attempts. Raise ResultsError if those of one table have different inputs."""
     newest: dict[tuple[Facts, str, str], Reading] = {}
     replaced: list[Reading] = []
     left_out: dict[str, list[str]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: (cell_order(attempt.cell), attempt.stage, attempt.started)):
+    for attempt in sorted(attempts, key=lambda attempt: (get_sort_key(attempt.cell), attempt.stage, attempt.started)):
         if attempt.quick or not attempt.countable:
             reason = "; ".join(attempt.uncountable_reasons) or "a quick run"
-            left_out.setdefault(reason, []).append(name_of(attempt))
+            left_out.setdefault(reason, []).append(format_attempt(attempt))
             continue
-        key = (facts_of(attempt), attempt.cell.name, attempt.stage)
+        key = (get_facts(attempt), attempt.cell.name, attempt.stage)
         if key in newest:
             replaced.append(newest[key])
         newest[key] = attempt
-    found: dict[Facts, dict[str, list[Reading]]] = {}
+    environments: dict[Facts, dict[str, list[Reading]]] = {}
     for (facts, _, stage), attempt in newest.items():
-        found.setdefault(facts, {}).setdefault(stage, []).append(attempt)
-    groups = [_group(facts, stages) for facts, stages in found.items()]
+        environments.setdefault(facts, {}).setdefault(stage, []).append(attempt)
+    groups = [_build_group(facts, stages) for facts, stages in environments.items()]
     return Selection(groups=tuple(sorted(groups, key=_rank, reverse=True)), replaced=tuple(replaced), left_out=left_out)
 
 
-def _group(facts: Facts, stages: Mapping[str, Sequence[Reading]]) -> Group:
+def _build_group(facts: Facts, stages: Mapping[str, Sequence[Reading]]) -> Group:
     comparisons, problems = {}, []
     for stage, attempts in stages.items():
         try:
@@ -121,16 +120,16 @@ def _rank(group: Group) -> tuple[int, str]:
     return len(versions), max(attempt.started for attempt in group.attempts)
 
 
-def facts_of(attempt: Attempt) -> Facts:
-    """The facts of the environment that must agree; one that was not read equals only one that was not read."""
+def get_facts(attempt: Attempt) -> Facts:
+    """Return the environment facts that must match. A missing fact matches only a missing fact."""
     return tuple(sorted(attempt.environment.must_agree.items()))
 
 
-def cell_order(cell: Cell) -> tuple[object, ...]:
-    """Sort key: versions as they were released, then gates."""
+def get_sort_key(cell: Cell) -> tuple[object, ...]:
+    """Return a key that sorts cells by version, then by feature gates."""
     return Version.parse(cell.version), cell.changes, cell.distro
 
 
-def name_of(attempt: Attempt) -> str:
-    """``upstream-v1.36.5 kernel attempt 2``."""
+def format_attempt(attempt: Attempt) -> str:
+    """Return a name such as ``upstream-v1.36.5 kernel attempt 2``."""
     return f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}"

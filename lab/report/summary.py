@@ -1,4 +1,4 @@
-"""Stored results as ``results/summary.md``: the finding first, everything else folded. Same results, same bytes."""
+"""Render ``results/summary.md`` deterministically: the finding first, then collapsed details."""
 
 from __future__ import annotations
 
@@ -8,151 +8,148 @@ from collections.abc import Iterable, Sequence
 from lab.core.markdown import bullets, escape, escape_controls, table
 from lab.core.model import Cell, Outcome
 from lab.report import notes as notes_md
-from lab.report.finding import NOTHING, SIGNS, Finding
+from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.frames import summarize_stage, to_table
-from lab.report.selection import Comparison, Selection, facts_of, name_of
+from lab.report.selection import Comparison, Selection, format_attempt, get_facts
 
-WORDS = {
+OUTCOME_LABELS = {
     Outcome.HELD: "✅ held",
     Outcome.MISSED: "⚠️ missed",
     Outcome.FALSIFIED: "❌ falsified",
     Outcome.UNKNOWN: "❓ unknown",
 }
 HOW_TO_READ = (
-    "Every claim was written down with a prediction, and with what would falsify it, before it was measured. "
-    "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: something "
-    f"was not measured, which is never a pass. `{NOTHING}`: the claim is not about that version, or was not measured."
+    "Each claim's prediction and falsification condition were recorded before the measurement. "
+    "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: a value "
+    f"is missing, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
 
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
-    """The whole document. ``notes`` is Markdown that a person wrote about these results."""
+    """Render the summary. ``notes`` is the content of ``notes.md``."""
     if not findings:
-        return "# No results yet\n\n`lab run --versions v1.36.5,v1.37.1` measures the first.\n"
+        return "# No results yet\n\nStart with `lab run --versions v1.36.5,v1.37.1`.\n"
     first, *others = findings
-    blocks = opening(first)
-    if advice := notes_md.advice(notes):
+    blocks = _render_overview(first)
+    if advice := notes_md.extract_advice(notes):
         blocks += ["## What to do", advice]
-    blocks += details(first)
+    blocks += _render_details(first)
     for other in others:
-        inside = [*opening(other, "###"), *details(other)]
-        blocks.append(fold(f"{other.where()}: not to be compared with the results above", inside))
-    if hidden := left_out(selection):
-        blocks.append(fold("Attempts that are not shown", [bullets(hidden)]))
-    if rest := notes_md.other(notes):
-        blocks.append(fold("Notes", [rest]))
+        inside = [*_render_overview(other, "###"), *_render_details(other)]
+        blocks.append(_collapse(f"{other.describe_run()}: not comparable with the results above", inside))
+    if hidden := list_excluded(selection):
+        blocks.append(_collapse("Excluded attempts", [bullets(hidden)]))
+    if rest := notes_md.remove_advice(notes):
+        blocks.append(_collapse("Notes", [rest]))
     return escape_controls("\n\n".join(blocks)) + "\n"
 
 
-def opening(finding: Finding, level: str = "#") -> list[str]:
-    """The first screen: finding, effects by version, claims that did not stand, where it was measured."""
+def _render_overview(finding: Finding, level: str = "#") -> list[str]:
     title, cells = finding.title(), finding.plain_cells or finding.group.cells
-    blocks = [f"{level} {title}", prose(finding.lead())]
-    # Where CLAIM.md names no effects the claims are the answer.
-    blocks.append(table(*effects_table(finding, cells)) or table(*claims_table(finding)))
-    if finding.claims and (failures(finding) or not finding.effects(cells)):
+    blocks = [f"{level} {title}", join_sentences(finding.list_lead_headlines())]
+    # Fall back to the claims table if CLAIM.md defines no effects.
+    blocks.append(table(*_build_effects_table(finding, cells)) or table(*build_claims_table(finding)))
+    if finding.claims and (list_failures(finding) or not finding.effects(cells)):
         blocks.append(f"**{finding.count()}.**")
-    blocks.append(bullets(failures(finding)))
-    blocks.append(f"{escape(finding.where())}.")
+    blocks.append(bullets(list_failures(finding)))
+    blocks.append(f"{escape(finding.describe_run())}.")
     return [block for block in blocks if block]
 
 
-def failures(finding: Finding) -> list[str]:
-    """Claims that did not stand, and results of earlier manifests: nobody should have to open anything to see them."""
-    found = [f"{WORDS[outcome]}: {text}" for outcome, text in finding.remarks() if outcome is not Outcome.MISSED]
+def list_failures(finding: Finding) -> list[str]:
+    """List falsified and unknown claims and outdated results. Reports never collapse these."""
+    lines = [
+        f"{OUTCOME_LABELS[outcome]}: {text}"
+        for outcome, text in finding.list_remarks()
+        if outcome is not Outcome.MISSED
+    ]
     for stage, names in finding.changed.items():
         listed = ", ".join(f"`{name}`" for name in names)
-        found.append(f"⚠️ changed since {stage} was measured: {listed}. `lab run --missing` measures again")
-    return found
+        lines.append(f"⚠️ changed since {stage} was measured: {listed}. Measure again with `lab run --missing`")
+    return lines
 
 
-def misses(finding: Finding) -> list[str]:
-    """Predictions that were wrong, although the claims stand."""
-    return [f"{WORDS[outcome]}: {text}" for outcome, text in finding.remarks() if outcome is Outcome.MISSED]
+def list_misses(finding: Finding) -> list[str]:
+    """List the claims whose prediction was wrong but that were not falsified."""
+    return [
+        f"{OUTCOME_LABELS[outcome]}: {text}" for outcome, text in finding.list_remarks() if outcome is Outcome.MISSED
+    ]
 
 
-def details(finding: Finding) -> list[str]:
-    """Everything below the first screen, each part folded."""
+def _render_details(finding: Finding) -> list[str]:
     blocks = []
     if finding.plain_cells and finding.gated_cells:
-        blocks.append(fold("With feature gates changed", [table(*effects_table(finding, finding.gated_cells))]))
+        blocks.append(
+            _collapse("With feature gate overrides", [table(*_build_effects_table(finding, finding.gated_cells))])
+        )
     if finding.claims:
-        missed = bullets(misses(finding))
-        claims = [HOW_TO_READ, table(*claims_table(finding)), missed]
-        blocks.append(fold(finding.count(), [text for text in claims if text]))
-    headlines = finding.other_headlines()
+        blocks.append(
+            _collapse(
+                finding.count(), [HOW_TO_READ, table(*build_claims_table(finding)), bullets(list_misses(finding))]
+            )
+        )
+    headlines = finding.collect_other_headlines()
     for name, stage in finding.stages.items():
         if name in finding.group.comparisons:
             comparison = finding.group.comparisons[name]
-            said = [prose(headlines.get(name, [])), table(*stage_table(finding, comparison))]
-            said.append(bullets(notes_of(finding, comparison)))
-            blocks.append(fold(stage.title, [text for text in said if text]))
-    origin = [table(*origin_table(finding)), bullets(facts(finding))]
-    blocks.append(fold("Where the numbers come from", origin))
+            values = table(*to_table(summarize_stage(stage, comparison.attempts, finding.labels), "Version"))
+            notes = bullets(list_notes(finding, comparison))
+            blocks.append(_collapse(stage.title, [join_sentences(headlines.get(name, [])), values, notes]))
+    origin = [table(*build_attempts_table(finding)), bullets(list_facts(finding))]
+    blocks.append(_collapse("Attempts and environment", origin))
     return blocks
 
 
-def fold(title: str, blocks: Iterable[str]) -> str:
-    """A part that a reader opens with a click; GitHub needs the empty lines."""
-    return "\n\n".join([f"<details><summary>{html.escape(title, quote=False)}</summary>", *blocks, "</details>"])
+def _collapse(title: str, blocks: Iterable[str]) -> str:
+    """Wrap the non-empty blocks in a ``<details>`` element. GitHub requires the blank lines."""
+    start = f"<details><summary>{html.escape(title, quote=False)}</summary>"
+    return "\n\n".join([start, *filter(None, blocks), "</details>"])
 
 
 Table = tuple[list[str], list[list[str]]]
 
 
-def prose(sentences: Iterable[str]) -> str:
-    """Sentences one after the other, each with its full stop; one that ends with a command has none."""
+def join_sentences(sentences: Iterable[str]) -> str:
+    """Join sentences, adding a full stop unless one ends with punctuation or a command."""
     return " ".join(text if text[-1] in ".`?" else f"{text}." for text in sentences)
 
 
-def one_line(text: str) -> str:
-    """Text on one line: a reason may quote what a node printed."""
+def _join_lines(text: str) -> str:
     return " ".join(text.split())
 
 
-def _labels(cells: Iterable[Cell]) -> list[str]:
-    return [cell.label for cell in cells]
-
-
-def effects_table(finding: Finding, cells: Sequence[Cell]) -> Table:
-    """What happens on each of these cells."""
+def _build_effects_table(finding: Finding, cells: Sequence[Cell]) -> Table:
     rows = [[row.label, *(SIGNS[good] + text for text, good in row.texts)] for row in finding.effects(cells)]
-    return ["What happens", *_labels(cells)], rows
+    return ["What happens", *(cell.label for cell in cells)], rows
 
 
-def claims_table(finding: Finding) -> Table:
-    """Claims as rows, versions as columns."""
+def build_claims_table(finding: Finding) -> Table:
+    """Return a table with a row per claim and a column per version."""
     titles = {claim.id: claim.title for claim in finding.claims}
     rows = []
     for claim, verdicts in finding.verdicts().items():
         outcomes = [verdicts[cell.name].outcome if cell.name in verdicts else None for cell in finding.group.cells]
-        words = [NOTHING if outcome is None else WORDS[outcome] for outcome in outcomes]
-        rows.append([f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)", *words])
-    return ["Claim", *_labels(finding.group.cells)], rows
+        labels = [PLACEHOLDER if outcome is None else OUTCOME_LABELS[outcome] for outcome in outcomes]
+        rows.append([f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)", *labels])
+    return ["Claim", *(cell.label for cell in finding.group.cells)], rows
 
 
-def stage_table(finding: Finding, comparison: Comparison) -> Table:
-    """Versions as rows, the stage's own columns. A row without an observation says why there is none."""
+def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
+    """List a stage's notes and problems, prefixed with their versions unless they apply to all."""
     stage = finding.stages[comparison.stage]
-    return to_table(summarize_stage(stage, comparison.attempts, finding.labels), "Version")
-
-
-def notes_of(finding: Finding, comparison: Comparison) -> list[str]:
-    """Notes and problems by version; what holds for every version stands once."""
-    stage = finding.stages[comparison.stage]
-    said: dict[str, list[str]] = {}
+    by_note: dict[str, list[str]] = {}
     for attempt in comparison.attempts:
         notes = [] if attempt.observation is None else stage.notes(attempt.observation)
         if attempt.problem and attempt.observation is not None:
             notes = [*notes, f"problem: {attempt.problem}"]
-        for note in dict.fromkeys(map(one_line, notes)):
-            said.setdefault(note, []).append(attempt.cell.label)
-    every = len(comparison.attempts)
-    return [note if len(versions) == every else f"{', '.join(versions)}: {note}" for note, versions in said.items()]
+        for note in dict.fromkeys(map(_join_lines, notes)):
+            by_note.setdefault(note, []).append(attempt.cell.label)
+    total = len(comparison.attempts)
+    return [note if len(versions) == total else f"{', '.join(versions)}: {note}" for note, versions in by_note.items()]
 
 
-def origin_table(finding: Finding) -> Table:
-    """Which attempt each row comes from."""
+def build_attempts_table(finding: Finding) -> Table:
+    """Return a table of the attempts behind the results."""
     rows = [
         [attempt.stage, attempt.cell.label, str(attempt.number), attempt.run_id, attempt.stamp.digest[:12]]
         for name in finding.stages
@@ -162,26 +159,26 @@ def origin_table(finding: Finding) -> Table:
     return ["Stage", "Version", "Attempt", "Run", "Inputs"], rows
 
 
-def facts(finding: Finding) -> list[str]:
-    """Facts of the environment: those that agree by definition, then what else was read."""
-    seen: dict[str, dict[str, None]] = {name: {value: None} for name, value in finding.group.facts.items()}
+def list_facts(finding: Finding) -> list[str]:
+    """List the environment facts: first those that must match, then the informational ones."""
+    by_name: dict[str, dict[str, None]] = {name: {value: None} for name, value in finding.group.facts.items()}
     for attempt in finding.group.attempts:
         for name, value in attempt.environment.shown.items():
-            seen.setdefault(name, {})[value[:12] if len(value) == 64 else one_line(value)] = None
-    return [f"{name}: {', '.join(values)}" for name, values in seen.items()]
+            by_name.setdefault(name, {})[value[:12] if len(value) == 64 else _join_lines(value)] = None
+    return [f"{name}: {', '.join(values)}" for name, values in by_name.items()]
 
 
-def left_out(selection: Selection) -> list[str]:
-    """What no table shows, and every verdict that a newer attempt changed: repeating until it holds must show."""
+def list_excluded(selection: Selection) -> list[str]:
+    """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in selection.left_out.items()]
-    newest = {(facts_of(attempt), attempt.cell.name, attempt.stage): attempt for attempt in selection.attempts}
+    newest = {(get_facts(attempt), attempt.cell.name, attempt.stage): attempt for attempt in selection.attempts}
     for attempt in selection.replaced:
-        now = newest[facts_of(attempt), attempt.cell.name, attempt.stage]
-        outcomes = {verdict.claim: verdict.outcome for verdict in now.verdicts}
+        latest = newest[get_facts(attempt), attempt.cell.name, attempt.stage]
+        outcomes = {verdict.claim: verdict.outcome for verdict in latest.verdicts}
         changed = [
             f"{verdict.claim} was {verdict.outcome.value}, now {outcomes[verdict.claim].value}"
             for verdict in attempt.verdicts
             if outcomes.get(verdict.claim, verdict.outcome) is not verdict.outcome
         ]
-        lines.append(f"replaced by a newer attempt: {'; '.join([name_of(attempt), *changed])}")
+        lines.append(f"replaced by a newer attempt: {'; '.join([format_attempt(attempt), *changed])}")
     return lines

@@ -1,25 +1,30 @@
-"""What one run found, for the end of a command: the effects that a summary would show, quick runs included."""
+"""Build the result tables printed at the end of a run, including a quick run."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 
+from rich.cells import cell_len, set_cell_size
+
 from lab.claims.language import Claim
 from lab.core.model import Outcome
 from lab.experiment import Experiment
-from lab.report.finding import SIGNS, WEIGHT, Finding
+from lab.report.finding import SIGNS, WORST_FIRST, Finding
 from lab.report.frames import summarize_stage, to_table
-from lab.report.selection import Comparison, Facts, Group, cell_order, facts_of
+from lab.report.selection import Comparison, Facts, Group, get_facts, get_sort_key
 from lab.results.reading import Reading
 from lab.stages import by_name
+
+WIDTH = 78
+"""The usable width of a table in an 80-column terminal."""
 
 
 def findings_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment: Experiment) -> Iterator[Finding]:
     """Yield a finding per environment. There are several only if a run reuses results from another kind of node."""
     environments: dict[Facts, dict[str, list[Reading]]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: cell_order(attempt.cell)):
-        environments.setdefault(facts_of(attempt), {}).setdefault(attempt.stage, []).append(attempt)
+    for attempt in sorted(attempts, key=lambda attempt: get_sort_key(attempt.cell)):
+        environments.setdefault(get_facts(attempt), {}).setdefault(attempt.stage, []).append(attempt)
     for facts, stages in environments.items():
         comparisons = {name: Comparison(attempts=tuple(stages[name])) for name in by_name if name in stages}
         group = Group(facts=dict(facts), comparisons=comparisons)
@@ -27,13 +32,27 @@ def findings_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment
 
 
 def effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
-    """Head and rows: an effect, and what it was in each cell. No rows when the claims name no effect."""
-    cells = sorted(finding.group.cells, key=cell_order)
+    """Return header and rows. If the values leave little room for a label, put it on its own line above them."""
+    cells = finding.group.cells
     rows = [
         [row.label.replace("*", "").replace("`", ""), *(f"{SIGNS[good]}{text}" for text, good in row.texts)]
         for row in finding.effects(cells)
     ]
+    overrides = dict.fromkeys(cell.changes for cell in finding.gated_cells)
+    marks = {changes: "*" * number for number, changes in enumerate(overrides, start=1)}
+    header, *lines = _align(
+        [[cell.version + marks.get(cell.changes, "") for cell in cells], *(row[1:] for row in rows)]
+    )
+    if rows and WIDTH // 2 < cell_len(header) <= WIDTH:
+        stacked = [[f"{row[0]}\n{line}"] for row, line in zip(rows, lines, strict=True)]
+        footnotes = [[" ".join([mark, *changes])] for changes, mark in marks.items()]
+        return [f"what happens\n{header}"], stacked + footnotes
     return ["what happens", *(cell.label for cell in cells)], rows
+
+
+def _align(rows: Sequence[Sequence[str]]) -> list[str]:
+    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
+    return ["  " + "  ".join(map(set_cell_size, row, widths)) for row in rows]
 
 
 def stage_tables(finding: Finding) -> Iterator[tuple[list[str], list[list[str]]]]:
@@ -47,7 +66,7 @@ def verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> t
     labels = {cell.name: cell.label for cell in finding.group.cells}
     verdicts = finding.verdicts()
     rows = []
-    for outcome, claim in product(WEIGHT, finding.claims):
+    for outcome, claim in product(WORST_FIRST, finding.claims):
         is_held = outcome is Outcome.HELD
         versions: dict[str, list[str]] = {}
         for cell, verdict in verdicts.get(claim.id, {}).items():

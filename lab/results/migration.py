@@ -1,9 +1,8 @@
-"""Recovers the claim digests of attempts that did not record them (formats 1 and 2).
+"""Recover the claim digests of attempts that did not record them (formats 1 and 2).
 
 The attempts stay unchanged. Their digests go to ``claims.json`` next to them, keyed by the hash of their SHA256SUMS.
-
-Incomplete history never fixes a wrong answer for good: a verified entry lists only claims that provably stood, and
-grows when better history proves more; an assumed entry is replaced as soon as there is evidence.
+Incomplete history never makes a wrong answer permanent: a verified entry lists only claims that provably existed and
+can grow later, and an assumed entry is replaced as soon as there is evidence.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from pathlib import Path
 
 from lab.claims import history
 from lab.core.model import ResultsError
-from lab.results.store import SUMS, Attempt, hash_file, json_text
+from lab.results.store import SUMS, Attempt, format_json, hash_file
 
 SIDECAR = "claims.json"
 _LATE = (
@@ -28,7 +27,7 @@ _LATE = (
 
 @dataclass(frozen=True, slots=True)
 class PriorClaims:
-    """The claims that stood when an attempt began. ``assumed``: there is no evidence, these are the oldest known."""
+    """The claims that existed when an attempt started. If ``assumed``, they are merely the oldest known claims."""
 
     digests: frozenset[str]
     assumed: bool = False
@@ -39,11 +38,11 @@ _UNDETERMINED = PriorClaims(frozenset(), assumed=True)
 
 
 def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
-    """The claims that stood when the attempt began. Writes nothing."""
+    """Return the claims that existed when the attempt started, without writing anything."""
     if attempt.claim_digests is not None:
         return PriorClaims(attempt.claim_digests)
     current = file.select_digests(attempt.stage, attempt.cell)
-    stored = _read_sidecar(attempt.path.with_name(SIDECAR)).get(_key(attempt)) or _read_verdicts(attempt)
+    stored = _read_sidecar(attempt.path.with_name(SIDECAR)).get(_hash_attempt(attempt)) or _read_verdicts(attempt)
     proven = stored.digests if stored and not stored.assumed else frozenset()
     if stored and not stored.assumed and current <= proven:
         return stored
@@ -83,19 +82,19 @@ def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
         return
     path = attempt.path.with_name(SIDECAR)
     entries = _read_sidecar(path)
-    if entries.get(_key(attempt)) == prior:
+    if entries.get(_hash_attempt(attempt)) == prior:
         return
-    entries[_key(attempt)] = prior
+    entries[_hash_attempt(attempt)] = prior
     record = {key: {"claim_digests": sorted(entry.digests), "assumed": entry.assumed} for key, entry in entries.items()}
     temporary = path.with_name(f".{SIDECAR}.{os.getpid()}")
     try:
-        temporary.write_text(json_text(record), encoding="utf-8")
+        temporary.write_text(format_json(record), encoding="utf-8")
         temporary.replace(path)
     finally:
         temporary.unlink(missing_ok=True)
 
 
-def _key(attempt: Attempt) -> str:
+def _hash_attempt(attempt: Attempt) -> str:
     return hash_file(attempt.path / SUMS)
 
 

@@ -1,15 +1,14 @@
-"""Stored results: attempts that are whole or absent, never overwritten, and always checkable.
+"""Store attempts atomically, immutably and with checksums.
 
 ::
 
     results/<cell>/<stage>/<NNNN>/   raw/*  stamp.json  SHA256SUMS
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
-    results/_runs/<run>/*.json       how long a run took with a cell, by phase
-    results/_smoke/...               the same for quick runs, which never count
+    results/_runs/<run>/*.json       the duration of each phase, per cell
+    results/_smoke/...               the same for quick runs, which no summary includes
 
-Only raw output is stored; values and verdicts are computed on every read (:mod:`lab.results.reading`). An attempt consists of
-the files that ``SHA256SUMS`` lists. Format 1 also has ``observation.json`` and ``verdict.json``; format 3 records the
-digests of its claims in ``stamp.json``.
+Only raw output is stored; values and verdicts are computed on every read. An attempt consists of the files listed in
+``SHA256SUMS``. Format 1 also has ``observation.json`` and ``verdict.json``; format 3 adds the claim digests.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ import json
 import re
 import secrets
 import shutil
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -29,14 +28,14 @@ from lab import __version__
 from lab.core.model import JSON, Cell, Environment, ResultsError, Stamp, masked
 
 FORMAT = 3
-"""Of an attempt; an older one is read as well."""
+"""The format version of new attempts. Older formats remain readable."""
 SUMS = "SHA256SUMS"
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Attempt:
-    """One sealed attempt, as read and checked. Times are ISO 8601, UTC."""
+    """A sealed attempt with verified checksums. Times are ISO 8601, UTC."""
 
     path: Path
     cell: Cell
@@ -52,7 +51,7 @@ class Attempt:
     uncountable_reasons: tuple[str, ...]
     extra: JSON
     claim_digests: frozenset[str] | None = None
-    """The claims that stood when it began; None if the release that measured it did not record them."""
+    """The claims that existed when it started; None in formats 1 and 2."""
     files: tuple[str, ...] = ()
     """The verified files, relative to ``path``."""
     stray_files: tuple[str, ...] = ()
@@ -60,16 +59,16 @@ class Attempt:
 
     @property
     def place(self) -> str:
-        """Cell, stage and number, for people."""
+        """The display name: ``cell/stage/number``."""
         return f"{self.cell.name}/{self.stage}/{self.number:04d}"
 
     @property
     def started_unix(self) -> float:
-        """Seconds since 1970 at which it began."""
+        """The start time as a Unix timestamp."""
         return datetime.fromisoformat(self.started).timestamp()
 
     def raw(self) -> dict[str, str]:
-        """Raw output by file name."""
+        """Read the raw output, by file name."""
         return {Path(name).name: read_text(self.path / name) for name in self.files if name.startswith("raw/")}
 
 
@@ -95,7 +94,7 @@ class Store:
         scratch: Path | None = None,
     ) -> AttemptWriter:
         """Start an attempt. With ``scratch``, its raw output stays below that folder until it is sealed."""
-        folder = self._base(quick) / cell.name / stage
+        folder = self._get_folder(quick) / cell.name / stage
         reasons = [*uncountable, *environment.invalid_reasons]
         record: JSON = {
             "format": FORMAT, "lab": __version__, "stage": stage, "run": run_id, "cell": cell.as_json(),
@@ -107,10 +106,11 @@ class Store:
         return AttemptWriter(folder, record, scratch)
 
     def attempts(self, *, quick: bool = False, cell: Cell | None = None, stage: str | None = None) -> list[Attempt]:
-        """Sealed attempts by cell name, stage and number; ResultsError when one is damaged."""
+        """Load the sealed attempts, sorted by cell, stage and number. Raise ResultsError if one is corrupt."""
+        paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
         return [
             _load(path)
-            for path in self._sealed(quick)
+            for path in sorted(filter(Path.is_dir, paths))
             if stage in (None, path.parent.name) and (cell is None or cell.name == path.parent.parent.name)
         ]
 
@@ -134,23 +134,20 @@ class Store:
             return writer.seal()
 
     def write_record(self, run_id: str, name: str, record: JSON) -> None:
-        """How a run went with one cell."""
-        path = self._base(record["options"]["quick"]) / "_runs" / run_id / f"{name}.json"
+        """Store the run record of one cell."""
+        path = self._get_folder(record["options"]["quick"]) / "_runs" / run_id / f"{name}.json"
         path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(json_text(record))
+        path.write_text(format_json(record))
 
     def records(self, run_id: str = "*") -> list[JSON]:
-        """What :meth:`write_record` wrote, of one run or of all, oldest first."""
-        paths = [path for quick in (False, True) for path in self._base(quick).glob(f"_runs/{run_id}/[!.]*.json")]
-        found = [json.loads(path.read_text()) for path in sorted(paths, key=lambda path: path.parts[-2:])]
-        # The first release kept a run.json of another form there.
-        return [record for record in found if "seconds" in record]
+        """Load the records of one run or of all runs, oldest first."""
+        paths = [path for quick in (False, True) for path in self._get_folder(quick).glob(f"_runs/{run_id}/[!.]*.json")]
+        records = [json.loads(path.read_text()) for path in sorted(paths, key=lambda path: path.parts[-2:])]
+        # Skip the legacy run.json, which has a different schema.
+        return [record for record in records if "seconds" in record]
 
-    def _base(self, quick: bool) -> Path:
+    def _get_folder(self, quick: bool) -> Path:
         return self.root / "_smoke" if quick else self.root
-
-    def _sealed(self, quick: bool) -> Iterator[Path]:
-        yield from sorted(filter(Path.is_dir, self._base(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")))
 
 
 class AttemptWriter:
@@ -176,11 +173,11 @@ class AttemptWriter:
         shutil.rmtree(self._partial, ignore_errors=True)
 
     def save(self, name: str, text: str) -> None:
-        """Store a text as ``raw/<name>`` before anything reads it."""
+        """Store output as ``raw/<name>`` before it is parsed."""
         if RAW_NAME.fullmatch(name) is None:
-            raise ValueError(f"{name!r} cannot name a raw text")
+            raise ValueError(f"invalid file name for raw output: {name!r}")
         with (self.path / "raw" / name).open("xb") as file:
-            # Bytes that were not UTF-8 came as lone surrogates, and are stored as those bytes.
+            # Lone surrogates represent invalid UTF-8; restore the original bytes.
             file.write(masked(text).encode("utf-8", errors="surrogateescape"))
         self._files.append(f"raw/{name}")
 
@@ -198,7 +195,7 @@ class AttemptWriter:
         """Move the attempt to its final folder; None if a concurrent run took that number first."""
         number = max((int(path.name) for path in self._folder.iterdir() if path.name.isdecimal()), default=0) + 1
         record = {**self._record, "attempt": number, "finished": now()}
-        (self._partial / "stamp.json").write_text(json_text(record), encoding="utf-8")
+        (self._partial / "stamp.json").write_text(format_json(record), encoding="utf-8")
         sums = "".join(f"{hash_file(self._partial / name)}  {name}\n" for name in sorted(self._files))
         (self._partial / SUMS).write_text(sums)
         target = self._folder / f"{number:04d}"
@@ -211,27 +208,27 @@ class AttemptWriter:
 
 
 def now() -> str:
-    """The time in the form in which it is stored."""
+    """Return the current time in the stored format."""
     return datetime.now(UTC).isoformat(timespec="milliseconds")
 
 
-def json_text(value: Any) -> str:
-    """The form of all JSON that is stored: sorted keys, UTF-8, no NaN, one newline at the end."""
+def format_json(value: Any) -> str:
+    """Serialise a value deterministically for storage."""
     return json.dumps(value, indent=2, sort_keys=True, ensure_ascii=False, allow_nan=False) + "\n"
 
 
 def read_text(file: Path) -> str:
-    """Text of a stored file; bytes that are no UTF-8 come as lone surrogates."""
+    """Read a stored file, decoding invalid UTF-8 as lone surrogates."""
     return file.read_bytes().decode("utf-8", errors="surrogateescape")
 
 
 def hash_file(file: Path) -> str:
-    """The SHA-256 of a file, in hexadecimal."""
+    """Return the SHA-256 of a file in hexadecimal."""
     return hashlib.sha256(file.read_bytes()).hexdigest()
 
 
 def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """The listed and the unlisted files of an attempt; ResultsError if a listed one is missing or was changed."""
+    """Return an attempt's listed and unlisted files. Raise ResultsError if a listed file is missing or modified."""
     lines = (line.split("  ", 1) for line in (folder / SUMS).read_text().splitlines())
     listed = {"stamp.json": ""} | {name: digest for digest, name in lines}
     present = {path.relative_to(folder).as_posix() for path in folder.rglob("*") if not path.is_dir()} - {SUMS}

@@ -1,1 +1,1 @@
-"""What Kubernetes and the kernel compute, as pure functions: scan and stages rest on them."""
+"""The resource rules of Kubernetes and the kernel, as pure functions."""

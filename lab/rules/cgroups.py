@@ -1,8 +1,7 @@
-"""Expected cgroup values: what a request, a limit and a QoS class become on a node.
+"""Convert requests, limits and QoS classes to cgroup values.
 
-Two formulas turn CPU shares into ``cpu.weight``. The kubelet writes pod cgroups and the QoS slices with the
-linear one; a container runtime writes containers, with the linear one before runc 1.3.2 and with the
-log-quadratic one since.
+Two formulas convert CPU shares to ``cpu.weight``. The kubelet uses the linear one for pod and QoS cgroups. For
+containers, runc uses the linear one before 1.3.2 and the log-quadratic one since.
 """
 
 from __future__ import annotations
@@ -38,24 +37,18 @@ class WeightFormula:
 
 
 def milli_cpu_to_shares(milli: int) -> int:
-    """CPU shares of a request in millicores (``MilliCPUToShares``, ``pkg/kubelet/cm/helpers_linux.go``)."""
+    """Convert millicores to CPU shares (``MilliCPUToShares``, ``pkg/kubelet/cm/helpers_linux.go``)."""
     return min(max(milli * 1024 // 1000, MIN_SHARES), MAX_SHARES)
 
 
-def weight_linear(shares: int) -> int:
-    """``cpu.weight`` as the kubelet computes it for pods and slices, and runc before 1.3.2 for containers.
-
-    ``getCPUWeight``, ``pkg/kubelet/cm/cgroup_manager_linux.go``.
-    """
+def compute_linear_weight(shares: int) -> int:
+    """Convert shares to ``cpu.weight`` (``getCPUWeight``, ``pkg/kubelet/cm/cgroup_manager_linux.go``)."""
     clamped = min(max(shares, MIN_SHARES), MAX_SHARES)
     return 1 + (clamped - MIN_SHARES) * 9999 // (MAX_SHARES - MIN_SHARES)
 
 
-def weight_log_quadratic(shares: int) -> int:
-    """``cpu.weight`` as runc 1.3.2 and later computes it for containers.
-
-    ``ConvertCPUSharesToCgroupV2Value``, ``opencontainers/cgroups`` v0.0.3, ``utils.go``.
-    """
+def compute_log_quadratic_weight(shares: int) -> int:
+    """Convert shares to ``cpu.weight`` (``ConvertCPUSharesToCgroupV2Value``, ``opencontainers/cgroups`` v0.0.3)."""
     if shares <= MIN_SHARES:
         return 1
     if shares >= MAX_SHARES:
@@ -64,17 +57,16 @@ def weight_log_quadratic(shares: int) -> int:
     return math.ceil(math.pow(10, (log * log + 125 * log) / 612 - 7 / 34))
 
 
-LINEAR = WeightFormula(name="linear", weight=weight_linear)
-LOG_QUADRATIC = WeightFormula(name="log-quadratic", weight=weight_log_quadratic)
+LINEAR = WeightFormula(name="linear", weight=compute_linear_weight)
+LOG_QUADRATIC = WeightFormula(name="log-quadratic", weight=compute_log_quadratic_weight)
 
 _RUNC_VERSION = re.compile(r"(?:runc version )?v?(\d+)\.(\d+)\.(\d+)(?![\d.])", re.ASCII)
 
 
-def container_weight_formula(runc_version: str) -> WeightFormula:
-    """Formula that this runc uses for a container's ``cpu.weight``.
+def select_weight_formula(runc_version: str) -> WeightFormula:
+    """Return the formula of a runc version: ``1.3.2``, ``v1.3.2`` or the output of ``runc --version``.
 
-    ``runc_version`` is ``1.3.2``, ``v1.3.2`` or the output of ``runc --version``. The change came with
-    1.3.2 and is in every 1.4; the 1.2 line never got it. ParseError when no version can be read.
+    The log-quadratic formula is in 1.3.2 and every 1.4 release; it was not backported to 1.2.
     """
     match = _RUNC_VERSION.match(runc_version.strip())
     if match is None:
@@ -83,32 +75,27 @@ def container_weight_formula(runc_version: str) -> WeightFormula:
     return LOG_QUADRATIC if version >= (1, 3, 2) else LINEAR
 
 
-def cpu_max(limit_milli: int) -> str:
-    """``cpu.max`` of a CPU limit in millicores, 0 for no limit: ``50000 100000``, ``max 100000``.
+def compute_cpu_max(limit_milli: int) -> str:
+    """Return ``cpu.max`` for a limit in millicores (0 for no limit): ``50000 100000`` or ``max 100000``.
 
-    ``MilliCPUToQuota``, ``pkg/kubelet/cm/helpers_linux.go``, with the default period. A runtime on the
-    systemd driver may round a limit that is no multiple of 10m up to one.
+    Follows ``MilliCPUToQuota`` (``pkg/kubelet/cm/helpers_linux.go``) with the default period. With the systemd cgroup
+    driver, the runtime may round the limit up to a multiple of 10m.
     """
     if limit_milli == 0:
         return f"max {QUOTA_PERIOD_US}"
     return f"{max(limit_milli * QUOTA_PERIOD_US // 1000, MIN_QUOTA_US)} {QUOTA_PERIOD_US}"
 
 
-def memory_max(limit_bytes: int) -> str:
-    """``memory.max`` of a limit in bytes, 0 for no limit, as it reads back: whole pages, or ``max``.
-
-    ``memory_max_write`` counts pages and drops a fraction (``mm/memcontrol.c``).
-    """
+def compute_memory_max(limit_bytes: int) -> str:
+    """Return ``memory.max`` for a limit (0 for none). The kernel rounds down to pages (``mm/memcontrol.c``)."""
     return str(limit_bytes // PAGE_BYTES * PAGE_BYTES) if limit_bytes else "max"
 
 
-def oom_score_adj(qos: str, memory_request_bytes: int, capacity_bytes: int) -> int:
-    """``oom_score_adj`` of a regular container's processes.
+def compute_oom_score_adj(qos: str, memory_request_bytes: int, capacity_bytes: int) -> int:
+    """Return a regular container's ``oom_score_adj`` (``GetContainerOOMScoreAdjust``, ``pkg/kubelet/qos/policy.go``).
 
-    ``GetContainerOOMScoreAdjust``, ``pkg/kubelet/qos/policy.go``. ``memory_request_bytes`` is the
-    container's request, ``capacity_bytes`` the machine's memory, not the allocatable part. Node-critical
-    pods, sidecars and real pod-level requests follow further rules:
-    :func:`lab.rules.pods.container_oom_score_adj`.
+    ``capacity_bytes`` is the node's capacity, not its allocatable memory. For node-critical pods, sidecars and
+    pod-level requests, see :func:`lab.rules.pods.compute_container_oom_score_adj`.
     """
     if qos == GUARANTEED:
         return GUARANTEED_OOM_SCORE_ADJ
@@ -118,7 +105,7 @@ def oom_score_adj(qos: str, memory_request_bytes: int, capacity_bytes: int) -> i
     return min(max(adjust, 1000 + GUARANTEED_OOM_SCORE_ADJ), BEST_EFFORT_OOM_SCORE_ADJ - 1)
 
 
-# The back-references make slice, tier and pod agree: a BestEffort pod below the Burstable slice is no match.
+# The back-references make slice, tier and pod agree: a BestEffort pod below the Burstable slice does not match.
 _SYSTEMD_PATH = re.compile(
     r"(?:^|/)(?P<root>(?:[^/]+-)?)kubepods\.slice/(?P=root)kubepods"
     r"(?:-pod[\w.]+\.slice(?=/|$)|-(?P<tier>burstable|besteffort)\.slice"
@@ -130,27 +117,25 @@ _CGROUPFS_PATH = re.compile(
 
 
 def qos_from_path(path: str) -> str | None:
-    """QoS class that a cgroup path stands for; None when it is neither a pod's nor a QoS tier's.
+    """Return the QoS class of a cgroup path, or None if it is outside all pod and QoS cgroups.
 
-    ``path`` may be a line of ``/proc/PID/cgroup`` (``0::/kubepods.slice/…``), a path under the mount, below a
-    pod, or below another cgroup (kind, nested nodes); the innermost match counts. ``kubepods`` alone is None:
-    all classes live below it.
+    Accepts a file system path or a line of ``/proc/PID/cgroup``. In nested hierarchies, as in kind, the innermost match
+    wins. ``kubepods`` itself has no class.
     """
     text = path.strip().rstrip("/")
-    found = [*_SYSTEMD_PATH.finditer(text), *_CGROUPFS_PATH.finditer(text)]
-    if not found:
+    matches = [*_SYSTEMD_PATH.finditer(text), *_CGROUPFS_PATH.finditer(text)]
+    if not matches:
         return None
-    return _CLASSES[max(found, key=lambda match: match.start())["tier"] or ""]
+    return _CLASSES[max(matches, key=lambda match: match.start())["tier"] or ""]
 
 
 def fair_share(
     cpus: float, tree: Mapping[str, tuple[float, Mapping[str, tuple[float, float]]]]
 ) -> dict[str, dict[str, float]]:
-    """Cores that an ideal fluid scheduler gives each pod of a two-level tree of weights.
+    """Return the cores that an ideal scheduler gives each pod in a two-level cgroup tree.
 
-    ``tree``: slice name to (weight, pods), pods: name to (weight, demand in cores). What a slice or pod
-    does not demand goes to its siblings by weight. A Guaranteed pod is a slice of its own with its pod's
-    weight. Real weights act per run queue, so a measurement may differ.
+    ``tree`` maps a slice to (weight, pods), and pods maps a name to (weight, demand in cores). Unused capacity goes to
+    siblings by weight. A Guaranteed pod is its own slice. Real weights apply per run queue, so measurements may differ.
     """
     slices = {name: (weight, sum(demand for _, demand in pods.values())) for name, (weight, pods) in tree.items()}
     shares = _fill(cpus, slices)
@@ -158,12 +143,12 @@ def fair_share(
 
 
 def _fill(capacity: float, children: Mapping[str, tuple[float, float]]) -> dict[str, float]:
-    """Water-filling: children (weight, demand) in order of demand per weight, so each pass is final."""
+    """Allocate capacity by water-filling. Sorting by demand per weight makes a single pass sufficient."""
     ordered = sorted(children.items(), key=lambda item: item[1][1] / item[1][0])
-    left = capacity
-    given: dict[str, float] = {}
+    remaining = capacity
+    allocated: dict[str, float] = {}
     for position, (name, (weight, demand)) in enumerate(ordered):
-        waiting = math.fsum(other for _, (other, _) in ordered[position:])
-        given[name] = min(demand, left * weight / waiting)
-        left -= given[name]
-    return {name: given[name] for name in children}
+        remaining_weight = math.fsum(other for _, (other, _) in ordered[position:])
+        allocated[name] = min(demand, remaining * weight / remaining_weight)
+        remaining -= allocated[name]
+    return {name: allocated[name] for name in children}

@@ -1,4 +1,4 @@
-"""What a kubelet and its container runtime write for a pod, as one record. Pure."""
+"""The cgroup values that the kubelet and the container runtime are expected to set for a pod."""
 
 from __future__ import annotations
 
@@ -8,18 +8,17 @@ from typing import Any
 
 from lab.rules.cgroups import WeightFormula
 from lab.rules.defaults import PodResources, Requirements, amounts
-from lab.rules.pods import CgroupNumbers, container_numbers, container_oom_score_adj, pod_numbers
+from lab.rules.pods import CgroupNumbers, compute_container_cgroup, compute_container_oom_score_adj, pod_numbers
 
 CONTAINER, SIDECAR, INIT = "container", "sidecar", "init"
-"""Kinds of containers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeRules:
-    """What of a node decides the values of its pods.
+    """The properties of a node that affect the cgroup values of its pods.
 
-    ``kubelet_minor`` is 36 for a kubelet 1.36, ``formula`` that of its runc, ``memory_bytes`` all memory of the
-    machine. ``pod_level`` is the kubelet's gate PodLevelResources: without it the kubelet passes over the block.
+    ``formula`` is that of its runc and ``memory_bytes`` its capacity. ``pod_level`` is the kubelet's PodLevelResources
+    feature gate; if it is disabled, the kubelet ignores ``spec.resources``.
     """
 
     kubelet_minor: int
@@ -30,7 +29,7 @@ class NodeRules:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerValues:
-    """One container: its cgroup, and the ``oom_score_adj`` of its processes."""
+    """A container's cgroup values and the ``oom_score_adj`` of its processes."""
 
     name: str
     kind: str
@@ -40,7 +39,7 @@ class ContainerValues:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PodValues:
-    """A pod of class ``qos``: its own cgroup, and its containers in the order of :func:`each_container`."""
+    """A pod's QoS class, cgroup values and containers, in the order of :func:`iter_containers`."""
 
     qos: str
     cgroup: CgroupNumbers
@@ -48,11 +47,7 @@ class PodValues:
 
 
 def expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodValues:
-    """What the kubelet writes for the pod ``spec`` of class ``qos``, and the runtime for its containers.
-
-    ``resources`` are those of the stored pod: read back (:func:`lab.rules.defaults.read_pod`), or completed as an API
-    server does (:func:`lab.rules.defaults.apply_defaults`).
-    """
+    """Return the expected values for a pod and its containers. ``resources`` must already be defaulted."""
     if not node.pod_level:
         resources = replace(resources, block=None)
     return PodValues(
@@ -62,25 +57,25 @@ def expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: N
             ContainerValues(
                 name=name,
                 kind=kind,
-                cgroup=container_numbers(resources, own, node.formula),
-                oom_score_adj=container_oom_score_adj(
+                cgroup=compute_container_cgroup(resources, container, node.formula),
+                oom_score_adj=compute_container_oom_score_adj(
                     resources,
-                    own,
+                    container,
                     qos,
                     node.memory_bytes,
                     priority_class=spec.get("priorityClassName") or "",
                     sidecar=kind == SIDECAR,
                 ),
             )
-            for name, kind, own in each_container(spec, resources)
+            for name, kind, container in iter_containers(spec, resources)
         ),
     )
 
 
-def each_container(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:
-    """Name, kind and resources: containers first, then init containers, each as the spec lists them."""
-    for entry, own in zip(spec["containers"], resources.containers, strict=True):
-        yield str(entry.get("name")), CONTAINER, own
+def iter_containers(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:
+    """Yield the name, kind and resources of the regular containers, then of the init containers."""
+    for entry, container in zip(spec["containers"], resources.containers, strict=True):
+        yield str(entry.get("name")), CONTAINER, container
     for position, entry in enumerate(spec.get("initContainers") or ()):
         kind = SIDECAR if position in resources.sidecars else INIT
         yield str(entry.get("name")), kind, resources.init_containers[position]

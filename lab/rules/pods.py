@@ -1,8 +1,4 @@
-"""What the kubelet makes of a pod's resources: numbers of its cgroup and its containers, and its request. Pure.
-
-Read at v1.36.5 and v1.37.1. The amounts are those that an API server stored, or that :mod:`lab.rules.defaults`
-completed.
-"""
+"""Compute cgroup values and effective requests from defaulted resources, as kubelet v1.36.5 and v1.37.1 do."""
 
 from __future__ import annotations
 
@@ -13,20 +9,19 @@ from fractions import Fraction
 
 from lab.rules import cgroups
 from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, WeightFormula
-from lab.rules.defaults import COMPUTE, PodResources, Requirements, is_pod_level_resource, together
+from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, is_pod_level_resource
 
 Overhead = Mapping[str, Fraction]
 NODE_CRITICAL = "system-node-critical"
-"""The priority class of pods that the kernel is to kill last, whatever their QoS class."""
+"""The PriorityClass whose pods are OOM-killed last, regardless of QoS class."""
 CRITICAL_PRIORITY = 2_000_000_000
-"""From this priority on a pod is critical (``IsCriticalPod``). No class but the two of the system may have it:
-``ValidatePriorityClass``, ``pkg/apis/scheduling/validation``, allows others 1,000,000,000."""
+"""The lowest priority of a critical pod (``IsCriticalPod``). Only the two system PriorityClasses can reach it."""
 _ZERO = Fraction(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CgroupNumbers:
-    """What is written into a cgroup: the weight, and limits as the files read (``max`` for none)."""
+    """A cgroup's weight and limits. Limits have the format of the cgroup files (``max`` for unlimited)."""
 
     weight: int
     cpu_max: str
@@ -34,122 +29,120 @@ class CgroupNumbers:
 
 
 def pod_numbers(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> CgroupNumbers:
-    """Cgroup of a pod of class ``qos`` (``ResourceConfigForPod``, ``pkg/kubelet/cm/helpers_linux.go``).
+    """Return a pod's cgroup values (``ResourceConfigForPod``, ``pkg/kubelet/cm/helpers_linux.go``).
 
-    ``overhead`` is that of the pod's RuntimeClass, ``kubelet_minor`` 36 for a kubelet 1.36. Amounts below zero, which
-    no API server takes, count as zero.
+    ``overhead`` comes from the RuntimeClass. Negative quantities, which the API server rejects, are treated as zero.
     """
     request = _ZERO if qos == BEST_EFFORT else pod_request(pod, "cpu", overhead)
-    limits = pod_limits(pod, qos, overhead, kubelet_minor)
+    limits = compute_pod_limits(pod, qos, overhead, kubelet_minor)
     return CgroupNumbers(
-        weight=cgroups.weight_linear(cgroups.milli_cpu_to_shares(_up(request * 1000))),
-        cpu_max=cgroups.cpu_max(_up(limits.get("cpu", _ZERO) * 1000)),
-        memory_max=cgroups.memory_max(_up(limits.get("memory", _ZERO))),
+        weight=cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(_round_up(request * 1000))),
+        cpu_max=cgroups.compute_cpu_max(_round_up(limits.get("cpu", _ZERO) * 1000)),
+        memory_max=cgroups.compute_memory_max(_round_up(limits.get("memory", _ZERO))),
     )
 
 
-def pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> dict[str, Fraction]:
-    """The limits of a pod's cgroup; a resource without one is not in it. See :func:`pod_numbers`."""
+def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> dict[str, Fraction]:
+    """Return the limits of a pod's cgroup, omitting unlimited resources."""
     if qos == BEST_EFFORT:
         return {}
-    limits = together(pod, lambda own: own.limits)
+    limits = aggregate(pod, "limits")
     block = pod.filled_block
     if block is not None:
-        limits |= {name: amount for name, amount in block.limits.items() if is_pod_level_resource(name)}
-    written = [
+        limits |= {name: limit for name, limit in block.limits.items() if is_pod_level_resource(name)}
+    enforced = [
         name
         for name in COMPUTE
         if qos == GUARANTEED
         or (block is not None and block.limits.get(name))
-        or every_container_is_limited(pod, name, kubelet_minor)
+        or are_all_containers_limited(pod, name, kubelet_minor)
     ]
-    return {name: limits[name] + overhead.get(name, _ZERO) for name in written if limits.get(name)}
+    return {name: limits[name] + overhead.get(name, _ZERO) for name in enforced if limits.get(name)}
 
 
-def container_numbers(pod: PodResources, own: Requirements, formula: WeightFormula) -> CgroupNumbers:
-    """Cgroup of one container of the pod (``calculateLinuxResources``, ``kuberuntime_container_linux.go``).
+def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> CgroupNumbers:
+    """Return a container's cgroup values (``calculateLinuxResources``, ``kuberuntime_container_linux.go``).
 
-    Without a request its weight comes from the limit; a request of zero is one, and gives the least weight.
+    Without a CPU request the weight comes from the limit. An explicit request of zero gives the minimum weight.
     """
-    limits = container_limits(pod, own)
+    limits = compute_container_limits(pod, container)
     return CgroupNumbers(
-        weight=formula.weight(cgroups.milli_cpu_to_shares(_up(own.requests.get("cpu", limits["cpu"]) * 1000))),
-        cpu_max=cgroups.cpu_max(_up(limits["cpu"] * 1000)),
-        memory_max=cgroups.memory_max(_up(limits["memory"])),
+        weight=formula.weight(
+            cgroups.milli_cpu_to_shares(_round_up(container.requests.get("cpu", limits["cpu"]) * 1000))
+        ),
+        cpu_max=cgroups.compute_cpu_max(_round_up(limits["cpu"] * 1000)),
+        memory_max=cgroups.compute_memory_max(_round_up(limits["memory"])),
     )
 
 
-def container_limits(pod: PodResources, own: Requirements) -> dict[str, Fraction]:
-    """The limits of a container's cgroup, 0 for none: without one of its own it has the pod's."""
+def compute_container_limits(pod: PodResources, container: Requirements) -> dict[str, Fraction]:
+    """Return a container's limits, falling back to the pod-level limits and then to 0 (unlimited)."""
     limits: Mapping[str, Fraction] = {} if pod.filled_block is None else pod.filled_block.limits
-    return {name: own.limits.get(name) or limits.get(name, _ZERO) for name in COMPUTE}
+    return {name: container.limits.get(name) or limits.get(name, _ZERO) for name in COMPUTE}
 
 
-def container_oom_score_adj(
-    pod: PodResources, own: Requirements, qos: str, capacity_bytes: int, *, priority_class: str, sidecar: bool
+def compute_container_oom_score_adj(
+    pod: PodResources, container: Requirements, qos: str, capacity_bytes: int, *, priority_class: str, sidecar: bool
 ) -> int:
-    """``GetContainerOOMScoreAdjust`` (``pkg/kubelet/qos/policy.go``)."""
+    """Return a container's ``oom_score_adj`` (``GetContainerOOMScoreAdjust``, ``pkg/kubelet/qos/policy.go``)."""
     if priority_class == NODE_CRITICAL:
         return cgroups.GUARANTEED_OOM_SCORE_ADJ
-    return cgroups.oom_score_adj(qos, sum(counted_memory(pod, own, sidecar=sidecar)), capacity_bytes)
+    return cgroups.compute_oom_score_adj(qos, sum(compute_oom_request(pod, container, sidecar=sidecar)), capacity_bytes)
 
 
-def counted_memory(pod: PodResources, own: Requirements, *, sidecar: bool) -> tuple[int, int]:
-    """Memory request that counts for a container's ``oom_score_adj``: its own, and its part of the pod's. Bytes.
+def compute_oom_request(pod: PodResources, container: Requirements, *, sidecar: bool) -> tuple[int, int]:
+    """Return the bytes that determine ``oom_score_adj``: the container's request and its share of the pod's.
 
-    What the pod requests above its containers is shared out among them; a sidecar is never killed before the smallest
-    of the containers.
+    The pod-level request in excess of the container requests is divided equally. A sidecar uses at least the smallest
+    request of a regular container, so that it is not killed first.
     """
-    request = _up(own.requests.get("memory", _ZERO))
-    extra = 0
+    request = _round_up(container.requests.get("memory", _ZERO))
+    share = 0
     if (block := pod.filled_block) is not None and block.requests.get("memory"):
-        asked = _up(block.requests["memory"]) - _up(together(pod, lambda each: each.requests).get("memory", _ZERO))
-        extra = asked // len(pod.every_container)
+        surplus = _round_up(block.requests["memory"]) - _round_up(aggregate(pod, "requests").get("memory", _ZERO))
+        share = surplus // len(pod.every_container)
     if sidecar:
-        request = max(request, min(_up(each.requests.get("memory", _ZERO)) for each in pod.containers))
-    return request, extra
+        request = max(request, min(_round_up(regular.requests.get("memory", _ZERO)) for regular in pod.containers))
+    return request, share
 
 
 def pod_request(pod: PodResources, name: str, overhead: Overhead) -> Fraction:
-    """What a pod requests of ``cpu`` or ``memory`` (``PodRequests``, ``k8s.io/component-helpers/resource``).
-
-    The pod-level block decides for each resource that it requests, the containers for the others.
-    """
+    """Return the effective request for a resource (``PodRequests``, ``k8s.io/component-helpers/resource``)."""
     block = pod.filled_block
     if block is not None and name in block.requests:
         request = block.requests[name]
     else:
-        request = together(pod, lambda own: own.requests).get(name, _ZERO)
+        request = aggregate(pod, "requests").get(name, _ZERO)
     return request + overhead.get(name, _ZERO)
 
 
 def ranked_memory_request(pod: PodResources, overhead: Overhead) -> int:
-    """The memory request, in bytes, that the eviction ranking compares a pod's usage with.
+    """Return the memory request in bytes that the eviction ranking compares with a pod's usage.
 
-    ``GetResourceRequestQuantity``, ``pkg/api/v1/resource/helpers.go``: unlike the cgroup it takes nothing from the
-    containers once the pod-level block names any resource, and adds the overhead only to a request.
+    Follows ``GetResourceRequestQuantity`` (``pkg/api/v1/resource/helpers.go``), which ignores the containers if any
+    pod-level resource is set, and adds the overhead only to a non-zero request.
     """
     block = pod.filled_block
     request = pod_request(pod, "memory", {}) if block is None else block.requests.get("memory", _ZERO)
-    return _up(request + overhead.get("memory", _ZERO)) if request else 0
+    return _round_up(request + overhead.get("memory", _ZERO)) if request else 0
 
 
-def every_container_is_limited(pod: PodResources, name: str, kubelet_minor: int) -> bool:
-    """Whether the containers have the limits that the pod's cgroup needs for one.
+def are_all_containers_limited(pod: PodResources, name: str, kubelet_minor: int) -> bool:
+    """Return whether the containers have the limits required for a limit on the pod's cgroup.
 
-    Since 1.37 each container needs a limit of its own. Up to 1.36 the limits of the sidecars before it stand in for
-    that of an init container (``PodLimits`` shows them together to its callback).
+    Since 1.37 every container needs one. Up to 1.36 an init container needs none if a preceding sidecar has one,
+    because ``PodLimits`` passes their sum to its callback.
     """
     if kubelet_minor >= 37:
-        return all(own.limits.get(name) for own in pod.every_container)
+        return all(container.limits.get(name) for container in pod.every_container)
     sidecars = _ZERO
-    for position, own in enumerate(pod.init_containers):
-        limit = own.limits.get(name, _ZERO)
+    for position, container in enumerate(pod.init_containers):
+        limit = container.limits.get(name, _ZERO)
         if limit + sidecars == 0:
             return False
         sidecars += limit if position in pod.sidecars else _ZERO
-    return all(own.limits.get(name) for own in pod.containers)
+    return all(container.limits.get(name) for container in pod.containers)
 
 
-def _up(amount: Fraction) -> int:
-    return max(0, math.ceil(amount))
+def _round_up(quantity: Fraction) -> int:
+    return max(0, math.ceil(quantity))

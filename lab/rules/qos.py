@@ -1,21 +1,19 @@
-"""Executable QoS classifier: which class a pod spec gets, per behaviour of Kubernetes. Pure.
+"""Compute the QoS class of a pod for each Kubernetes version and feature gate setting.
 
-Rebuilt from ``ComputePodQOS``, of which Kubernetes has two copies: ``pkg/apis/core/helper/qos/qos.go`` for internal
-types (API server) and ``pkg/apis/core/v1/helper/qos/qos.go`` for v1 (kubelet, quota). Read at v1.33.6, v1.34.4,
-v1.35.4, v1.36.3 and v1.37.2; in each the two copies decide alike, and what differs is what was filled in before (see
-:mod:`lab.rules.defaults`):
+Follows ``ComputePodQOS`` at v1.33.6, v1.34.4, v1.35.4, v1.36.3 and v1.37.2. Its two copies, for the API server
+(``pkg/apis/core/helper/qos``) and for the kubelet and quota (``pkg/apis/core/v1/helper/qos``), agree in each release.
 
-* The API server computes the class once, at create (``PrepareForCreate``, ``pkg/registry/core/pod/strategy.go``), and
-  stores it; kubelet and quota read the stored one (``GetPodQOS``).
-* Up to 1.36 it asks ``GetPodQOS`` itself, before it clears the status: a class that was posted, as with a pod that was
-  exported from a cluster, is stored unread, whatever text it is. 1.37 clears the status first.
-* The file of a static pod holds no status, so the kubelet computes the class itself, without LimitRange or registry.
+* The API server computes the class once, on creation (``PrepareForCreate``, ``pkg/registry/core/pod/strategy.go``). The
+  kubelet and quota read the stored class (``GetPodQOS``).
+* Up to 1.36 it calls ``GetPodQOS`` before clearing the status, so a submitted ``status.qosClass``, as in an exported
+  pod, is stored without validation. 1.37 clears the status first.
+* A static pod has no status, so the kubelet computes its class, without LimitRange or registry defaults.
 """
 
 from __future__ import annotations
 
 import enum
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fractions import Fraction
 from typing import Any
 
@@ -27,13 +25,13 @@ POD_LEVEL_GATE = "PodLevelResources"
 FIX_GATE = "PodLevelResourcesFixKubeletQOSClass"
 DEFAULTING_GATE = "PodLevelResourcesFixDefaulting"
 CLASS_GATES = {POD_LEVEL_GATE: 32, FIX_GATE: 37}
-"""The gates that decide the class of a stored pod, with the minor that brought each."""
+"""The feature gates that affect the class of a stored pod, and the minor version that introduced each."""
 LAST_LISTED = 37
-"""The last minor known to list them. A gate is final when a later release no longer lists it: its feature stays on."""
+"""The last minor version known to list these gates. If a later release omits one, its feature is assumed to be GA."""
 
 
 class Behaviour(enum.Enum):
-    """One way in which Kubernetes classifies pods: ``label`` for people, and what becomes of the pod-level block."""
+    """A variant of QoS classification, with its display label and its pod-level defaulting."""
 
     BEFORE_1_34 = ("<= 1.33", PodLevelDefaults.DROPPED)
     EMPTY_BLOCK_SHADOWS = ("1.34-1.36", PodLevelDefaults.AT_DECODING)
@@ -47,11 +45,10 @@ class Behaviour(enum.Enum):
 
 
 def behaviour_of(minor: int, gates: Mapping[str, bool]) -> Behaviour:
-    """Behaviour of version 1.``minor`` with the ``gates`` that were set; a gate that is not there has its default.
+    """Return the behaviour of 1.``minor`` with these feature gate overrides (``pkg/features/kube_features.go``).
 
-    Gates (``pkg/features/kube_features.go``): POD_LEVEL_GATE came in 1.32 and is on since 1.34; FIX_GATE and
-    DEFAULTING_GATE came in 1.37, on. A gate has no effect before it came. With POD_LEVEL_GATE off every version behaves
-    as up to 1.33. 1.32 and 1.33 with it on, as an alpha, are taken for 1.34; they differ for huge pages only.
+    POD_LEVEL_GATE is alpha in 1.32 and enabled by default since 1.34; the alpha differs only for huge pages and is
+    treated as 1.34. FIX_GATE and DEFAULTING_GATE were added in 1.37, enabled by default.
     """
     if minor < 32 or not gates.get(POD_LEVEL_GATE, minor >= 34):
         return Behaviour.BEFORE_1_34
@@ -65,117 +62,77 @@ def behaviour_of(minor: int, gates: Mapping[str, bool]) -> Behaviour:
     }[gates.get(FIX_GATE, True), gates.get(DEFAULTING_GATE, True)]
 
 
-def behaviour_for(minor: int, pod_level_resources: bool, fix_gate: bool) -> Behaviour:
-    """Behaviour for pods that were read back from an API server: BEFORE_1_34, EMPTY_BLOCK_SHADOWS or FIXED.
-
-    Such a pod is defaulted already, so how it was makes no difference, and 1.37 with the fix off is 1.34-1.36.
-    """
-    found = behaviour_of(minor, {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
-    return Behaviour.EMPTY_BLOCK_SHADOWS if found is Behaviour.FIX_OFF else found
+def select_stored_behaviour(minor: int, pod_level_resources: bool, fix_gate: bool) -> Behaviour:
+    """Return the behaviour for stored pods. They are already defaulted, so 1.37 without the fix equals 1.34-1.36."""
+    behaviour = behaviour_of(minor, {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
+    return Behaviour.EMPTY_BLOCK_SHADOWS if behaviour is Behaviour.FIX_OFF else behaviour
 
 
 def is_on(gate: str, minor: int, listed: Mapping[str, bool]) -> bool:
-    """Whether a gate of CLASS_GATES is on in a component of 1.``minor`` that lists these gates.
-
-    Missing when a release that has the gate does not list it: then it was not read.
-    """
+    """Return whether one of CLASS_GATES is enabled. Raise Missing if the component should list it but does not."""
     if gate in listed or minor < CLASS_GATES[gate]:
         return listed.get(gate, False)
     if minor <= LAST_LISTED:
-        raise Missing(f"what was read of the gates of 1.{minor} does not say whether {gate} is on")
+        raise Missing(f"{gate} is missing from the feature gates reported by 1.{minor}")
     return True
 
 
-def class_gates(minor: int, told: Mapping[str, bool]) -> dict[str, bool]:
-    """The gates of CLASS_GATES that 1.``minor`` has, as they are in a component that was ``told`` some gates."""
-    pod_level = told.get(POD_LEVEL_GATE, minor >= 34)
-    # With it off, the gates that depend on it are switched off as well.
-    found = {POD_LEVEL_GATE: pod_level, FIX_GATE: told.get(FIX_GATE, pod_level)}
-    return {gate: value for gate, value in found.items() if minor >= CLASS_GATES[gate]}
+def class_gates(minor: int, configured: Mapping[str, bool]) -> dict[str, bool]:
+    """Return the effective values of the CLASS_GATES that exist in 1.``minor``."""
+    pod_level = configured.get(POD_LEVEL_GATE, minor >= 34)
+    # Disabling a gate also disables the gates that depend on it.
+    gates = {POD_LEVEL_GATE: pod_level, FIX_GATE: configured.get(FIX_GATE, pod_level)}
+    return {gate: value for gate, value in gates.items() if minor >= CLASS_GATES[gate]}
 
 
 def classify(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()) -> str:
-    """Class that an API server stores for a pod ``spec`` as a person writes it: Guaranteed, Burstable or BestEffort.
+    """Return the class that the API server assigns, without validating the pod. Raise ParseError if it is malformed."""
+    pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
+    block = get_deciding_block(pod, behaviour)
+    parts = pod.every_container if block is None else (block,)
+    # With PodLevelResources disabled, 1.37 uses its own algorithm, which gives the same class for every valid pod.
+    uses_sums = behaviour in (Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS)
+    return _classify_by_sums(parts) if uses_sums else _classify_by_parts(parts)
 
-    ``limit_ranges`` are the LimitRange objects of the namespace. Containers and init containers (sidecars are init
-    containers) count, ephemeral containers do not. Validation is not done: a spec that the API server refuses gets a
-    class all the same. ParseError for a spec or LimitRange that is not of the form.
+
+def get_deciding_block(pod: PodResources, behaviour: Behaviour) -> Requirements | None:
+    """Return the defaulted pod's ``spec.resources`` if it determines the class, or None if the containers do.
+
+    Without FIX_GATE any non-nil value does, even an empty one. With it, a supported resource must be set.
     """
-    return _RULES[behaviour](apply_defaults(spec, behaviour.defaults, limit_ranges))
+    return pod.block if behaviour in (Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIX_OFF) else pod.filled_block
 
 
-def class_before_1_34(pod: PodResources) -> str:
-    """``ComputePodQOS`` with the gate off: the containers decide.
-
-    ``pkg/apis/core/helper/qos/qos.go``, v1.33.6 to v1.36.3, by sums. v1.37.2 with the gate off has the other form,
-    which gives the same for every pod that can be created.
-    """
-    return _by_sums(pod.every_container)
-
-
-def class_1_34(pod: PodResources) -> str:
-    """``ComputePodQOS`` of v1.34.4, v1.35.4 and v1.36.3: a block that is not nil decides alone, an empty one included.
-
-    ``pkg/apis/core/helper/qos/qos.go`` line 89, ``pkg/apis/core/v1/helper/qos/qos.go`` line 92 (v1.36.3: 87).
-    """
-    return _by_sums(pod.every_container if pod.block is None else (pod.block,))
-
-
-def class_1_37(pod: PodResources) -> str:
-    """``ComputePodQOS`` of v1.37.2: a block decides when it sets a pod-level resource, a zero included.
-
-    ``pkg/apis/core/helper/qos/qos.go`` line 46, ``pkg/apis/core/v1/helper/qos/qos.go`` line 43.
-    """
-    return _combined(pod.every_container) if pod.filled_block is None else _requirements_class(pod.filled_block)
-
-
-def class_1_37_fix_off(pod: PodResources) -> str:
-    """``ComputePodQOS`` of v1.37.2 with ``PodLevelResourcesFixKubeletQOSClass`` off: a block that is not nil decides.
-
-    Same places as :func:`class_1_37`.
-    """
-    return _combined(pod.every_container) if pod.block is None else _requirements_class(pod.block)
-
-
-_RULES: Mapping[Behaviour, Callable[[PodResources], str]] = {
-    Behaviour.BEFORE_1_34: class_before_1_34,
-    Behaviour.EMPTY_BLOCK_SHADOWS: class_1_34,
-    Behaviour.FIXED: class_1_37,
-    Behaviour.FIX_OFF: class_1_37_fix_off,
-    Behaviour.FIXED_EARLY_DEFAULTS: class_1_37,
-}
-
-
-def _by_sums(parts: Iterable[Requirements]) -> str:
-    """The rule up to 1.36: amounts above zero are summed; Guaranteed needs both limits in every part and equal sums."""
+def _classify_by_sums(parts: Iterable[Requirements]) -> str:
+    """Classify as up to 1.36: Guaranteed requires both limits in every part, and equal sums of positive quantities."""
     requests: dict[str, Fraction] = {}
     limits: dict[str, Fraction] = {}
     limited = True
     for part in parts:
-        for total, own in ((requests, part.requests), (limits, part.limits)):
+        for total, quantities in ((requests, part.requests), (limits, part.limits)):
             for name in COMPUTE:
-                if own.get(name, 0) > 0:
-                    total[name] = total.get(name, Fraction(0)) + own[name]
+                if quantities.get(name, 0) > 0:
+                    total[name] = total.get(name, Fraction(0)) + quantities[name]
         limited = limited and all(part.limits.get(name, 0) > 0 for name in COMPUTE)
     if not requests and not limits:
         return BEST_EFFORT
     return GUARANTEED if limited and requests == limits else BURSTABLE
 
 
-def _combined(parts: Iterable[Requirements]) -> str:
-    """The rule of 1.37: the class that all parts have, Burstable when they differ or one is."""
-    classes = {_requirements_class(part) for part in parts}
+def _classify_by_parts(parts: Iterable[Requirements]) -> str:
+    """Classify as in 1.37: the class that all parts share, otherwise Burstable."""
+    classes = {_classify_requirements(part) for part in parts}
     if not classes:
         return BEST_EFFORT
     return classes.pop() if len(classes) == 1 else BURSTABLE
 
 
-def _requirements_class(own: Requirements) -> str:
-    """``requirementsQOS`` and ``resourceQOS`` (1.37): each resource by itself; a zero is as if not set."""
-    shapes = set()
+def _classify_requirements(part: Requirements) -> str:
+    """Follow ``requirementsQOS`` and ``resourceQOS`` (1.37), which treat zero as unset."""
+    classes = set()
     for name in COMPUTE:
-        request, limit = own.requests.get(name, Fraction(0)), own.limits.get(name, Fraction(0))
+        request, limit = part.requests.get(name, Fraction(0)), part.limits.get(name, Fraction(0))
         if request != limit:
             return BURSTABLE
-        shapes.add(GUARANTEED if request else BEST_EFFORT)
-    return shapes.pop() if len(shapes) == 1 else BURSTABLE
+        classes.add(GUARANTEED if request else BEST_EFFORT)
+    return classes.pop() if len(classes) == 1 else BURSTABLE

@@ -16,14 +16,16 @@ from xml.etree import ElementTree
 import pytest
 from markdown_it import MarkdownIt
 
+from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
+from lab.cli import console
 from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
 from lab.report import ci, diff, export, page, summary, terminal
-from lab.report.finding import Finding, minors, summary_sentence
+from lab.report.finding import Finding, format_minors, summary_sentence
 from lab.report.selection import Comparison, select
-from lab.results.reading import Reading
-from lab.results.store import Attempt
+from lab.results.reading import Reading, read_all
+from lab.results.store import Attempt, Store
 from lab.stages import by_name
 from tests.captures_helper import CAPTURES, LABELS, ROOT, cell_of, claims
 
@@ -118,7 +120,7 @@ def test_what_does_not_count_is_in_no_table_but_accounted_for():
     old = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.FALSIFIED)
     selection = select([quick, early, old, attempt(BEFORE, "class", number=2)])
     assert [one.number for one in selection.attempts] == [2]
-    lines = summary.left_out(selection)
+    lines = summary.list_excluded(selection)
     assert "no claim yet: upstream-v1.34.12 class attempt 4" in lines
     # Measuring again until a claim holds must show.
     assert any("class-empty-block was FALSIFIED, now HELD" in line for line in lines)
@@ -137,7 +139,7 @@ def test_no_headline_without_its_evidence(outcome):
     broken = with_outcome(attempt(BEFORE, "class"), "class-empty-block", outcome)
     finding = found(broken, attempt(AFTER, "class"))
     assert "BestEffort" not in finding.title()
-    assert "class-empty-block" in finding.remarks()[0][1]
+    assert "class-empty-block" in finding.list_remarks()[0][1]
     assert f"1 {outcome.value.lower()}" in finding.count()
     assert f"1 {outcome.value.lower()}" in summary_sentence(finding)
 
@@ -146,7 +148,7 @@ def test_no_headline_without_its_evidence(outcome):
     ("minor_versions", "text"), [([34, 35, 36], "1.34 to 1.36"), ([34, 35], "1.34 and 1.35"), ([37], "1.37")]
 )
 def test_versions_in_words(minor_versions, text):
-    assert minors(Cell(distro="upstream", version=f"v1.{minor}.0") for minor in minor_versions) == text
+    assert format_minors(Cell(distro="upstream", version=f"v1.{minor}.0") for minor in minor_versions) == text
 
 
 def test_effects_are_good_bad_or_not_measured_and_never_guessed():
@@ -250,7 +252,11 @@ def test_words_of_a_node_are_text_on_the_page():
     ],
 )
 def test_what_counts_as_changed(a, b, said):
-    assert diff.change(a, b, ("cpu", "web", "CPU")) == diff.change(a, b, ("kernel", "web", "oom_score")) == said
+    assert (
+        diff.classify_change(a, b, ("cpu", "web", "CPU"))
+        == diff.classify_change(a, b, ("kernel", "web", "oom_score"))
+        == said
+    )
 
 
 def test_a_diff_says_first_whether_it_matters():
@@ -259,12 +265,12 @@ def test_a_diff_says_first_whether_it_matters():
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 4 of ")
     assert diff.compare(*reversed(sides)).sentence().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
-    with pytest.raises(UsageError, match=r"1\.33: no such results; there are v1\.34\.12, v1\.37\.1"):
+    with pytest.raises(UsageError, match=r"1\.33: no such results; available: v1\.34\.12, v1\.37\.1"):
         diff.side("1.33", Path("results"), lambda folder: findings)
 
 
 def test_published_numbers_are_of_things_that_the_stages_measure():
-    published = diff.published(ROOT / "results" / "published.toml")
+    published = diff.load_published(ROOT / "results" / "published.toml")
     measured = {
         (stage, value.pod, value.quantity)
         for version, stage in [
@@ -284,7 +290,7 @@ def test_published_numbers_written_as_text_are_numbers(tmp_path):
     text = (ROOT / "results" / "published.toml").read_text()
     (tmp_path / "published.toml").write_text(re.sub(r"= (\d+(?:\.\d+)?)\b", r'= "\1"', text))
 
-    assert diff.published(tmp_path / "published.toml") == diff.published(ROOT / "results" / "published.toml")
+    assert diff.load_published(tmp_path / "published.toml") == diff.load_published(ROOT / "results" / "published.toml")
 
 
 def test_what_was_not_measured_is_empty_in_the_table_of_values():
@@ -380,7 +386,7 @@ def test_seconds_are_compared_with_the_number_of_nodes_side_by_side(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
     sides = [diff.side("1.34", tmp_path, lambda _, made=made: [found(made)]) for made in (alone, shared)]
 
-    assert diff.compare(*sides).inputs() == ["eviction: nodes side by side (1 / 2)"]
+    assert diff.compare(*sides).inputs() == ["eviction: nodes in parallel (1 / 2)"]
 
 
 def test_a_diff_lists_every_changed_setting():
@@ -393,7 +399,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     failed = attempt(BEFORE, "class", observation=None, view=None, problem="timed out")
     finding, selection = found(failed), select([failed])
     assert "timed out" in summary.render([finding], selection)
-    assert page.values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
+    assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
     assert export.frame(selection, by_name).empty
     assert diff.side(BEFORE, Path("results"), lambda _: [finding]).cells[0].points == {}
 
@@ -418,3 +424,15 @@ def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
     rows = list(csv.DictReader(io.StringIO(export.frame(select([made]), by_name).to_csv(index=False))))
     assert written in {row["pod"] for row in rows}
     assert "-997" in {row["value"] for row in rows}
+
+
+def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
+    monkeypatch.undo()  # Read stored attempts instead of captures.
+    monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
+    finding = found(*read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md")))
+    console.show_table(*terminal.effects_table(finding))
+    lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
+    assert len(lines) <= 18  # Leaves six lines for the verdicts.
+    assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1*"
+    assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
+    assert lines[-1] == "* PodLevelResourcesFixKubeletQOSClass=false"

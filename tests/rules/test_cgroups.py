@@ -8,15 +8,15 @@ from lab.core.model import ParseError
 from lab.rules.cgroups import (
     LINEAR,
     LOG_QUADRATIC,
-    container_weight_formula,
-    cpu_max,
+    compute_cpu_max,
+    compute_linear_weight,
+    compute_log_quadratic_weight,
+    compute_memory_max,
+    compute_oom_score_adj,
     fair_share,
-    memory_max,
     milli_cpu_to_shares,
-    oom_score_adj,
     qos_from_path,
-    weight_linear,
-    weight_log_quadratic,
+    select_weight_formula,
 )
 
 CLASSES = ("Guaranteed", "Burstable", "BestEffort")
@@ -41,8 +41,8 @@ UID_ = UID.replace("-", "_")
 )
 def test_known_weights(milli, shares, linear, quadratic):
     assert milli_cpu_to_shares(milli) == shares
-    assert weight_linear(shares) == linear
-    assert weight_log_quadratic(shares) == quadratic
+    assert compute_linear_weight(shares) == linear
+    assert compute_log_quadratic_weight(shares) == quadratic
 
 
 def test_shares_are_clamped_at_both_ends():
@@ -53,14 +53,14 @@ def test_shares_are_clamped_at_both_ends():
     assert milli_cpu_to_shares(10**9) == 262144
 
 
-@pytest.mark.parametrize("formula", [weight_linear, weight_log_quadratic])
+@pytest.mark.parametrize("formula", [compute_linear_weight, compute_log_quadratic_weight])
 def test_weight_ends(formula):
     assert [formula(shares) for shares in (1, 2, 262144, 10**7)] == [1, 1, 10000, 10000]
 
 
 @given(st.integers(2, 262143))
 def test_weights_never_fall_as_shares_grow_and_stay_in_range(shares):
-    for formula in (weight_linear, weight_log_quadratic):
+    for formula in (compute_linear_weight, compute_log_quadratic_weight):
         assert 1 <= formula(shares) <= formula(shares + 1) <= 10000
 
 
@@ -85,7 +85,7 @@ def test_weights_never_fall_as_shares_grow_and_stay_in_range(shares):
     ],
 )
 def test_formula_by_runc_version(version, name):
-    assert container_weight_formula(version).name == name
+    assert select_weight_formula(version).name == name
 
 
 @pytest.mark.parametrize(
@@ -93,7 +93,7 @@ def test_formula_by_runc_version(version, name):
 )
 def test_unreadable_runc_version(version):
     with pytest.raises(ParseError, match="runc"):
-        container_weight_formula(version)
+        select_weight_formula(version)
 
 
 def test_the_two_formulas_differ_for_the_article():
@@ -114,7 +114,7 @@ def test_the_two_formulas_differ_for_the_article():
     ],
 )
 def test_cpu_max(limit, text):
-    assert cpu_max(limit) == text
+    assert compute_cpu_max(limit) == text
 
 
 @pytest.mark.parametrize(
@@ -128,7 +128,7 @@ def test_cpu_max(limit, text):
     ],
 )
 def test_memory_max_is_whole_pages(limit, text):
-    assert memory_max(limit) == text
+    assert compute_memory_max(limit) == text
 
 
 CAPACITY = 4_009_980 * 1024
@@ -154,7 +154,7 @@ CAPACITY = 4_009_980 * 1024
     ],
 )
 def test_oom_score_adj(qos, request_bytes, adjust):
-    assert oom_score_adj(qos, request_bytes, CAPACITY) == adjust
+    assert compute_oom_score_adj(qos, request_bytes, CAPACITY) == adjust
 
 
 @pytest.mark.parametrize(

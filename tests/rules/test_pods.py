@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.rules.defaults import read_pod
-from lab.rules.pods import counted_memory, pod_numbers, ranked_memory_request
+from lab.rules.pods import compute_oom_request, pod_numbers, ranked_memory_request
 
 CAPPED = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m", "memory": "128Mi"}}
 
@@ -32,7 +32,7 @@ def test_what_the_pod_requests_above_its_containers_is_shared_with_init_containe
         }
     )
 
-    assert counted_memory(pod, pod.containers[0], sidecar=False) == (64 << 20, (448 - 128 << 20) // 3)
+    assert compute_oom_request(pod, pod.containers[0], sidecar=False) == (64 << 20, (448 - 128 << 20) // 3)
 
 
 def test_the_eviction_ranking_takes_the_pod_level_request_alone():

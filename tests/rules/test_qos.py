@@ -11,9 +11,9 @@ from lab.rules.qos import (
     FIX_GATE,
     POD_LEVEL_GATE,
     Behaviour,
-    behaviour_for,
     behaviour_of,
     classify,
+    select_stored_behaviour,
 )
 
 BEFORE, SHADOWS, FIXED = Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
@@ -70,7 +70,7 @@ def test_the_six_pods_of_the_article(name):
     ],
 )
 def test_behaviour_for_pods_that_were_read_back(minor, pod_level, fix, behaviour):
-    assert behaviour_for(minor, pod_level, fix) is behaviour
+    assert select_stored_behaviour(minor, pod_level, fix) is behaviour
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from fractions import Fraction
 import pytest
 
 from lab.core.model import ParseError
-from lab.rules.defaults import PodLevelDefaults, Requirements, apply_defaults, limit_range_defaults, read_pod
+from lab.rules.defaults import PodLevelDefaults, Requirements, apply_defaults, read_limit_range_defaults, read_pod
 
 DROPPED, AT_DECODING, AT_CREATE = PodLevelDefaults
 EARLY_AND_LATE = [AT_DECODING, AT_CREATE]
@@ -202,11 +202,11 @@ def test_limit_range_completes_every_kind_of_container_but_what_is_there():
     ],
 )
 def test_what_a_limit_range_gives(item, expected):
-    assert limit_range_defaults(container_range(**item)) == expected
+    assert read_limit_range_defaults(container_range(**item)) == expected
 
 
 def test_limits_of_type_pod_give_nothing():
-    assert limit_range_defaults(limit_range({"type": "Pod", "max": {"cpu": "2"}, "min": {"cpu": "1"}})) == req()
+    assert read_limit_range_defaults(limit_range({"type": "Pod", "max": {"cpu": "2"}, "min": {"cpu": "1"}})) == req()
 
 
 def test_first_limit_range_wins():

@@ -12,13 +12,13 @@ from lab.rules.ranking import (
     MODELS,
     RankedPod,
     applicable_models,
+    are_separable,
     check_sizes,
-    class_tiers,
     consistent,
-    kubelet_source,
-    priority_first,
-    separable,
-    usage_only,
+    rank_as_kubelet,
+    rank_by_class,
+    rank_by_priority,
+    rank_by_usage,
 )
 
 MIB = 2**20
@@ -51,27 +51,27 @@ def groups(text):
 
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
 def test_source_gives_the_order_of_the_article_on_every_version(pods):
-    assert kubelet_source(pods) == groups("be|ctl|gua-ctl|emp|gua-emp")
-    assert consistent(OBSERVED, kubelet_source(pods))
+    assert rank_as_kubelet(pods) == groups("be|ctl|gua-ctl|emp|gua-emp")
+    assert consistent(OBSERVED, rank_as_kubelet(pods))
 
 
 def test_class_tiers_follow_the_stored_class():
-    assert class_tiers(ON_1_36) == groups("be emp gua-emp|ctl|gua-ctl")
-    assert class_tiers(ON_1_37) == groups("be|ctl emp|gua-ctl gua-emp")
-    assert not consistent(OBSERVED, class_tiers(ON_1_36))
-    assert not consistent(OBSERVED, class_tiers(ON_1_37))
+    assert rank_by_class(ON_1_36) == groups("be emp gua-emp|ctl|gua-ctl")
+    assert rank_by_class(ON_1_37) == groups("be|ctl emp|gua-ctl gua-emp")
+    assert not consistent(OBSERVED, rank_by_class(ON_1_36))
+    assert not consistent(OBSERVED, rank_by_class(ON_1_37))
 
 
 def test_usage_only_ignores_requests():
-    assert usage_only(ON_1_36) == groups("ctl|gua-ctl|emp|be gua-emp")
-    assert not consistent(OBSERVED, usage_only(ON_1_36))
+    assert rank_by_usage(ON_1_36) == groups("ctl|gua-ctl|emp|be gua-emp")
+    assert not consistent(OBSERVED, rank_by_usage(ON_1_36))
 
 
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
 def test_five_pods_separate_the_models_that_apply(pods):
     assert list(applicable_models(pods)) == ["class_tiers", "kubelet_source", "usage_only"]
     check_sizes(pods, TOLERANCE)
-    assert separable(class_tiers(pods), kubelet_source(pods))
+    assert are_separable(rank_by_class(pods), rank_as_kubelet(pods))
 
 
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
@@ -79,15 +79,15 @@ def test_a_pod_of_lower_priority_brings_in_the_fourth_model(pods):
     six = [*pods, LOW]
     assert list(applicable_models(six)) == list(MODELS)
     check_sizes(six, TOLERANCE)
-    assert kubelet_source(six) == groups("be|low|ctl|gua-ctl|emp|gua-emp")
-    assert priority_first(six) == groups("low|be|ctl|gua-ctl|emp|gua-emp")
-    assert consistent(["be", "low", *OBSERVED[1:]], kubelet_source(six))
-    assert not consistent(["be", "low", *OBSERVED[1:]], priority_first(six))
+    assert rank_as_kubelet(six) == groups("be|low|ctl|gua-ctl|emp|gua-emp")
+    assert rank_by_priority(six) == groups("low|be|ctl|gua-ctl|emp|gua-emp")
+    assert consistent(["be", "low", *OBSERVED[1:]], rank_as_kubelet(six))
+    assert not consistent(["be", "low", *OBSERVED[1:]], rank_by_priority(six))
 
 
 def test_with_one_priority_the_source_and_priority_first_agree():
-    assert priority_first(ON_1_36) == kubelet_source(ON_1_36)
-    assert not separable(priority_first(ON_1_36), kubelet_source(ON_1_36))
+    assert rank_by_priority(ON_1_36) == rank_as_kubelet(ON_1_36)
+    assert not are_separable(rank_by_priority(ON_1_36), rank_as_kubelet(ON_1_36))
 
 
 def test_exceeding_comes_before_priority_and_priority_before_size():
@@ -96,8 +96,8 @@ def test_exceeding_comes_before_priority_and_priority_before_size():
         pod("low", "Burstable", 90, 10, 1),
         pod("high", "Burstable", 90, 80, 2),
     )
-    assert kubelet_source([high, low, over]) == groups("over|low|high")
-    assert priority_first([high, low, over]) == groups("low|high|over")
+    assert rank_as_kubelet([high, low, over]) == groups("over|low|high")
+    assert rank_by_priority([high, low, over]) == groups("low|high|over")
 
 
 def test_usage_equal_to_the_request_does_not_exceed_it():
@@ -106,29 +106,29 @@ def test_usage_equal_to_the_request_does_not_exceed_it():
         pod("below", "Burstable", 50, 49, 0),
         pod("above", "Burstable", 50, 51, 9),
     )
-    assert kubelet_source([equal, below, above]) == groups("above|below|equal")
+    assert rank_as_kubelet([equal, below, above]) == groups("above|below|equal")
 
 
 def test_equal_pods_form_one_group():
     twins = [pod("a", "Burstable", 10, 5), pod("b", "Guaranteed", 20, 15)]
-    assert kubelet_source(twins) == groups("a b")
-    assert class_tiers(twins) == groups("a|b")
+    assert rank_as_kubelet(twins) == groups("a b")
+    assert rank_by_class(twins) == groups("a|b")
 
 
 @pytest.mark.parametrize("order", [["be", "ctl"], [*OBSERVED, "coredns"], []])
 def test_an_order_of_other_pods_is_not_judged(order):
     with pytest.raises(Missing):
-        consistent(order, kubelet_source(ON_1_36))
+        consistent(order, rank_as_kubelet(ON_1_36))
 
 
 def test_an_order_with_a_pod_twice_is_refused():
     with pytest.raises(UsageError, match="twice"):
-        consistent([*OBSERVED, "be"], kubelet_source(ON_1_36))
+        consistent([*OBSERVED, "be"], rank_as_kubelet(ON_1_36))
 
 
 def test_separable_needs_the_same_pods():
     with pytest.raises(UsageError, match="different pods"):
-        separable(groups("a|b"), groups("a|c"))
+        are_separable(groups("a|b"), groups("a|c"))
 
 
 def test_sizes_that_cannot_tell_two_models_apart_name_them():
@@ -169,13 +169,13 @@ def test_equal_distance_is_refused_without_any_tolerance():
 
 @pytest.mark.parametrize("pods", [[], [LOW], [LOW, LOW]])
 def test_too_few_or_unnamed_pods(pods):
-    with pytest.raises(UsageError, match="names of their own"):
+    with pytest.raises(UsageError, match="unique names"):
         check_sizes(pods, TOLERANCE)
 
 
 def test_unknown_class_is_refused():
     with pytest.raises(UsageError, match="besteffort"):
-        class_tiers([pod("a", "besteffort", 0, 1)])
+        rank_by_class([pod("a", "besteffort", 0, 1)])
 
 
 PODS = st.lists(
@@ -198,7 +198,7 @@ def test_separable_means_that_no_order_fits_both(pods, one, other):
         for order in itertools.permutations([p.name for p in pods])
         if consistent(order, first) and consistent(order, second)
     ]
-    assert separable(first, second) == (not both)
+    assert are_separable(first, second) == (not both)
 
 
 @given(PODS, st.sampled_from(list(MODELS)), st.randoms(use_true_random=False))
@@ -222,6 +222,6 @@ def less(one, other):
 
 @given(PODS)
 def test_source_model_agrees_with_the_comparators(pods):
-    position = {name: i for i, group in enumerate(kubelet_source(pods)) for name in group}
+    position = {name: i for i, group in enumerate(rank_as_kubelet(pods)) for name in group}
     for one, other in itertools.permutations(pods, 2):
         assert (position[one.name] < position[other.name]) == less(one, other)

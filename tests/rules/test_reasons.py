@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 
 from lab.rules.qos import Behaviour, classify
-from lab.rules.reasons import CLASSES, reason, refusals, with_changes
+from lab.rules.reasons import CLASSES, apply_changes, reason, refusals
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods
 
 SHADOWS, FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
@@ -65,5 +65,5 @@ def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
         assert found.qos == classify(drawn.spec, behaviour, ranges)
         assert found.because
         if found.higher and not refusals(drawn.spec, behaviour.defaults, ranges):
-            after = classify(with_changes(drawn.spec, found.changes), behaviour, ranges)
+            after = classify(apply_changes(drawn.spec, found.changes), behaviour, ranges)
             assert CLASSES.index(found.higher) == CLASSES.index(after) > CLASSES.index(found.qos), found
