@@ -1,1 +1,1 @@
-"""The command line: one small module per group of verbs; argv and environment end here."""
+"""The command-line interface: one module per group of subcommands."""
