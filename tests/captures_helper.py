@@ -18,7 +18,7 @@ import pytest
 
 from lab.claims.judge import Judged, judge
 from lab.claims.language import Claim, applies, parse_claims
-from lab.core.model import GATED, Cell, Gate
+from lab.core.model import GATED_COMPONENTS, Cell, Gate
 from lab.experiment import Experiment
 from lab.stages import by_name
 
@@ -206,7 +206,7 @@ def nothing_shows_the_cell(claims: Sequence[str], fixed: str | None = None) -> l
     files = ("gates-apiserver.txt", "gates-kubelet.txt", "node-facts.txt", "apiserver-version.json")
     found = [Mutant(name=f"{name} deleted", change=without(name), verdicts=unknown) for name in files]
     found += [Mutant(name=f"{name} emptied", change=emptied(name), verdicts=unknown) for name in files]
-    for component in GATED:
+    for component in GATED_COMPONENTS:
         found.append(
             Mutant(
                 name=f"PodLevelResources not read of the {component}",

@@ -15,7 +15,7 @@ from typing import Literal
 from lab.claims import language
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError
-from lab.core.texts import decoded, read_text
+from lab.core.texts import decode_text, read_text
 
 State = Literal["clean", "dirty", "untracked", "no-git"]
 
@@ -142,6 +142,6 @@ def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
 def _read_claims(root: Path, commit: str, name: str) -> tuple[language.Claim, ...]:
     content = os.fsencode(_run_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
     try:
-        return language.parse_claims(decoded(content, name))
+        return language.parse_claims(decode_text(content, name))
     except UsageError:
         return ()

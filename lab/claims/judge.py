@@ -9,10 +9,10 @@ from typing import Any
 
 from lab.claims import language
 from lab.claims.language import Claim
-from lab.core.model import GATED, Cell, LabError, Missing, Verdict
+from lab.core.model import GATED_COMPONENTS, Cell, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes import distro
-from lab.kubernetes.node_facts import feature_gates, kubelet_version, told_gate
+from lab.kubernetes.node_facts import parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
 from lab.stages.contract import Stage
@@ -80,7 +80,7 @@ def verify_components(cell: Cell, raw: Mapping[str, str]) -> str:
 def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
     versions = {
         "apiserver": json.loads(_require(raw, "apiserver-version.json"))["gitVersion"],
-        "kubelet": kubelet_version(_require(raw, "node-facts.txt")),
+        "kubelet": parse_kubelet_version(_require(raw, "node-facts.txt")),
     }
     plain, is_release = Version.parse(cell.version).plain, distro(cell.distro).is_release(cell.version)
     for component, version in versions.items():
@@ -93,12 +93,14 @@ def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
 
 
 def _verify_gates(cell: Cell, raw: Mapping[str, str]) -> str:
-    for component in GATED:
-        reported = feature_gates(_require(raw, f"gates-{component}.txt"))
+    for component in GATED_COMPONENTS:
+        reported = parse_feature_gates(_require(raw, f"gates-{component}.txt"))
         configured = {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, component)}
-        for name, expected in {**configured, **qos.class_gates(cell.minor, configured)}.items():
+        for name, expected in {**configured, **qos.resolve_class_gates(cell.minor, configured)}.items():
             actual = (
-                told_gate(reported, name, component) if name in configured else qos.is_on(name, cell.minor, reported)
+                require_gate(reported, name, component)
+                if name in configured
+                else qos.is_gate_enabled(name, cell.minor, reported)
             )
             if actual is not expected:
                 return f"the {component} had {name}={str(actual).lower()}, which does not match {cell.name}"

@@ -20,7 +20,7 @@ from typing import Any
 import simpleeval
 import yaml
 
-from lab.core.model import GATED, Cell, Missing, Outcome, UsageError, Verdict, sha256_json
+from lab.core.model import GATED_COMPONENTS, Cell, Missing, Outcome, UsageError, Verdict, sha256_json
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
 _KEYS = (*_REQUIRED, "source", "headline", "effect")
@@ -99,7 +99,7 @@ def applies(claim: Claim, cell: Cell) -> bool:
     return bool(result.value)
 
 
-def names_in(claim: Claim, record: str) -> set[str]:
+def find_referenced_keys(claim: Claim, record: str) -> set[str]:
     """Return the keys of ``record`` that the claim uses: ``web`` for ``pods['web']`` or ``pods.web``."""
     keys = set()
     for node in _walk_expressions(claim):
@@ -112,7 +112,7 @@ def names_in(claim: Claim, record: str) -> set[str]:
     return keys
 
 
-def attributes_in(claim: Claim, record: str) -> set[str]:
+def find_referenced_attributes(claim: Claim, record: str) -> set[str]:
     """Return the attributes used on entries of ``record``: ``status_class`` for ``pods['web'].status_class``."""
     attributes = set()
     for node in _walk_expressions(claim):
@@ -403,8 +403,8 @@ def _abbreviate(value: Any) -> str:
 
 
 def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, component: str | None = None) -> bool:
-    parts = GATED if component is None else (component,)
-    if not isinstance(default, bool) or component not in (None, *GATED):
+    parts = GATED_COMPONENTS if component is None else (component,)
+    if not isinstance(default, bool) or component not in (None, *GATED_COMPONENTS):
         raise TypeError("write gate(name, True or False) or add component='apiserver' or 'kubelet'")
     values = [cell.gate(name, part, default) for part in parts]
     if len(set(values)) > 1:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import console
-from lab.cli.provider_options import NodeWords, with_provider_options
+from lab.cli.provider_options import NodeFlags, with_provider_options
 from lab.cli.results import ResultsOption, write_summary
 from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan, measure, read_results
 from lab.core.model import EXIT_OK, Cell, Outcome, UsageError
@@ -26,7 +26,7 @@ def bisect(
     first: Annotated[str, typer.Argument(help="The older release, such as v1.34.4.")],
     last: Annotated[str, typer.Argument(help="The newer release.")],
     *,
-    nodes: NodeWords,
+    nodes: NodeFlags,
     claim: Annotated[str | None, typer.Option("--claim", help="ID of the claim (default: the only one).")] = None,
     quick: Annotated[bool, typer.Option("--quick", help="Use quick runs, which the summary excludes.")] = False,
     max_cost: MaxCostOption = None,
@@ -84,7 +84,7 @@ def _select_claim(claims: tuple[Claim, ...], claim_id: str | None) -> Claim:
     return matches[0]
 
 
-def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: float | None) -> Callable[[Cell], Outcome]:
+def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeFlags, max_cost: float | None) -> Callable[[Cell], Outcome]:
     """Validate the search and print its estimate; return the function that judges the claim on one release."""
     from lab.claims.language import applies
     from lab.runner.bisect import count_steps
@@ -114,7 +114,7 @@ def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeWords, max_cost: flo
             total = estimate(replace(plan, cells=tuple(measured), only_missing=False), lab)
             check_cost(total, max_cost, f"stopped before {cell.label}")
         if code := measure(step, lab):
-            console.complain(f"the search stopped at {cell.label}; see above")
+            console.print_error(f"the search stopped at {cell.label}; see above")
             raise typer.Exit(code)
         [reading] = read_results(step, lab, reused)
         outcome = next(verdict.outcome for verdict in reading.verdicts if verdict.claim == claim.id)

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from lab.cli.progress import TerminalDisplay, sanitize, write_stderr
-from lab.core.model import masked
+from lab.core.model import mask_secrets
 
 PIPED_COLUMNS = 100
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
@@ -27,12 +27,12 @@ progress_display = TerminalDisplay()
 say = progress_display.say
 
 
-def be_quiet(is_quiet: bool) -> None:
+def set_quiet(is_quiet: bool) -> None:
     """Switch progress output off or on."""
     progress_display.quiet = is_quiet
 
 
-def complain(text: str) -> None:
+def print_error(text: str) -> None:
     """Print an error. Never raises."""
     console = Console(stderr=True)
     line = f"error: {sanitize(text)}"
@@ -58,7 +58,7 @@ def show_line(text: str) -> None:
 
 def show_json(value: Any) -> None:
     """Print a value as JSON."""
-    print(masked(json.dumps(value, indent=2, ensure_ascii=False)))
+    print(mask_secrets(json.dumps(value, indent=2, ensure_ascii=False)))
 
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import console, installed
-from lab.cli.setup import Distro, cache_folder, make_cells
+from lab.cli.setup import Distro, get_cache_folder, make_cells
 from lab.core.model import EXIT_OK, NodeError
 
 if TYPE_CHECKING:
@@ -22,12 +22,12 @@ NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 
 def doctor(as_json: console.JsonOption = False) -> int:
     """Check the prerequisites of a run, and suggest a fix for each problem."""
-    from lab.nodes import PROVIDERS, provider_named
+    from lab.nodes import PROVIDERS, load_provider
 
-    cache = cache_folder()
+    cache = get_cache_folder()
     artifacts_path = os.environ.get("LAB_ARTIFACTS")
     artifacts = Path(artifacts_path) if artifacts_path else None
-    providers = [cls(cache, artifacts, cls.options(), console.say) for cls in map(provider_named, PROVIDERS)]
+    providers = [cls(cache, artifacts, cls.options(), console.say) for cls in map(load_provider, PROVIDERS)]
     checks = [installed.check(), *(check for provider in reversed(providers) for check in provider.doctor())]
     existing = next(folder for folder in [cache, *cache.parents] if folder.exists())
     free_gib = shutil.disk_usage(existing).free >> 30
@@ -71,8 +71,8 @@ def fetch(
     from lab.runner.prebuild import build_missing
 
     cells = make_cells(distro, versions, (), ())
-    kubernetes = Kubernetes(cache=cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
-    provider = LocalProvider(cache_folder(), artifacts, NodeOptions(), console.say)
+    kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
+    provider = LocalProvider(get_cache_folder(), artifacts, NodeOptions(), console.say)
     build_missing(cells, kubernetes, provider, console.say)
     for cell in cells:
         kubernetes.prepare(cell, "local")

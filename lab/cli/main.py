@@ -22,7 +22,7 @@ from typer.exceptions import TyperException
 from lab import __version__
 from lab.cli import console, legacy
 from lab.cli.setup import VerboseOption, set_verbose
-from lab.core.model import EXIT_FAULT, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
+from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
 
 COMMANDS = {
     "Am I affected?": {"scan": "scan:scan", "cure": "cure:cure"},
@@ -116,15 +116,15 @@ def main(argv: list[str] | None = None) -> int:
     except TyperException as error:
         # An empty message means that the help was already printed.
         if text := error.format_message():
-            console.complain(text)
+            console.print_error(text)
         return EXIT_USAGE
     except (KeyboardInterrupt, typer.Abort):
         return EXIT_INTERRUPTED
     except (LabError, Interrupted) as error:
-        console.complain(str(error))
+        console.print_error(str(error))
         return error.exit_code
     except OSError as error:
-        console.complain(f"system error: {error}")
+        console.print_error(f"system error: {error}")
         return NodeError.exit_code
     except SystemExit as error:
         # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
@@ -134,18 +134,18 @@ def main(argv: list[str] | None = None) -> int:
 
         if isinstance(error, ModuleNotFoundError) and not str(error.name).startswith("lab"):
             if error.name in ("dask", "distributed"):
-                console.complain(f"--dask needs Dask. Install it: {installed.format_install_command('run,dask')}")
+                console.print_error(f"--dask needs Dask. Install it: {installed.format_install_command('run,dask')}")
                 return EXIT_USAGE
             subcommand = next((arg for arg in args if not arg.startswith("-")), "")
-            console.complain(
+            console.print_error(
                 f"`lab {subcommand}` needs the `run` extra. Install it: {installed.format_install_command()}"
             )
             return EXIT_USAGE
-        console.complain(traceback.format_exc())
-        console.complain(installed.format_bug_notice())
-        return EXIT_FAULT
-    if code == EXIT_FAULT:
+        console.print_error(traceback.format_exc())
+        console.print_error(installed.format_bug_notice())
+        return EXIT_BUG
+    if code == EXIT_BUG:
         from lab.cli import installed
 
-        console.complain(installed.format_bug_notice())
+        console.print_error(installed.format_bug_notice())
     return code if isinstance(code, int) else EXIT_OK

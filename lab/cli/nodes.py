@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import console
-from lab.cli.setup import cache_folder
-from lab.core.model import EXIT_OK, LabError, UsageError, heaviest_code
-from lab.nodes import PROVIDERS, provider_named
+from lab.cli.setup import get_cache_folder
+from lab.core.model import EXIT_OK, LabError, UsageError, combine_exit_codes
+from lab.nodes import PROVIDERS, load_provider
 
 if TYPE_CHECKING:
     from lab.nodes.contract import NodeRecord, Provider
@@ -33,8 +33,8 @@ def _find_provider(node: str) -> Provider:
 def _list_nodes() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
     """List every node with its provider, and the errors: one failing provider does not hide the nodes of others."""
     records, errors = [], []
-    for cls in map(provider_named, PROVIDERS):
-        provider = cls(cache_folder(), None, cls.options(), console.say)
+    for cls in map(load_provider, PROVIDERS):
+        provider = cls(get_cache_folder(), None, cls.options(), console.say)
         try:
             records += [(provider, record) for record in provider.list_nodes()]
         except LabError as error:
@@ -45,8 +45,8 @@ def _list_nodes() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
 def _report_errors(errors: list[LabError]) -> int:
     """Print errors and return the exit code. Call it after all deletions, so that a closed pipe cannot stop them."""
     for error in errors:
-        console.complain(str(error))
-    return heaviest_code([error.exit_code for error in errors])
+        console.print_error(str(error))
+    return combine_exit_codes([error.exit_code for error in errors])
 
 
 def nodes(as_json: console.JsonOption = False) -> int:

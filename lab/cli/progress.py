@@ -19,7 +19,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from lab.core.model import masked
+from lab.core.model import mask_secrets
 from lab.core.progress import Display
 from lab.core.texts import printable
 
@@ -29,7 +29,7 @@ MAX_DATAGRAM = 1 << 18
 
 def sanitize(text: str) -> str:
     """Mask secrets and escape control characters other than line breaks."""
-    return "\n".join(map(printable, masked(text).expandtabs().split("\n")))
+    return "\n".join(map(printable, mask_secrets(text).expandtabs().split("\n")))
 
 
 def write_stderr(text: str) -> None:

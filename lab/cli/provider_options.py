@@ -11,14 +11,14 @@ from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin, get_t
 import typer
 
 from lab.core.model import UsageError
-from lab.nodes import PROVIDERS, provider_named
+from lab.nodes import PROVIDERS, load_provider
 from lab.nodes.contract import NodeOptions, Provider
 
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeWords:
+class NodeFlags:
     """The value of `--provider`, if any, and the provider options set on the command line."""
 
     provider: str | None
@@ -26,11 +26,11 @@ class NodeWords:
 
     def choose(self) -> type[Provider]:
         """Select the provider: by `--provider`, else by a provider-specific flag, else by the environment."""
-        providers = [provider_named(name) for name in PROVIDERS]
+        providers = [load_provider(name) for name in PROVIDERS]
         implied = [cls for cls in providers if cls.needs in self.given]
         if self.provider is None:
             return next(iter(implied), None) or next(cls for cls in providers if cls.is_default())
-        chosen = provider_named(self.provider)
+        chosen = load_provider(self.provider)
         if chosen.needs and chosen not in implied:
             raise UsageError(f"--provider {chosen.name} needs --{chosen.needs}")
         if others := [cls for cls in implied if cls is not chosen]:
@@ -41,7 +41,7 @@ class NodeWords:
         """Combine the experiment's requirements with the flags. Raise UsageError for a flag of another provider."""
         for name in self.given:
             if name not in _build_flags(chosen.options):
-                owner = next(other for other in PROVIDERS if name in _build_flags(provider_named(other).options))
+                owner = next(other for other in PROVIDERS if name in _build_flags(load_provider(other).options))
                 raise UsageError(
                     f"--{name.replace('_', '-')} has no effect with provider {chosen.name}: "
                     f"remove it, or use --provider {owner}"
@@ -51,7 +51,7 @@ class NodeWords:
 
 def with_provider_options(command: Callable[..., T]) -> Callable[..., T]:
     """Add `--provider` and the flags of all providers to a command, which receives them as ``nodes``."""
-    classes = map(provider_named, PROVIDERS)
+    classes = map(load_provider, PROVIDERS)
     flags = {name: flag for cls in classes for name, flag in _build_flags(cls.options).items()}
     help_text = "Node provider (default: digitalocean if a token is set, otherwise local)."
     names = Literal[tuple(PROVIDERS)]  # type: ignore[valid-type]
@@ -62,7 +62,7 @@ def with_provider_options(command: Callable[..., T]) -> Callable[..., T]:
         values = {name: kwargs.pop(name, None) for name in flags}
         provider = values.pop("provider")
         given = {name: value for name, value in values.items() if value is not None}
-        return command(*args, **kwargs, nodes=NodeWords(provider=provider, given=given))
+        return command(*args, **kwargs, nodes=NodeFlags(provider=provider, given=given))
 
     # typer reads both the signature and the annotations, and needs the annotations resolved.
     signature, hints = inspect.signature(command), get_type_hints(command, include_extras=True)

@@ -115,30 +115,30 @@ def _write_reports(
     experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection, junit: Path | None = None
 ) -> str:
     from lab.report import ci, summary
-    from lab.report.finding import summary_sentence
+    from lab.report.finding import format_conclusion
 
     store.root.mkdir(parents=True, exist_ok=True)
-    if upgrade := upgrade_text(selection.attempts, experiment):
+    if upgrade := format_upgrades(selection.attempts, experiment):
         (store.root / "upgrade.md").write_text(upgrade, encoding="utf-8")
     (store.root / "summary.md").write_text(summary.render(findings, selection, _read_notes(store)), encoding="utf-8")
     if junit and findings:
-        _write(junit, ci.junit(findings[0]))
-    return f"{summary_sentence(findings[0]) if findings else 'No results yet.'} More: {store.root / 'summary.md'}"
+        _write(junit, ci.render_junit(findings[0]))
+    return f"{format_conclusion(findings[0]) if findings else 'No results yet.'} More: {store.root / 'summary.md'}"
 
 
-def upgrade_text(attempts: Sequence[Reading], experiment: Experiment) -> str:
+def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
     """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
     from lab.stages.steps import upgrade
 
     text = ""
     for attempt in attempts:
-        table = upgrade.upgrade_table(attempt.observation, experiment.labels) if attempt.stage == "steps" else ""
+        table = upgrade.format_upgrade_table(attempt.observation, experiment.labels) if attempt.stage == "steps" else ""
         if table:
             text += f"{table}From {attempt.cell.label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
     return text
 
 
-def verdicts_of(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
+def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
     """Return all verdicts as JSON objects."""
     return [
         {
@@ -208,11 +208,11 @@ def summary(
         _write(html, page.render(findings, selection, _read_notes(store)))
     if plots:
         plots.mkdir(parents=True, exist_ok=True)
-        for name, data in pictures.files(findings[0]).items():
+        for name, data in pictures.render_files(findings[0]).items():
             (plots / name).write_bytes(data)
     result = _write_reports(experiment, store, findings, selection, junit)
     if as_json:
-        console.show_json(verdicts_of(selection.attempts))
+        console.show_json(serialize_verdicts(selection.attempts))
     else:
         console.show(result)
         if written := [str(path) for path in (html, plots, junit) if path]:
@@ -247,7 +247,7 @@ def diff(
     candidates = [root / "published.toml" for root in (store.root, experiment.folder / "results")]
     published = next(filter(Path.exists, candidates), candidates[0])
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
-    differences = comparison.compare(*(comparison.side(name, store.root, read) for name in names))
+    differences = comparison.compare(*(comparison.load_side(name, store.root, read) for name in names))
     if as_json or output == "json":
         console.show_json(differences.as_json())
         return
@@ -255,7 +255,7 @@ def diff(
     if output is None:
         console.output().print(Markdown(text))
     else:
-        sys.stdout.write(page.of_markdown(differences.sentence(), text) if output == "html" else text)
+        sys.stdout.write(page.render_markdown(differences.summarize(), text) if output == "html" else text)
 
 
 def export(
@@ -267,7 +267,7 @@ def export(
     from lab.report import export as table
     from lab.stages import by_name
 
-    frame = table.frame(_read_findings(*_open(folder, results))[1], by_name)
+    frame = table.build_frame(_read_findings(*_open(folder, results))[1], by_name)
     target.parent.mkdir(parents=True, exist_ok=True)
     frame.to_csv(target, index=False)
     console.show(f"Wrote {len(frame)} values to {target}.")

@@ -12,10 +12,17 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, get_type_hints
 import typer
 
 from lab.cli import console, setup
-from lab.cli.provider_options import NodeWords, with_provider_options
-from lab.cli.results import FolderArgument, JunitOption, ResultsOption, upgrade_text, verdicts_of, write_summary
-from lab.cli.setup import Distro, VerboseOption, is_verbose, make_cells, make_lab, room_for_nodes, set_verbose
-from lab.core.model import EXIT_OK, Gate, ResultsError, UsageError, exit_code_of, heaviest_code
+from lab.cli.provider_options import NodeFlags, with_provider_options
+from lab.cli.results import (
+    FolderArgument,
+    JunitOption,
+    ResultsOption,
+    format_upgrades,
+    serialize_verdicts,
+    write_summary,
+)
+from lab.cli.setup import Distro, VerboseOption, count_parallel_nodes, is_verbose, make_cells, make_lab, set_verbose
+from lab.core.model import EXIT_OK, Gate, ResultsError, UsageError, combine_exit_codes, get_exit_code
 from lab.core.signals import interrupt_on_signal
 
 if TYPE_CHECKING:
@@ -89,11 +96,11 @@ class Flags:
     as_json: console.JsonOption = False
 
 
-def _add_flags(command: Callable[[Flags, NodeWords], int]) -> Callable[..., int]:
+def _add_flags(command: Callable[[Flags, NodeFlags], int]) -> Callable[..., int]:
     """Expose the fields of :class:`Flags` and the provider options as parameters of a command."""
     hints = get_type_hints(Flags, include_extras=True)
 
-    def wrapper(*, nodes: NodeWords, **values: Any) -> int:
+    def wrapper(*, nodes: NodeFlags, **values: Any) -> int:
         return command(Flags(**values), nodes)
 
     kind = inspect.Parameter.KEYWORD_ONLY
@@ -107,7 +114,7 @@ def _add_flags(command: Callable[[Flags, NodeWords], int]) -> Callable[..., int]
 
 
 @_add_flags
-def run(flags: Flags, nodes: NodeWords) -> int:
+def run(flags: Flags, nodes: NodeFlags) -> int:
     """Measure what versions of Kubernetes do to the experiment's pods, on temporary nodes.
 
     Exit code: 0 as predicted, 1 a claim is falsified, 2 invalid arguments, 3 something is unknown, 5 a node failed.
@@ -116,15 +123,15 @@ def run(flags: Flags, nodes: NodeWords) -> int:
 
 
 @_add_flags
-def plan(flags: Flags, nodes: NodeWords) -> int:
+def plan(flags: Flags, nodes: NodeFlags) -> int:
     """Show what `lab run` would do with the same options: versions, stages, minutes, cost."""
     return _execute(replace(flags, dry_run=True), nodes)
 
 
-def _execute(flags: Flags, nodes: NodeWords) -> int:
+def _execute(flags: Flags, nodes: NodeFlags) -> int:
     from lab.runner.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
 
-    console.be_quiet(flags.quiet)
+    console.set_quiet(flags.quiet)
     set_verbose(flags.verbose or is_verbose())
     requested, lab = make_plan(flags, nodes)
     validate(requested, lab)
@@ -155,19 +162,19 @@ def _execute(flags: Flags, nodes: NodeWords) -> int:
         raise UsageError(uncommitted)
     code = measure(plan, lab, flags.dask)
     try:
-        return heaviest_code([code, _report(read_results(plan, lab, reused), plan, lab, flags)])
+        return combine_exit_codes([code, _report(read_results(plan, lab, reused), plan, lab, flags)])
     except ResultsError as error:
         # Damaged results must not hide the exit code of a node that was left behind.
-        console.complain(str(error))
-        return heaviest_code([code, error.exit_code])
+        console.print_error(str(error))
+        return combine_exit_codes([code, error.exit_code])
 
 
-def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
+def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     """Build the plan and its services; raise UsageError for conflicting flags."""
     from lab import stages as all_stages
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
-    from lab.nodes import provider_named
+    from lab.nodes import load_provider
     from lab.runner.run import Plan, new_run_id
     from lab.stages.contract import Options
 
@@ -178,7 +185,7 @@ def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
     if flags.dask or flags.github:
         _reject_local_flags(flags, nodes)
     # Remote workers use their own local nodes.
-    provider = provider_named("local") if flags.dask or flags.github else nodes.choose()
+    provider = load_provider("local") if flags.dask or flags.github else nodes.choose()
     distro = flags.distro or ("upstream" if provider.is_local else "k3s")
     if distro == "upstream" and not provider.is_local:
         raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
@@ -212,7 +219,7 @@ def make_plan(flags: Flags, nodes: NodeWords) -> tuple[Plan, Lab]:
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
         only_missing=flags.missing,
-        parallel=flags.parallel or (room_for_nodes(memory_mib, len(cells)) if provider.is_local else 1),
+        parallel=flags.parallel or (count_parallel_nodes(memory_mib) if provider.is_local else 1),
     )
     return plan, lab
 
@@ -222,7 +229,7 @@ def _split_values(values: Sequence[str] | None) -> list[str]:
     return [item for text in values or () for item in text.replace(",", " ").split()]
 
 
-def _reject_local_flags(flags: Flags, nodes: NodeWords) -> None:
+def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
     given = {
         f"--provider {nodes.provider}": nodes.provider not in (None, "local"),
         **{f"--{name.replace('_', '-')}": True for name in nodes.given},
@@ -250,7 +257,7 @@ def _apply_path(
     return upgrade.add_upgrade_steps(experiment, stops), stops[:1], gates
 
 
-def describe_rental(cost: Estimate, nodes: NodeWords) -> list[str]:
+def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
     """Return a notice if nodes cost money only because a token is set."""
     if not cost.hourly_price or nodes.provider is not None:
         return []
@@ -316,13 +323,13 @@ def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Readin
 
 def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> int:
     """Print the results and write the summary; return the exit code of the verdicts."""
-    from lab.report.terminal import findings_of
+    from lab.report.terminal import build_findings
 
     emit = console.say if flags.as_json else console.show
     if flags.as_json:
-        console.show_json(verdicts_of(readings))
+        console.show_json(serialize_verdicts(readings))
     claims = [claim for claim in lab.claims.claims if any(claim.stage == stage.name for stage in plan.stages)]
-    for finding in findings_of(readings, claims, lab.experiment):
+    for finding in build_findings(readings, claims, lab.experiment):
         if flags.as_json:
             emit(f"{finding.count()}.")
         else:
@@ -338,26 +345,26 @@ def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> 
             emit(f"Not counted: {reason}.")
         write_summary(lab.experiment, lab.store, flags.junit)
         emit(f"Summary: {lab.store.root / 'summary.md'}")
-    return heaviest_code(exit_code_of(verdict.outcome) for reading in readings for verdict in reading.verdicts)
+    return combine_exit_codes(get_exit_code(verdict.outcome) for reading in readings for verdict in reading.verdicts)
 
 
 def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
     """Print the results of a run. Those of the article fit on one screen, unless ``--verbose`` is given."""
     from lab.core.bundled import BUNDLED
     from lab.core.texts import read_text
-    from lab.report.finding import summary_sentence
-    from lab.report.terminal import effects_table, stage_tables, verdicts_table
+    from lab.report.finding import format_conclusion
+    from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
 
     is_brief = not is_verbose() and lab.claims.text == read_text(BUNDLED / "CLAIM.md")
     # The values of a quick run appear in no summary.
     with_values = is_verbose() or (quick and not is_brief)
     for header, rows in (
-        *(stage_tables(finding) if with_values else ()),
-        effects_table(finding),
-        verdicts_table(finding, with_held=not is_brief, with_values=with_values),
+        *(build_stage_tables(finding) if with_values else ()),
+        build_effects_table(finding),
+        build_verdicts_table(finding, with_held=not is_brief, with_values=with_values),
     ):
         if rows:
             console.show_table(header, rows)
             console.show("")
-    typer.echo(upgrade_text(finding.group.attempts, lab.experiment), nl=False)
-    console.show(f"{finding.count()}." if is_brief else summary_sentence(finding))
+    typer.echo(format_upgrades(finding.group.attempts, lab.experiment), nl=False)
+    console.show(f"{finding.count()}." if is_brief else format_conclusion(finding))

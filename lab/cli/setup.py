@@ -13,14 +13,14 @@ import typer
 
 from lab.cli import console
 from lab.core.bundled import BUNDLED
-from lab.core.model import GATED, Cell, Gate, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
     from lab.nodes.contract import NodeOptions
     from lab.runner.run import Lab
 
-CONTROL_PLANE_MIB = 1000
+CONTROL_PLANE_MIB = 1500
 Distro = Literal["upstream", "k3s"]
 VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every command; show all values after a run.")]
 
@@ -36,18 +36,18 @@ def is_verbose() -> bool:
     return logging.getLogger("lab").isEnabledFor(logging.DEBUG)
 
 
-def cache_folder() -> Path:
+def get_cache_folder() -> Path:
     """Return LAB_CACHE or the user's cache directory."""
     import platformdirs
 
     return Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 
 
-def room_for_nodes(memory_mib: int, cells: int) -> int:
-    """Return how many local nodes fit in parallel: one cell per core, with two nodes each if memory allows."""
+def count_parallel_nodes(memory_mib: int) -> int:
+    """Return how many local nodes fit in parallel: one per core, if memory allows."""
     available = next(line for line in Path("/proc/meminfo").read_text().splitlines() if line.startswith("MemAvailable"))
     by_memory, cores = int(available.split()[1]) // 1024 // (memory_mib + CONTROL_PLANE_MIB), os.cpu_count() or 1
-    return 2 * cells if cells <= cores and 2 * cells <= by_memory else max(1, min(by_memory, cores))
+    return max(1, min(by_memory, cores))
 
 
 def make_lab(
@@ -56,15 +56,15 @@ def make_lab(
     """Create the services for a run."""
     from lab.claims import history
     from lab.kubernetes import Kubernetes
-    from lab.nodes import provider_named
+    from lab.nodes import load_provider
     from lab.results.store import Store
     from lab.runner.run import Lab
 
-    cache, path = cache_folder(), experiment.folder / "CLAIM.md"
+    cache, path = get_cache_folder(), experiment.folder / "CLAIM.md"
     folder = BUNDLED / "node-scripts"
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
     return Lab(
-        provider=provider_named(provider)(cache, artifacts, nodes, console.say),
+        provider=load_provider(provider)(cache, artifacts, nodes, console.say),
         kubernetes=Kubernetes(cache=cache, artifacts=artifacts, node_scripts=scripts, progress=console.say),
         experiment=experiment,
         scripts=scripts,
@@ -81,7 +81,7 @@ def resolve_version(text: str, distro: str = "upstream") -> str:
     """Resolve a minor version, a release or a folder of binaries to an exact version."""
     from lab.kubernetes.releases import Releases
 
-    return Releases(cache=cache_folder(), artifacts=None, progress=console.say).version(text, distro)
+    return Releases(cache=get_cache_folder(), artifacts=None, progress=console.say).version(text, distro)
 
 
 def make_cells(distro: str, versions: str, gates: Sequence[str], legs: Sequence[str]) -> tuple[Cell, ...]:
@@ -114,6 +114,6 @@ def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gat
         if not overridden:
             merged.append(gate)
         elif None not in overridden:
-            components = [gate.component] if gate.component else GATED
+            components = [gate.component] if gate.component else GATED_COMPONENTS
             merged += [replace(gate, component=name) for name in components if name not in overridden]
     return (*merged, *overrides)

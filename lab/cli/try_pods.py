@@ -12,15 +12,15 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import console
-from lab.cli.setup import cache_folder, make_cells, make_lab, room_for_nodes
+from lab.cli.setup import count_parallel_nodes, get_cache_folder, make_cells, make_lab
 from lab.cli.why import ManifestArgument, show_tree
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError, UsageError, heaviest_code
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError, UsageError, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import printable
 from lab.manifest.load import load_workloads
 from lab.manifest.pods import build_node_pod, build_pod, list_omitted, make_pod_name
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
-from lab.rules.validation import miswritten
+from lab.rules.validation import find_validation_errors
 
 if TYPE_CHECKING:
     from lab.explain.tree import PodTree
@@ -66,9 +66,9 @@ def try_pod(
         return _dry_run(workloads, [f"{flag}={value}" for flag, value in cluster_flags.items() if value])
     # Invalid pods are reported without booting a node.
     for workload in workloads:
-        if errors := "; ".join(miswritten(workload.spec)):
+        if errors := "; ".join(find_validation_errors(workload.spec)):
             console.show(f"{printable(workload.title)}\nRejected: {printable(errors)}.", "red")
-    workloads = [workload for workload in workloads if not any(miswritten(workload.spec))]
+    workloads = [workload for workload in workloads if not any(find_validation_errors(workload.spec))]
     if not workloads:
         return EXIT_OK
     with tempfile.TemporaryDirectory(prefix="lab-try-") as folder:
@@ -80,7 +80,7 @@ def try_pod(
         console.show(f"\noom_score_adj is for a node with {memory:.1f} GiB; see `lab why --node-memory`.", "dim")
         if cpu:
             codes.append(_show_cpu(workloads, readings["cpu"]))
-    return heaviest_code(codes)
+    return combine_exit_codes(codes)
 
 
 def _measure(
@@ -105,15 +105,15 @@ def _measure(
     from lab.stages import by_name
     from lab.stages.adhoc import make_stage, size_node
     from lab.stages.contract import Options
-    from lab.stages.cpu.check import cpus_needed
+    from lab.stages.cpu.check import compute_required_cpus
 
     (folder / "manifests").mkdir()
     (folder / "manifests" / "pods.yaml").write_text(yaml.safe_dump_all(map(build_node_pod, workloads)))
     experiment = Experiment.load(folder)
     cells = make_cells("upstream", versions or ",".join(releases.KNOWN["upstream"][-2:]), gates, ())
-    is_user_mode = choose_engine(cache_folder()) == USER_MODE
-    min_cpus = max(cpus_needed(experiment).values()) if cpu else 1
-    cpus, memory_mib = size_node(workloads, kernel.most_cpus() if is_user_mode else None, min_cpus)
+    is_user_mode = choose_engine(get_cache_folder()) == USER_MODE
+    min_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
+    cpus, memory_mib = size_node(workloads, kernel.read_max_cpus() if is_user_mode else None, min_cpus)
     lab = make_lab(experiment, "local", NodeOptions(vcpus=cpus, memory_mib=memory_mib), results or folder, artifacts)
     lab.provider.check()
     plan = lifecycle.Plan(
@@ -122,7 +122,7 @@ def _measure(
         stages=(make_stage(workloads), *([by_name["cpu"]] if cpu else [])),
         options=Options(quick=True, reps=1),
         seed=0,
-        parallel=room_for_nodes(USED_MIB, len(cells)),
+        parallel=count_parallel_nodes(USED_MIB),
     )
     with interrupt_on_signal():
         code = lifecycle.run(plan, lab)
@@ -131,19 +131,19 @@ def _measure(
     readings.sort(key=lambda reading: cells.index(reading.cell))
     for reading in readings:
         if reading.observation is None:
-            console.complain(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
+            console.print_error(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
     valid = [reading for reading in readings if reading.observation is not None]
     if not any(reading.stage == "kernel" for reading in valid):
         raise NodeError("the measurement failed on every version; see the errors above")
     if len(valid) < len(cells) * len(plan.stages):
-        code = heaviest_code([code, EXIT_NODE])
+        code = combine_exit_codes([code, EXIT_NODE])
     return {stage.name: [reading for reading in valid if reading.stage == stage.name] for stage in plan.stages}, code
 
 
 def _show(workload: Workload, readings: Sequence[Reading]) -> int:
     """Print a pod's cgroups on each version, or why it did not run. Return an exit code."""
     from lab.explain import tree
-    from lab.observe.node import NodeSeen
+    from lab.observe.node import NodeSnapshot
     from lab.stages.adhoc import REJECTED, read_failures
 
     console.show(f"\n{printable(workload.title)}", "bold")
@@ -155,7 +155,7 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
     running = [run for run, error in zip(readings, errors, strict=True) if not error]
     if running:
         names = [run.cell.version for run in running]
-        nodes = [run.observation for run in running if isinstance(run.observation, NodeSeen)]
+        nodes = [run.observation for run in running if isinstance(run.observation, NodeSnapshot)]
         trees = [tree.build_observed(node.pods[pod_name]) for node in nodes]
         differing, unexpected = show_tree(names, trees, expected=[_compute_tree(workload, run) for run in running])
         if len(names) > 1:
@@ -173,13 +173,13 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:
     """Compute the tree of `lab why` for this node's feature gates, runc version and memory."""
     from lab.explain.why import explain
-    from lab.kubernetes.node_facts import feature_gates, parse_node_facts
-    from lab.observe.node import node_rules
-    from lab.rules.qos import behaviour_of
+    from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
+    from lab.observe.node import build_node_rules
+    from lab.rules.qos import select_behaviour
 
     raw, cell = reading.raw(), reading.cell
-    node = node_rules(parse_node_facts(raw["node-facts.txt"]), feature_gates(raw["gates-kubelet.txt"]))
-    behaviour = behaviour_of(cell.minor, feature_gates(raw["gates-apiserver.txt"]))
+    node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
+    behaviour = select_behaviour(cell.minor, parse_feature_gates(raw["gates-apiserver.txt"]))
     return explain(workload, cell.minor, behaviour, node).tree
 
 

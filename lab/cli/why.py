@@ -21,8 +21,8 @@ from lab.manifest.load import load_workloads
 from lab.manifest.quantities import find_invalid_quantity
 from lab.manifest.read import format_path
 from lab.manifest.workloads import Workload, get_mapping
-from lab.rules.formulas import legend
-from lab.rules.quantities import memory_bytes
+from lab.rules.formulas import format_legend
+from lab.rules.quantities import parse_memory_bytes
 from lab.rules.reasons import Change
 
 ManifestArgument = Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")]
@@ -45,7 +45,7 @@ def why(
     workloads = load_workloads(manifest, problems)
     minors = rules.parse_minors(versions) if versions else rules.list_known_minors()
     try:
-        memory = memory_bytes(node_memory)
+        memory = parse_memory_bytes(node_memory)
     except ParseError:
         memory = 0
     if memory <= 0:
@@ -69,9 +69,9 @@ def why(
                 console.show(printable(error), "red")
             _show(workload, answers, details=details)
         if details:
-            console.show(f"\n{legend(rules.assume_node(minors[-1], memory))}", "dim")
+            console.show(f"\n{format_legend(rules.assume_node(minors[-1], memory))}", "dim")
     for problem in problems:
-        console.complain(problem)
+        console.print_error(problem)
     return EXIT_USAGE if problems or any(error for _, _, error in results) else EXIT_OK
 
 

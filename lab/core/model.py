@@ -21,21 +21,21 @@ EXIT_UNKNOWN = 3
 EXIT_RESULTS = 4
 EXIT_NODE = 5
 EXIT_LEFT_BEHIND = 6
-EXIT_FAULT = 70
+EXIT_BUG = 70
 """A bug in the lab (EX_SOFTWARE in sysexits(3))."""
 EXIT_INTERRUPTED = 130
 _EXIT_PRECEDENCE = (
-    EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_FAULT, EXIT_NODE, EXIT_RESULTS, EXIT_USAGE, EXIT_FALSIFIED, EXIT_UNKNOWN,
+    EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_BUG, EXIT_NODE, EXIT_RESULTS, EXIT_USAGE, EXIT_FALSIFIED, EXIT_UNKNOWN,
     EXIT_OK,
 )  # fmt: skip
 
 
-def heaviest_code(codes: Iterable[int]) -> int:
+def combine_exit_codes(codes: Iterable[int]) -> int:
     """Return the most severe exit code, or 0 if there are none."""
     return min(codes, key=_EXIT_PRECEDENCE.index, default=EXIT_OK)
 
 
-def exit_code_of(outcome: str) -> int:
+def get_exit_code(outcome: str) -> int:
     """Return the exit code for the outcome of a verdict."""
     return {"FALSIFIED": EXIT_FALSIFIED, "UNKNOWN": EXIT_UNKNOWN}.get(outcome, EXIT_OK)
 
@@ -43,12 +43,12 @@ def exit_code_of(outcome: str) -> int:
 _secrets: set[str] = set()
 
 
-def keep_secret(value: str) -> None:
+def register_secret(value: str) -> None:
     """Register a token or key to be masked in messages, logs and stored output."""
     _secrets.add(value)
 
 
-def masked(text: str) -> str:
+def mask_secrets(text: str) -> str:
     """Replace every registered secret with ``***``."""
     for value in _secrets:
         text = text.replace(value, "***")
@@ -89,7 +89,7 @@ class WaitTimeout(NodeError):
     """A wait timed out. The message includes the last observed state."""
 
 
-class LeftBehind(LabError):
+class CleanupError(LabError):
     """Cleanup could not delete all resources. The message lists their IDs."""
 
     exit_code = EXIT_LEFT_BEHIND
@@ -117,7 +117,7 @@ class Missing(LabError):
     exit_code = EXIT_UNKNOWN
 
 
-GATED = ("apiserver", "kubelet")
+GATED_COMPONENTS = ("apiserver", "kubelet")
 """The components that feature gates can be set for."""
 GATE_PATTERN = re.compile(r"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@(apiserver|kubelet))?$")
 

@@ -43,8 +43,8 @@ _UNPRINTABLE = re.compile("[\0-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\ud
 def read_text(path: str | Path) -> str:
     """Read a file, or standard input for ``"-"``. Raise UnreadableText on failure."""
     if path == "-":
-        return decoded(_read_stream(sys.stdin.buffer), "standard input")
-    name = shown_name(path)
+        return decode_text(_read_stream(sys.stdin.buffer), "standard input")
+    name = format_file_name(path)
     try:
         with open(path, "rb", buffering=0) as file:
             info = os.fstat(file.fileno())
@@ -57,10 +57,10 @@ def read_text(path: str | Path) -> str:
         raise UnreadableText(name, "there is no such file") from None
     except OSError as error:
         raise UnreadableText(name, f"cannot be read: {error.strerror}") from error
-    return decoded(data, name)
+    return decode_text(data, name)
 
 
-def decoded(data: bytes, name: str) -> str:
+def decode_text(data: bytes, name: str) -> str:
     """Decode UTF-8, UTF-16 or UTF-32 and normalize line endings. Raise UnreadableText for binary data.
 
     Bytes in a legacy code page become U+FFFD, because the code page cannot be detected.
@@ -83,7 +83,7 @@ def decoded(data: bytes, name: str) -> str:
     return _EMBEDDED_BOM.sub("", text) if "\ufeff" in text else text
 
 
-def shown_name(path: str | Path) -> str:
+def format_file_name(path: str | Path) -> str:
     """Return a file name for display, with invalid UTF-8 replaced by U+FFFD."""
     return os.fsencode(path).decode("utf-8", errors="replace")
 

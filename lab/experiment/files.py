@@ -12,7 +12,7 @@ from lab.core.texts import read_text
 from lab.manifest.load import collect_workloads
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, find_files, read
 from lab.manifest.workloads import get_mapping
-from lab.rules.validation import is_resource_name, miswritten
+from lab.rules.validation import find_validation_errors, is_resource_name
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _SERVER_METADATA = (
@@ -21,16 +21,16 @@ _SERVER_METADATA = (
 
 
 @dataclass(kw_only=True)
-class Written:
+class Manifests:
     """The pod specs and the other objects of a directory, by name."""
 
     pods: dict[str, JSON] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
 
 
-def read_folder(folder: Path) -> Written:
+def read_folder(folder: Path) -> Manifests:
     """Read all manifests in a directory tree."""
-    manifests, files = Written(), dict[tuple[str, str], str]()
+    manifests, files = Manifests(), dict[tuple[str, str], str]()
     for item in _read_items(folder):
         kind, name = _identify(item.file, item.value)
         if (kind, name) in files:
@@ -88,11 +88,11 @@ def _read_pod_spec(item: Item, name: str) -> JSON:
     if not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
     spec = collect_workloads([replace(item, kind="Pod")], item.file)[0].spec
-    errors = list(miswritten(spec))
+    errors = list(find_validation_errors(spec))
     for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
         resources = owner.get("resources")
         if isinstance(resources, dict):
-            errors += filter(None, (problem_with_amounts(resources.get(key)) for key in ("requests", "limits")))
+            errors += filter(None, (find_quantity_error(resources.get(key)) for key in ("requests", "limits")))
         elif resources is not None:
             errors.append(f"resources must be a mapping, not {resources!r}")
     if errors:
@@ -100,7 +100,7 @@ def _read_pod_spec(item: Item, name: str) -> JSON:
     return dict(spec)
 
 
-def problem_with_amounts(quantities: Any) -> str:
+def find_quantity_error(quantities: Any) -> str:
     """Return why a value is not a valid ``requests`` or ``limits``, or an empty string."""
     if not isinstance(quantities, Mapping | None):
         return f"requests and limits must map resource names to quantities, not {quantities!r}"

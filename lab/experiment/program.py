@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.model import UsageError, sha256_json
-from lab.nodes.host import hash_of
+from lab.nodes.host import compute_sha256
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,6 +43,6 @@ class Program:
     def digest(self) -> str:
         """Return the SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
         if not self.is_module:
-            return hash_of(self.path)
+            return compute_sha256(self.path)
         files = sorted(path for path in self.path.rglob("*") if path.is_file())
-        return sha256_json({str(path.relative_to(self.path)): hash_of(path) for path in files})
+        return sha256_json({str(path.relative_to(self.path)): compute_sha256(path) for path in files})

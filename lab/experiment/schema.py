@@ -9,7 +9,7 @@ from msgspec import Meta, field
 from lab.core.model import GATE_PATTERN, JSON, canonical_json
 from lab.core.version import VERSION_PATTERN
 from lab.experiment.decode import Table
-from lab.experiment.files import problem_with_amounts
+from lab.experiment.files import find_quantity_error
 
 POD = "pod.yaml.j2"
 NAMESPACE = "lab"
@@ -31,7 +31,7 @@ def to_tuple(names: Names | None, default: tuple[str, ...] = ()) -> tuple[str, .
 
 def _check_quantities(prefix: str = "", **tables: JSON | None) -> None:
     for key, quantities in tables.items():
-        if problem := problem_with_amounts(quantities):
+        if problem := find_quantity_error(quantities):
             raise ValueError(f"{prefix}{key}: {problem}")
 
 

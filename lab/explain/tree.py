@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE
 from lab.rules.expected import CONTAINER, PodValues
-from lab.rules.pods import CgroupNumbers
+from lab.rules.pods import CgroupValues
 
 if TYPE_CHECKING:
-    from lab.observe.node import Files as ObservedFiles
-    from lab.observe.node import PodSeen
+    from lab.observe.node import CgroupFiles as ObservedFiles
+    from lab.observe.node import ObservedPod
 
 WEIGHT, CPU_MAX, MEMORY_MAX, OOM = "cpu.weight", "cpu.max", "memory.max", "oom_score_adj"
 ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM)
@@ -72,7 +72,7 @@ def build_computed(values: PodValues) -> PodTree:
     return PodTree(qos=values.qos, parent=SLICES.get(values.qos, ""), files=_to_files(values.cgroup), branches=branches)
 
 
-def build_observed(pod: PodSeen) -> PodTree:
+def build_observed(pod: ObservedPod) -> PodTree:
     """Build the tree from values read on a node."""
     return PodTree(
         qos=pod.status_class,
@@ -117,7 +117,7 @@ def format_value(key: Key, value: int | str | None) -> str:
     return f"{size / (1 << 20):g} MiB" if size >= 1 << 20 else f"{size / 1024:g} KiB"
 
 
-def _to_files(numbers: CgroupNumbers) -> Files:
+def _to_files(numbers: CgroupValues) -> Files:
     return {WEIGHT: numbers.weight, CPU_MAX: numbers.cpu_max, MEMORY_MAX: numbers.memory_max}
 
 

@@ -16,11 +16,11 @@ from lab.manifest.read import format_path
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LOG_QUADRATIC
 from lab.rules.defaults import apply_defaults
-from lab.rules.expected import NodeRules, expected
-from lab.rules.formulas import container_formulas, pod_formulas
-from lab.rules.qos import Behaviour, behaviour_of
-from lab.rules.reasons import Change, Reason, reason, refusals
-from lab.rules.validation import miswritten
+from lab.rules.expected import NodeRules, compute_expected
+from lab.rules.formulas import explain_container_values, explain_pod_values
+from lab.rules.qos import Behaviour, select_behaviour
+from lab.rules.reasons import Change, Reason, explain_class, find_resource_errors
+from lab.rules.validation import find_validation_errors
 
 RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
 
@@ -77,7 +77,7 @@ def explain_versions(workload: Workload, minors: Sequence[int], memory_bytes: in
     """Explain a pod on each version, merging adjacent equal answers. Raise ParseError for an invalid quantity."""
     answers: list[Answer] = []
     # Every rule that changed did so in the same release as the QoS rules.
-    for behaviour, group in groupby(minors, key=lambda minor: behaviour_of(minor, {})):
+    for behaviour, group in groupby(minors, key=lambda minor: select_behaviour(minor, {})):
         members = tuple(group)
         answer = replace(
             explain(workload, members[0], behaviour, assume_node(members[0], memory_bytes)), minors=members
@@ -95,15 +95,18 @@ def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRule
     """Explain a pod on one version and node."""
     limit_ranges = workload.get_context("LimitRange")
     pod = apply_defaults(workload.spec, behaviour.defaults, limit_ranges)
-    why = reason(workload.spec, behaviour, limit_ranges)
-    formulas = {("", file): text for file, text in pod_formulas(workload.spec, pod, why.qos, node).items()}
-    for container, texts in container_formulas(workload.spec, pod, why.qos, node).items():
+    why = explain_class(workload.spec, behaviour, limit_ranges)
+    formulas = {("", file): text for file, text in explain_pod_values(workload.spec, pod, why.qos, node).items()}
+    for container, texts in explain_container_values(workload.spec, pod, why.qos, node).items():
         formulas |= {(container, file): text for file, text in texts.items()}
     return Answer(
         minors=(minor,),
-        refused=(*miswritten(workload.spec), *refusals(workload.spec, behaviour.defaults, limit_ranges)),
+        refused=(
+            *find_validation_errors(workload.spec),
+            *find_resource_errors(workload.spec, behaviour.defaults, limit_ranges),
+        ),
         reason=why,
-        tree=tree.build_computed(expected(workload.spec, pod, why.qos, node)),
+        tree=tree.build_computed(compute_expected(workload.spec, pod, why.qos, node)),
         formulas=formulas,
     )
 
@@ -117,7 +120,7 @@ def has_limit_range_defaults(workload: Workload) -> bool:
 def explain_stored(spec: Mapping[str, Any], qos: str) -> str:
     """Explain why a defaulted pod has class ``qos``; return an empty string if no known version assigns it."""
     for behaviour in (Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34):
-        candidate = reason(spec, behaviour)
+        candidate = explain_class(spec, behaviour)
         if candidate.qos == qos:
             return ", ".join(candidate.because)
     return ""

@@ -8,7 +8,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import LabError, UsageError, masked
+from lab.core.model import LabError, UsageError, mask_secrets
 from lab.nodes.host import Command
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ class Kubernetes:
         folder.mkdir(parents=True, exist_ok=True)
         for path in (node.folder / "console.log", *(node.folder / "control-plane").glob("*.log")):
             if path.exists():
-                (folder / path.name).write_text(masked(path.read_text(errors="replace")))
+                (folder / path.name).write_text(mask_secrets(path.read_text(errors="replace")))
         commands = {
             "journal.log": ("journalctl", "-b", "-n", "20000", "-o", "short-unix", "--no-pager"),
             "cgroups.txt": ("systemd-cgls", "--no-pager", "--full"),
@@ -93,4 +93,4 @@ class Kubernetes:
                 text = collect().stdout
             except LabError as error:
                 text = f"{error}\n"
-            (folder / name).write_text(masked(text))
+            (folder / name).write_text(mask_secrets(text))

@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
-from lab.core.model import GATED, Cell, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, UsageError
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
@@ -92,7 +92,7 @@ class K3s(Distro):
         environment, raw_output = read_back(
             node,
             kubectl,
-            dict.fromkeys(GATED, cell),
+            dict.fromkeys(GATED_COMPONENTS, cell),
             config,
             facts=collect_facts(node, "k3s_facts.sh"),
             credentials=CREDENTIALS,

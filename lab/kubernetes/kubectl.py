@@ -105,7 +105,7 @@ class Kubectl:
         def probe() -> tuple[dict[str, Any] | None, str]:
             listing = self.get("pods", "-n", namespace)
             pods = {item["metadata"]["name"]: item for item in listing["items"]}
-            states = {name: pod_state(pods.get(name)) for name in names}
+            states = {name: summarize_pod(pods.get(name)) for name in names}
             terminated = {name: state for name, state in states.items() if state.startswith(("Failed", "Succeeded"))}
             if terminated:
                 raise NodeError(f"pods terminated unexpectedly: {terminated}")
@@ -133,7 +133,7 @@ def _explain_unschedulable(pod: dict[str, Any] | None) -> str:
     return "".join(f" ({entry['message']})" for entry in conditions if entry.get("reason") == "Unschedulable")
 
 
-def pod_state(pod: dict[str, Any] | None) -> str:
+def summarize_pod(pod: dict[str, Any] | None) -> str:
     """Summarize a pod's status. It is ``Running`` only if every container is ready."""
     if pod is None:
         return "absent"

@@ -67,7 +67,7 @@ def parse_node_facts(text: str) -> NodeFacts:
     )
 
 
-def kubelet_version(text: str) -> str:
+def parse_kubelet_version(text: str) -> str:
     """Return the kubelet version in the output of ``node_facts.sh``, or raise ParseError."""
     return _extract(split_sections(text), "kubelet", KUBELET)
 
@@ -79,13 +79,13 @@ def _extract(bodies: Mapping[str, str], name: str, pattern: str) -> str:
     return match[1]
 
 
-def feature_gates(metrics: str) -> dict[str, bool]:
+def parse_feature_gates(metrics: str) -> dict[str, bool]:
     """Parse feature gates from the ``kubernetes_feature_enabled`` metric."""
     pattern = r'^kubernetes_feature_enabled\{name="([^"]+)",stage="[^"]*"\} ([01])$'
     return {name: value == "1" for name, value in re.findall(pattern, metrics, re.MULTILINE)}
 
 
-def told_gate(gates: Mapping[str, bool], name: str, component: str) -> bool:
+def require_gate(gates: Mapping[str, bool], name: str, component: str) -> bool:
     """Return a feature gate's value, or raise Missing. Components list all their gates, so there is no default."""
     if name not in gates:
         listed = f"only {', '.join(sorted(gates))}" if gates else "no gates"

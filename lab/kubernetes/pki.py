@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import trustme
 
-from lab.core.model import keep_secret
+from lab.core.model import register_secret
 
 SUBJECTS: Mapping[str, tuple[str, str]] = {
     "apiserver": ("kube-apiserver", "system:masters"),
@@ -36,7 +36,7 @@ class Pki:
             pair = authority.issue_cert("localhost", "127.0.0.1", *addresses, common_name=name, organization_name=group)
             texts[f"{subject}.crt"] = pair.cert_chain_pems[0].bytes().decode()
             texts[f"{subject}.key"] = pair.private_key_pem.bytes().decode()
-            keep_secret(texts[f"{subject}.key"])
+            register_secret(texts[f"{subject}.key"])
         texts["sa.key"] = texts["apiserver.key"]
         return cls(texts)
 

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import GATED, Cell, Environment, NodeError
+from lab.core.model import GATED_COMPONENTS, Cell, Environment, NodeError
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.node_facts import NodeFacts, parse_node_facts
@@ -80,6 +80,9 @@ def read_back(
         "configz.json": f"{configz}\n",
         "apiserver-version.json": f"{version}\n",
         "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
-        **{f"gates-{component}.txt": filter_gate_metrics(metrics[component], cells[component]) for component in GATED},
+        **{
+            f"gates-{component}.txt": filter_gate_metrics(metrics[component], cells[component])
+            for component in GATED_COMPONENTS
+        },
     }
     return Environment(must_agree=must_agree, shown={name: value for name, value in shown.items() if value}), texts

@@ -24,7 +24,7 @@ from lab import kubernetes
 from lab.core.model import NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE, VERSION_PATTERN
 from lab.kubernetes import build
-from lab.nodes.host import hash_of
+from lab.nodes.host import compute_sha256
 
 Progress = Callable[[str], None]
 
@@ -81,14 +81,14 @@ def find_version(text: str, distro: str = "upstream") -> str:
     version = text if text.startswith("v") else f"v{text}"
     if MINOR.fullmatch(version):
         known = [release for release in KNOWN["upstream"] if release.startswith(f"{version}.")]
-        version = known[-1] if known else newest_patch(version)
+        version = known[-1] if known else fetch_newest_patch(version)
     if not VERSION_PATTERN.fullmatch(version):
         raise UsageError(f"version {version!r} is not of the form v1.36.3")
     suffix = kubernetes.distro(distro).version_suffix
     return f"{version}{suffix}1" if suffix and "+" not in version else version
 
 
-def newest_patch(minor: str) -> str:
+def fetch_newest_patch(minor: str) -> str:
     """Look up the newest release of a minor version, such as ``v1.38``."""
     url = f"{KUBERNETES.mirror}/stable-{minor.removeprefix('v')}.txt"
     known = f"known releases: {', '.join(KNOWN['upstream'])}"
@@ -125,7 +125,7 @@ class Releases:
         if missing:
             targets = " ".join(f"cmd/{name}" for name in missing)
             raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
-        sha256 = {name: hash_of(folder / name) for name in COMPONENTS}
+        sha256 = {name: compute_sha256(folder / name) for name in COMPONENTS}
         output = build.run([str(folder.absolute() / "kubelet"), "--version"], folder, self._progress)
         digest = hashlib.sha256("".join(sha256.values()).encode()).hexdigest()[:8]
         release = RELEASE_OR_PRERELEASE.match(output.split()[-1])
@@ -194,7 +194,7 @@ class Releases:
                     (entry / name).symlink_to(KUBERNETES.binary)
             for path in entry.iterdir():
                 path.chmod(0o755)
-            _write_origin(entry, origin, {path.name: hash_of(path) for path in sorted(entry.iterdir())})
+            _write_origin(entry, origin, {path.name: compute_sha256(path) for path in sorted(entry.iterdir())})
             return
         known = ", ".join(KNOWN["upstream"])
         summary = f"{product.name} {version} could not be downloaded or built (known releases: {known}):"

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
-from lab.core.model import GATED, Cell, Gate, NodeError, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, UsageError
 from lab.kubernetes.contract import KUBELET
 from lab.kubernetes.kubectl import parse_object
-from lab.kubernetes.node_facts import feature_gates
+from lab.kubernetes.node_facts import parse_feature_gates
 
 DEPENDENT_GATES = {
     "PodLevelResources": (
@@ -45,17 +45,17 @@ def disable_dependents(cell: Cell) -> Cell:
 
 
 def _list_components(gate: Gate) -> Iterable[str]:
-    return GATED if gate.component is None else (gate.component,)
+    return GATED_COMPONENTS if gate.component is None else (gate.component,)
 
 
-def gates_of(cell: Cell, component: str) -> dict[str, bool]:
+def resolve_gates(cell: Cell, component: str) -> dict[str, bool]:
     """Return the feature gates to set on a component."""
     return {gate.name: gate.enabled for gate in disable_dependents(cell).gates if component in _list_components(gate)}
 
 
 def format_gate_flags(cell: Cell, component: str) -> list[str]:
     """Return a component's ``--feature-gates`` and ``--runtime-config`` flags, where needed."""
-    gates = gates_of(cell, component)
+    gates = resolve_gates(cell, component)
     text = ",".join(f"{name}={str(enabled).lower()}" for name, enabled in gates.items())
     apis = [f"{api}=true" for gate, api in BETA_APIS.items() if component == "apiserver" and gates.get(gate)]
     return [f"--feature-gates={text}"] * bool(text) + [f"--runtime-config={','.join(apis)}"] * bool(apis)
@@ -64,7 +64,7 @@ def format_gate_flags(cell: Cell, component: str) -> list[str]:
 def check_gates_exist(cell: Cell, component: str, help_text: str) -> None:
     """Raise UsageError, with a suggestion, for a feature gate that the component's help does not list."""
     known = re.findall(r"([A-Za-z0-9]+)=true\|false", help_text)
-    for name in gates_of(cell, component):
+    for name in resolve_gates(cell, component):
         if name not in known:
             matches = difflib.get_close_matches(name, known, n=1)
             advice = f"; did you mean {matches[0]}?" if matches else ""
@@ -76,7 +76,7 @@ def build_kubelet_config(cell: Cell, *settings: Mapping[str, Any]) -> dict[str, 
     config = dict(KUBELET)
     for overrides in settings:
         config |= overrides
-    if gates := gates_of(cell, "kubelet"):
+    if gates := resolve_gates(cell, "kubelet"):
         config["featureGates"] = gates
     return config
 
@@ -104,8 +104,8 @@ def _matches(actual: Any, expected: Any) -> bool:
 
 def check_gates_applied(cell: Cell, component: str, metrics: str) -> None:
     """Raise NodeError if a component's metrics contradict its configured feature gates."""
-    actual = feature_gates(metrics)
-    for name, enabled in gates_of(cell, component).items():
+    actual = parse_feature_gates(metrics)
+    for name, enabled in resolve_gates(cell, component).items():
         if actual.get(name) is not enabled:
             raise NodeError(f"the {component} was given {name}={enabled}, but its metrics report {actual.get(name)}")
 

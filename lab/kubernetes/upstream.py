@@ -16,16 +16,16 @@ from typing import Any
 
 import requests
 
-from lab.core.model import GATED, Cell, NodeError
+from lab.core.model import GATED_COMPONENTS, Cell, NodeError
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
-from lab.kubernetes.settings import build_kubelet_config, check_gates_exist, format_gate_flags, gates_of
+from lab.kubernetes.settings import build_kubelet_config, check_gates_exist, format_gate_flags, resolve_gates
 from lab.nodes.contract import Node
-from lab.nodes.host import Command, Deadline, LocalHost, free_ports, put_texts, wait_until
+from lab.nodes.host import Command, Deadline, LocalHost, find_free_ports, put_texts, wait_until
 from lab.nodes.local import processes
 
 KUBELET_UNIT = "lab-kubelet"
@@ -75,7 +75,7 @@ class Upstream(Distro):
         binaries = self._releases.get(KUBERNETES, cell.version)
         self._releases.get(ETCD, KNOWN["etcd"])
         for component, binary in (("apiserver", "kube-apiserver"), ("kubelet", "kubelet")):
-            if gates_of(cell, component):
+            if resolve_gates(cell, component):
                 check_gates_exist(
                     cell, component, LocalHost().run(Command(argv=(str(binaries[binary]), "--help"))).stdout
                 )
@@ -83,12 +83,12 @@ class Upstream(Distro):
 
     def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        installation = Running(node, self._releases, cell, kubelet)
-        installation.start_store()
-        installation.start_plane()
+        installation = Installation(node, self._releases, cell, kubelet)
+        installation.start_etcd()
+        installation.start_apiserver()
         # Set up the node while the API server starts.
         installation.start_kubelet({**place_scripts(self._scripts), **installation.render_node_files()})
-        installation.finish_plane()
+        installation.start_controllers()
         return installation.cluster()
 
 
@@ -97,13 +97,13 @@ def locate_kubelet(cell: Cell) -> str:
     return f"{PROJECT_FOLDER}/kubelets/{cell.version}"
 
 
-class Running:
+class Installation:
     """A control plane and its node. ``cells`` tracks the current configuration of API server and kubelet."""
 
     def __init__(self, node: Node, releases: Releases, cell: Cell, kubelet: Mapping[str, Any]) -> None:
         self.node = node
         self.cell = cell
-        self.cells = dict.fromkeys(GATED, cell)
+        self.cells = dict.fromkeys(GATED_COMPONENTS, cell)
         self._releases = releases
         self._settings = kubelet
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
@@ -113,7 +113,7 @@ class Running:
         self._kubelet_flags: Sequence[str] = ()
         assert node.controller_address is not None
         self._keys = Pki.make(node.controller_address)
-        (self._port,) = free_ports(1)
+        (self._port,) = find_free_ports(1)
         texts = dict(self._keys.texts)
         for subject in ("admin", "scheduler", "controller-manager"):
             texts[f"{subject}.kubeconfig"] = self._keys.kubeconfig(f"https://127.0.0.1:{self._port}", subject)
@@ -133,7 +133,7 @@ class Running:
             f"{CREDENTIALS}/kubelet.kubeconfig": (config, 0o600),
         }
 
-    def start_store(self) -> None:
+    def start_etcd(self) -> None:
         """Start etcd on a Unix socket in the node's folder, the working directory of all its processes."""
         self._start(
             "etcd", self._releases.get(ETCD, KNOWN["etcd"])["etcd"], "--name=lab", f"--data-dir={self._folder}/etcd",
@@ -143,7 +143,7 @@ class Running:
             "--initial-advertise-peer-urls=http://localhost:2", "--initial-cluster=lab=http://localhost:2",
         )  # fmt: skip
 
-    def start_plane(self) -> None:
+    def start_apiserver(self) -> None:
         """Stop the control plane, except etcd, and start the API server."""
         for name in [name for name in self._processes if name != "etcd"]:
             process = self._processes.pop(name)
@@ -161,7 +161,7 @@ class Running:
             *format_gate_flags(self.cells["apiserver"], "apiserver"),
         )  # fmt: skip
 
-    def finish_plane(self) -> None:
+    def start_controllers(self) -> None:
         """Wait for the API server, then start the components that would exit without it."""
         folder = self._folder
 
@@ -218,8 +218,8 @@ class Running:
         """See :class:`lab.kubernetes.contract.Cluster`."""
         cell = self.cells[component] = self.cells[component].with_change(change) if change else self.cells[component]
         if component == "apiserver":
-            self.start_plane()
-            self.finish_plane()
+            self.start_apiserver()
+            self.start_controllers()
         else:
             self._settings = {**self._settings, **kubelet}
             binary = self._releases.get(KUBERNETES, cell.version)["kubelet"].resolve()

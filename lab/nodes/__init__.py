@@ -16,7 +16,7 @@ PROVIDERS = {
 """Provider modules by name, in order of precedence when `--provider` is not set."""
 
 
-def provider_named(name: str) -> type[Provider]:
+def load_provider(name: str) -> type[Provider]:
     """Import and return the class of a provider."""
     cls: type[Provider] = import_module(PROVIDERS[name]).PROVIDER
     return cls

@@ -147,7 +147,7 @@ def _run_locally(command: Command) -> tuple[int, bytes, bytes]:
     return (child.returncode if child.returncode >= 0 else 128 - child.returncode), out, err
 
 
-def hash_of(path: Path) -> str:
+def compute_sha256(path: Path) -> str:
     """Return the hex SHA-256 of a file."""
     with path.open("rb") as file:
         return hashlib.file_digest(file, "sha256").hexdigest()
@@ -177,7 +177,7 @@ def put_texts(host: Host, texts: Mapping[str, tuple[str, int]], *, timeout_s: fl
     host.run(Command(argv=UNPACK, stdin=archive.getvalue(), timeout_s=timeout_s, repeatable=True))
 
 
-def free_ports(count: int) -> list[int]:
+def find_free_ports(count: int) -> list[int]:
     """Return distinct TCP ports that are currently free on loopback.
 
     They are below the ephemeral range (ip_local_port_range), and random so that parallel nodes rarely collide.

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
-from lab.core.model import LeftBehind, NodeError, TransportError, UsageError
+from lab.core.model import CleanupError, NodeError, TransportError, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import folders
 from lab.nodes.contract import Node, NodeOptions
@@ -134,7 +134,7 @@ def _uninstall(folder: Path) -> None:
         host.run(script)
         host.close()
     except NodeError as error:
-        raise LeftBehind(
+        raise CleanupError(
             f"{address.host}: cleanup failed: {error}; retry with `lab down {folder.name}`. If the machine was "
             f"reinstalled, delete {folder}"
         ) from error

@@ -19,8 +19,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.core.model import NodeError, TransportError, WaitTimeout, keep_secret
-from lab.nodes.host import UNPACK, Command, Completed, Deadline, finish_command, hash_of, pack, wait_until
+from lab.core.model import NodeError, TransportError, WaitTimeout, register_secret
+from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
 
 if TYPE_CHECKING:
     import paramiko
@@ -79,7 +79,7 @@ class KeyPair:
         key = Ed25519PrivateKey.generate()
         encoding = (serialization.PrivateFormat.OpenSSH, serialization.NoEncryption())
         private = key.private_bytes(serialization.Encoding.PEM, *encoding).decode()
-        keep_secret(private)
+        register_secret(private)
         public = key.public_key().public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
         return cls(private=private, public=public.decode())
 
@@ -186,7 +186,7 @@ class SshHost:
 
     def put(self, files: Mapping[str, Path], *, mode: int = 0o644, timeout_s: float = 300.0) -> None:
         """Upload local files, keyed by remote path. Skip those whose SHA-256 already matches."""
-        digests = {target: hash_of(source) for target, source in files.items()}
+        digests = {target: compute_sha256(source) for target, source in files.items()}
         remote = self._hash_files(digests, timeout_s)
         outdated = {target: digest for target, digest in digests.items() if remote.get(target) != digest}
         if not outdated:

@@ -11,7 +11,7 @@ from lab.core.model import ParseError
 Record = dict[str, Any]
 
 
-def records(text: str, program: str, version: int = 1, *, or_version: int | None = None) -> list[Record]:
+def parse_records(text: str, program: str, version: int = 1, *, or_version: int | None = None) -> list[Record]:
     """Return the records, each with its ``line``. ``or_version`` is a compatible older format version.
 
     Raise ParseError if the output is truncated or comes from another program or version.
@@ -34,6 +34,6 @@ def records(text: str, program: str, version: int = 1, *, or_version: int | None
     return parsed
 
 
-def of_kind(parsed: Iterable[Record], kind: str) -> list[Record]:
+def filter_by_kind(parsed: Iterable[Record], kind: str) -> list[Record]:
     """Return the records of one kind, in order."""
     return [record for record in parsed if record["kind"] == kind]

@@ -10,13 +10,13 @@ from typing import Any
 
 from lab.core.model import Raw
 from lab.core.version import Version
-from lab.kubernetes.node_facts import NodeFacts, feature_gates, parse_node_facts
-from lab.observe.lines import Record, of_kind, records
+from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
+from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules import cgroups, qos
-from lab.rules.defaults import amounts, read_pod
-from lab.rules.expected import ContainerValues, NodeRules, PodValues, expected
-from lab.rules.pods import CgroupNumbers, pod_request
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.expected import ContainerValues, NodeRules, PodValues, compute_expected
+from lab.rules.pods import CgroupValues, compute_pod_request
 from lab.rules.qos import Behaviour
 
 FILES = ("cpu.weight", "cpu.max", "memory.max", "memory.min", "memory.low", "memory.high", "memory.swap.max")
@@ -31,7 +31,7 @@ up``). The ratio is unchanged, so such values are scaled back to the period that
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Files:
+class CgroupFiles:
     """The files of a cgroup; None if not read. ``more`` holds additional files requested by the experiment."""
 
     cpu_weight: int | None = None
@@ -45,7 +45,9 @@ class Files:
     source: str = ""
 
     @classmethod
-    def parse(cls, contents: Mapping[str, str | None], *, line: int | None, more: Mapping[str, Any] = {}) -> Files:
+    def parse(
+        cls, contents: Mapping[str, str | None], *, line: int | None, more: Mapping[str, Any] = {}
+    ) -> CgroupFiles:
         """Parse file contents, keyed by file name."""
         values: dict[str, Any] = {name.replace(".", "_"): contents.get(name) for name in FILES}
         weight = values.pop("cpu_weight")
@@ -64,7 +66,7 @@ class ObservedContainer:
 
     name: str
     kind: str
-    files: Files
+    files: CgroupFiles
     oom_score_adjs: tuple[int, ...]
     oom_score: int | None
     oom_source: str
@@ -94,13 +96,13 @@ class ObservedContainer:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PodSeen:
+class ObservedPod:
     """A pod. ``listed`` is None if the API server does not list it; ``path`` is None if it has no cgroup."""
 
     name: str
     listed: ListedPod | None
     path: str | None
-    files: Files
+    files: CgroupFiles
     containers: tuple[ObservedContainer, ...]
     expected: PodValues | None
 
@@ -112,7 +114,7 @@ class PodSeen:
     @property
     def cgroup_class(self) -> str | None:
         """The QoS class whose slice the pod's cgroup is in."""
-        return None if self.path is None else cgroups.qos_from_path(self.path)
+        return None if self.path is None else cgroups.parse_qos_from_path(self.path)
 
     @property
     def slice(self) -> str | None:
@@ -128,7 +130,7 @@ class PodSeen:
         """Return the ``file:line`` of a field in the pod list, or an empty string."""
         return self.listed.source(*path) if self.listed else ""
 
-    def said_source(self, name: str) -> str:
+    def locate_termination_message(self, name: str) -> str:
         """Return the ``file:line`` of the status with an init container's termination message, or an empty string."""
         for container in self.listed.containers if self.listed else ():
             if container.name == name and container.termination_message:
@@ -147,7 +149,7 @@ class PodSeen:
             "class": self.status_class,
             "path": self.path,
             "pod": self.files.view(),
-            "container": first.files.view() if first else Files().view(),
+            "container": first.files.view() if first else CgroupFiles().view(),
             **(first.oom_view() if first else {"oom_score_adj_all": [], "oom_score_adj": None, "oom_score": None}),
             "expected": None
             if computed is None
@@ -161,54 +163,60 @@ class PodSeen:
         }
 
 
-POD_NAMES = frozenset(PodSeen(name="", listed=None, path=None, files=Files(), containers=(), expected=None).view())
-CONTAINER_NAMES = frozenset({*Files().view(), "kind", "oom_score_adj_all", "oom_score_adj", "oom_score", "expected"})
+POD_NAMES = frozenset(
+    ObservedPod(name="", listed=None, path=None, files=CgroupFiles(), containers=(), expected=None).view()
+)
+CONTAINER_NAMES = frozenset(
+    {*CgroupFiles().view(), "kind", "oom_score_adj_all", "oom_score_adj", "oom_score", "expected"}
+)
 """The attributes that claims can use on a container; POD_NAMES lists those of a pod."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class NodeSeen:
+class NodeSnapshot:
     """The lab's pods and their parent slices on one node at one point in time."""
 
-    pods: Mapping[str, PodSeen]
-    parents: Mapping[str, Files]
+    pods: Mapping[str, ObservedPod]
+    parents: Mapping[str, CgroupFiles]
     parents_expected: Mapping[str, int]
     behaviour: Behaviour
     container_formula: str
 
 
-def _build_view(values: CgroupNumbers) -> dict[str, Any]:
+def _build_view(values: CgroupValues) -> dict[str, Any]:
     return {"cpu_weight": values.weight, "cpu_max": values.cpu_max, "memory_max": values.memory_max}
 
 
 def detect_behaviour(raw: Raw) -> Behaviour:
     """Return the API server's QoS behaviour, from its reported version and feature gates."""
     version = Version.parse(json.loads(raw["apiserver-version.json"])["gitVersion"])
-    gates = feature_gates(raw["gates-apiserver.txt"])
-    pod_level, fix = (qos.is_on(gate, version.minor, gates) for gate in (qos.POD_LEVEL_GATE, qos.FIX_GATE))
+    gates = parse_feature_gates(raw["gates-apiserver.txt"])
+    pod_level, fix = (qos.is_gate_enabled(gate, version.minor, gates) for gate in (qos.POD_LEVEL_GATE, qos.FIX_GATE))
     return qos.select_stored_behaviour(version.minor, pod_level, fix)
 
 
-def see(raw: Raw) -> NodeSeen:
+def parse_snapshot(raw: Raw) -> NodeSnapshot:
     """Parse pods and cgroups from a stage's raw output."""
     if DEFAULT_PERIOD in raw.get("configz.json", DEFAULT_PERIOD):
         raw = {**raw, **{name: DOUBLED.sub(_restore_period, raw[name]) for name in ("cgroups.jsonl", "pods.json")}}
     behaviour, facts = detect_behaviour(raw), parse_node_facts(raw["node-facts.txt"])
-    node = node_rules(facts, feature_gates(raw["gates-kubelet.txt"]))
+    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
     all_pods = parse_pod_list(raw["pods.json"])
     # `lab try` uses a namespace for each set of LimitRanges and quotas.
     listed = {pod.name: pod for pod in all_pods if pod.namespace == "lab" or pod.namespace.startswith("lab-try-")}
-    parsed = records(raw["cgroups.jsonl"], "pod-cgroups")
-    levels, processes = of_kind(parsed, "level"), of_kind(parsed, "process")
+    parsed = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
+    levels, processes = filter_by_kind(parsed, "level"), filter_by_kind(parsed, "process")
     extra = _parse_extra_files(raw.get("files.txt", ""))
 
-    def observe_pod(name: str) -> PodSeen:
+    def observe_pod(name: str) -> ObservedPod:
         pod, pod_levels = listed.get(name), [record for record in levels if record["pod"] == name]
         level = next((record for record in pod_levels if record["level"] == "pod"), None)
-        computed = expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node) if pod else None
+        computed = (
+            compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node) if pod else None
+        )
         pod_processes = [record for record in processes if record["pod"] == name]
         pairs = zip(pod.containers, computed.containers, strict=True) if pod and computed else ()
-        return PodSeen(
+        return ObservedPod(
             name=name,
             listed=pod,
             path=level["path"] if level else None,
@@ -220,7 +228,7 @@ def see(raw: Raw) -> NodeSeen:
         )
 
     names = dict.fromkeys([*listed, *(record["pod"] for record in levels if record["pod"])])
-    return NodeSeen(
+    return NodeSnapshot(
         pods={name: observe_pod(name) for name in names},
         parents={
             record["path"].rsplit("/", 1)[1]: _parse_files(record, extra)
@@ -233,13 +241,13 @@ def see(raw: Raw) -> NodeSeen:
     )
 
 
-def node_rules(facts: NodeFacts, gates: Mapping[str, bool]) -> NodeRules:
+def build_node_rules(facts: NodeFacts, gates: Mapping[str, bool]) -> NodeRules:
     """Return the properties of a node that affect the cgroup values of its pods."""
     return NodeRules(
         kubelet_minor=Version.parse(facts.kubelet).minor,
         formula=cgroups.select_weight_formula(facts.runc),
         memory_bytes=facts.memory_kib * 1024,
-        pod_level=qos.is_on(qos.POD_LEVEL_GATE, Version.parse(facts.kubelet).minor, gates),
+        pod_level=qos.is_gate_enabled(qos.POD_LEVEL_GATE, Version.parse(facts.kubelet).minor, gates),
     )
 
 
@@ -262,10 +270,10 @@ def _restore_period(match: re.Match[str]) -> str:
     return f"{match[1]}{int(match[2]) // int(match[3])} 100000"
 
 
-def _parse_files(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> Files:
+def _parse_files(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> CgroupFiles:
     if record is None:
-        return Files()
-    return Files.parse(record["files"], line=record["line"], more=extra.get(record["path"], {}))
+        return CgroupFiles()
+    return CgroupFiles.parse(record["files"], line=record["line"], more=extra.get(record["path"], {}))
 
 
 def _observe_container(
@@ -278,7 +286,7 @@ def _observe_container(
     """Collect a container's values. An init container reports them in its termination message."""
     if container.termination_message:
         reported = dict(line.split(" ", 1) for line in container.termination_message.splitlines())
-        files = Files.parse(reported, line=None)
+        files = CgroupFiles.parse(reported, line=None)
         tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
     else:
         matches = (record for record in levels if container.id and container.id in record["path"])
@@ -299,7 +307,10 @@ def _observe_container(
 def _compute_parent_weights(listed: Iterable[ListedPod], cpus: int) -> dict[str, int]:
     """Follow ``setCPUCgroupConfig`` (``pkg/kubelet/cm/qos_container_manager_linux.go``)."""
     burstable = [pod.spec for pod in listed if pod.status_class == cgroups.BURSTABLE]
-    milli = sum(int(pod_request(read_pod(spec), "cpu", amounts(spec, "overhead")) * 1000) for spec in burstable)
+    milli = sum(
+        int(compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead")) * 1000)
+        for spec in burstable
+    )
     return {
         "kubepods.slice": cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(cpus * 1000)),
         "kubepods-burstable.slice": cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(milli)),
@@ -307,7 +318,7 @@ def _compute_parent_weights(listed: Iterable[ListedPod], cpus: int) -> dict[str,
     }
 
 
-def compared(pod: PodSeen) -> Iterator[tuple[str, Any, Any]]:
+def compare_with_expected(pod: ObservedPod) -> Iterator[tuple[str, Any, Any]]:
     """Yield the label, measured value and expected value of each setting of a pod."""
     if pod.expected is None:
         yield pod.name, None, None
@@ -325,11 +336,11 @@ def compared(pod: PodSeen) -> Iterator[tuple[str, Any, Any]]:
         yield f"{pod.name} {title} oom_score_adj", container.oom_score_adj, container.expected.oom_score_adj
 
 
-def mismatches(pods: Iterable[PodSeen]) -> list[str]:
+def list_mismatches(pods: Iterable[ObservedPod]) -> list[str]:
     """Describe every measured value that differs from its expected value."""
     return [
         f"{title}: {measured}, formula gives {computed}"
         for pod in pods
-        for title, measured, computed in compared(pod)
+        for title, measured, computed in compare_with_expected(pod)
         if measured is not None and measured != computed
     ]

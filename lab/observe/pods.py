@@ -101,12 +101,12 @@ def parse_pod_list(text: str, name: str = "pods.json") -> list[ListedPod]:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
 
-def lab_pods(text: str, name: str = "pods.json", namespace: str = "lab") -> dict[str, ListedPod]:
+def parse_lab_pods(text: str, name: str = "pods.json", namespace: str = "lab") -> dict[str, ListedPod]:
     """Return the pods of one namespace by name."""
     return {pod.name: pod for pod in parse_pod_list(text, name) if pod.namespace == namespace}
 
 
-def critical_pods(text: str) -> set[str]:
+def find_critical_pods(text: str) -> set[str]:
     """Return the critical pods of a pod list as ``namespace/name``."""
     return {f"{pod.namespace}/{pod.name}" for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY}
 

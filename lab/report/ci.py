@@ -13,7 +13,7 @@ _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
 """Characters that node output can contain but XML cannot represent, even escaped."""
 
 
-def junit(finding: Finding) -> str:
+def render_junit(finding: Finding) -> str:
     """Render a test suite per cell and a test case per claim.
 
     FALSIFIED is a failure and UNKNOWN an error. MISSED passes with a note, so that precise predictions are not

@@ -75,7 +75,7 @@ class Diff:
         """Count the values with this kind of change."""
         return sum(len(row.versions) for row in self.rows if row.change == change)
 
-    def sentence(self) -> str:
+    def summarize(self) -> str:
         """Summarise the changes in one sentence."""
         better = sum(old[1] is False and new[1] is True for _, _, old, new in self.effects)
         worse = sum(old[1] is True and new[1] is False for _, _, old, new in self.effects)
@@ -93,7 +93,7 @@ class Diff:
         return {
             "a": self.a.name,
             "b": self.b.name,
-            "result": self.sentence(),
+            "result": self.summarize(),
             "inputs_that_differ": self.inputs(),
             "effects": [
                 {"effect": label, "cell": version, "a": old[0], "b": new[0], "good": [old[1], new[1]]}
@@ -113,7 +113,7 @@ class Diff:
         }
 
 
-def side(name: str, results: Path, read: Callable[[Path], Sequence[Finding]]) -> Side:
+def load_side(name: str, results: Path, read: Callable[[Path], Sequence[Finding]]) -> Side:
     """Load a results folder, ``[FOLDER:]VERSION``, a cell or a TOML file. ``read`` loads the findings of a folder."""
     if name.endswith(".toml"):
         return load_published(Path(name))
@@ -273,7 +273,7 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
         for label, version, old, new in diff.effects
         if old != new
     ]
-    blocks = [f"## {escape(diff.sentence())}", _format_table(diff, ["What happens"], effects)]
+    blocks = [f"## {escape(diff.summarize())}", _format_table(diff, ["What happens"], effects)]
     if diff.inputs():
         blocks.append(f"These inputs differ and may affect the results: {escape(', '.join(diff.inputs()))}.")
     changed: dict[str, list[list[str]]] = {}

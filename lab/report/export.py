@@ -16,7 +16,7 @@ COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")
 
 
-def frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFrame:
+def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFrame:
     """Return the values of all selected attempts. Missing values are empty, never zero."""
     values = list_values(selection.attempts, stages)
     # DataFrame.map would turn a column of integers and None into floats.

@@ -170,7 +170,7 @@ def format_minors(cells: Iterable[Cell]) -> str:
     return " and ".join(filter(None, [", ".join(texts[:-1]), texts[-1]]))
 
 
-def summary_sentence(finding: Finding) -> str:
+def format_conclusion(finding: Finding) -> str:
     """Summarise the finding in one or two plain-text sentences."""
     title, count = finding.title(), finding.count()
     return f"{count}." if title == count else f"{title.rstrip('.')}. {count}.".replace("`", "")

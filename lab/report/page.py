@@ -74,7 +74,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     return _render_document(findings[0].title() if findings else "No results yet", body)
 
 
-def of_markdown(title: str, text: str) -> str:
+def render_markdown(title: str, text: str) -> str:
     """Render Markdown as an HTML page in the style of the report."""
     return _render_document(title, MARKDOWN.render(text.translate(SIGNS)))
 

@@ -96,7 +96,7 @@ def render_svg(finding: Finding, comparison: Comparison, width: int) -> str:
     return re.sub(rf"(?:{'|'.join(CSS_VARIABLES)})\b", lambda match: f"var(--{CSS_VARIABLES[match[0]]})", text)
 
 
-def files(finding: Finding) -> dict[str, bytes]:
+def render_files(finding: Finding) -> dict[str, bytes]:
     """Render every chart as PNG and SVG, by file name."""
     images = {}
     overview: dict[str, Comparison | None] = {"effects": None} if finding.effects(finding.group.cells) else {}

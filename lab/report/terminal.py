@@ -20,7 +20,7 @@ WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
 
 
-def findings_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment: Experiment) -> Iterator[Finding]:
+def build_findings(attempts: Iterable[Reading], claims: Sequence[Claim], experiment: Experiment) -> Iterator[Finding]:
     """Yield a finding per environment. There are several only if a run reuses results from another kind of node."""
     environments: dict[Facts, dict[str, list[Reading]]] = {}
     for attempt in sorted(attempts, key=lambda attempt: get_sort_key(attempt.cell)):
@@ -31,7 +31,7 @@ def findings_of(attempts: Iterable[Reading], claims: Sequence[Claim], experiment
         yield Finding(group=group, claims=claims, stages=by_name, labels=experiment.labels)
 
 
-def effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
+def build_effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
     """Return header and rows. If the values leave little room for a label, put it on its own line above them."""
     cells = finding.group.cells
     rows = [
@@ -55,13 +55,13 @@ def _align(rows: Sequence[Sequence[str]]) -> list[str]:
     return ["  " + "  ".join(map(set_cell_size, row, widths)) for row in rows]
 
 
-def stage_tables(finding: Finding) -> Iterator[tuple[list[str], list[list[str]]]]:
+def build_stage_tables(finding: Finding) -> Iterator[tuple[list[str], list[list[str]]]]:
     """Yield header and rows for every stage: a column per version, a row per pod or step."""
     for name, comparison in finding.group.comparisons.items():
         yield to_table(summarize_stage(finding.stages[name], comparison.attempts, finding.labels).T, name)
 
 
-def verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> tuple[list[str], list[list[str]]]:
+def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> tuple[list[str], list[list[str]]]:
     """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line."""
     labels = {cell.name: cell.label for cell in finding.group.cells}
     verdicts = finding.verdicts()

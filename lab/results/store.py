@@ -25,7 +25,7 @@ from pathlib import Path
 from typing import Any, Self
 
 from lab import __version__
-from lab.core.model import JSON, Cell, Environment, ResultsError, Stamp, masked
+from lab.core.model import JSON, Cell, Environment, ResultsError, Stamp, mask_secrets
 
 FORMAT = 3
 """The format version of new attempts. Older formats remain readable."""
@@ -178,7 +178,7 @@ class AttemptWriter:
             raise ValueError(f"invalid file name for raw output: {name!r}")
         with (self.path / "raw" / name).open("xb") as file:
             # Lone surrogates represent invalid UTF-8; restore the original bytes.
-            file.write(masked(text).encode("utf-8", errors="surrogateescape"))
+            file.write(mask_secrets(text).encode("utf-8", errors="surrogateescape"))
         self._files.append(f"raw/{name}")
 
     def seal(self) -> Attempt:

@@ -116,7 +116,7 @@ _CGROUPFS_PATH = re.compile(
 )
 
 
-def qos_from_path(path: str) -> str | None:
+def parse_qos_from_path(path: str) -> str | None:
     """Return the QoS class of a cgroup path, or None if it is outside all pod and QoS cgroups.
 
     Accepts a file system path or a line of ``/proc/PID/cgroup``. In nested hierarchies, as in kind, the innermost match
@@ -129,7 +129,7 @@ def qos_from_path(path: str) -> str | None:
     return _CLASSES[max(matches, key=lambda match: match.start())["tier"] or ""]
 
 
-def fair_share(
+def compute_fair_share(
     cpus: float, tree: Mapping[str, tuple[float, Mapping[str, tuple[float, float]]]]
 ) -> dict[str, dict[str, float]]:
     """Return the cores that an ideal scheduler gives each pod in a two-level cgroup tree.

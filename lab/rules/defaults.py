@@ -59,7 +59,7 @@ class PodResources:
     block: Requirements | None
 
     @property
-    def every_container(self) -> tuple[Requirements, ...]:
+    def all_containers(self) -> tuple[Requirements, ...]:
         """Init containers, including sidecars, followed by regular containers."""
         return self.init_containers + self.containers
 
@@ -115,7 +115,7 @@ def read_pod(spec: Mapping[str, Any]) -> PodResources:
     )
 
 
-def amounts(resources: Mapping[str, Any], key: str) -> dict[str, Fraction]:
+def parse_resource_list(resources: Mapping[str, Any], key: str) -> dict[str, Fraction]:
     """Parse ``resources[key]``, which may be absent or null. Raise ParseError for an invalid quantity.
 
     As in ``Quantity.UnmarshalJSON``, a null quantity is zero and surrounding whitespace is ignored.
@@ -139,8 +139,8 @@ def read_limit_range_defaults(limit_range: Mapping[str, Any]) -> Requirements:
     for item in _get_list(_get_mapping(limit_range, "spec"), "limits"):
         if item.get("type") != "Container":
             continue
-        default = {**amounts(item, "max"), **amounts(item, "default")}
-        requests |= {**amounts(item, "min"), **default, **amounts(item, "defaultRequest")}
+        default = {**parse_resource_list(item, "max"), **parse_resource_list(item, "default")}
+        requests |= {**parse_resource_list(item, "min"), **default, **parse_resource_list(item, "defaultRequest")}
         limits |= default
     return _round_up(Requirements(requests=requests, limits=limits))
 
@@ -202,7 +202,7 @@ def _default_limits(block: Requirements, pod: PodResources) -> Requirements:
         if is_pod_level_resource(name)
         and name in totals
         and name not in block.limits
-        and all(name in container.limits for container in pod.every_container)
+        and all(name in container.limits for container in pod.all_containers)
     }
     return replace(block, limits={**block.limits, **added})
 
@@ -258,7 +258,9 @@ def _parse_requirements(resources: Any) -> Requirements:
         return Requirements(requests={}, limits={})
     if not isinstance(resources, Mapping):
         raise ParseError("resources is not a mapping", str(resources))
-    return Requirements(requests=amounts(resources, "requests"), limits=amounts(resources, "limits"))
+    return Requirements(
+        requests=parse_resource_list(resources, "requests"), limits=parse_resource_list(resources, "limits")
+    )
 
 
 def _parse_json_quantity(value: Any) -> Fraction:

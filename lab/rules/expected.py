@@ -7,8 +7,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.rules.cgroups import WeightFormula
-from lab.rules.defaults import PodResources, Requirements, amounts
-from lab.rules.pods import CgroupNumbers, compute_container_cgroup, compute_container_oom_score_adj, pod_numbers
+from lab.rules.defaults import PodResources, Requirements, parse_resource_list
+from lab.rules.pods import CgroupValues, compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
 
 CONTAINER, SIDECAR, INIT = "container", "sidecar", "init"
 
@@ -33,7 +33,7 @@ class ContainerValues:
 
     name: str
     kind: str
-    cgroup: CgroupNumbers
+    cgroup: CgroupValues
     oom_score_adj: int
 
 
@@ -42,17 +42,17 @@ class PodValues:
     """A pod's QoS class, cgroup values and containers, in the order of :func:`iter_containers`."""
 
     qos: str
-    cgroup: CgroupNumbers
+    cgroup: CgroupValues
     containers: tuple[ContainerValues, ...]
 
 
-def expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodValues:
+def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodValues:
     """Return the expected values for a pod and its containers. ``resources`` must already be defaulted."""
     if not node.pod_level:
         resources = replace(resources, block=None)
     return PodValues(
         qos=qos,
-        cgroup=pod_numbers(resources, qos, amounts(spec, "overhead"), node.kubelet_minor),
+        cgroup=compute_pod_cgroup(resources, qos, parse_resource_list(spec, "overhead"), node.kubelet_minor),
         containers=tuple(
             ContainerValues(
                 name=name,

@@ -8,7 +8,7 @@ from fractions import Fraction
 from typing import Any
 
 from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, milli_cpu_to_shares
-from lab.rules.defaults import PodResources, Requirements, amounts
+from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.expected import SIDECAR, NodeRules, iter_containers
 from lab.rules.pods import (
     NODE_CRITICAL,
@@ -16,7 +16,7 @@ from lab.rules.pods import (
     compute_container_limits,
     compute_oom_request,
     compute_pod_limits,
-    pod_request,
+    compute_pod_request,
 )
 from lab.rules.reasons import format_quantity
 
@@ -28,15 +28,15 @@ WEIGHTS = {
 _FILES = {"cpu": "cpu.max", "memory": "memory.max"}
 
 
-def pod_formulas(spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules) -> dict[str, str]:
+def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules) -> dict[str, str]:
     """Return the calculation of each pod cgroup file."""
-    overhead = amounts(spec, "overhead")
+    overhead = parse_resource_list(spec, "overhead")
     if qos == BEST_EFFORT:
         return {
             "cpu.weight": "BestEffort: minimum weight, regardless of requests",
             **dict.fromkeys(_FILES.values(), "BestEffort: unlimited, regardless of limits"),
         }
-    formulas = {"cpu.weight": f"{_format_shares(pod_request(pod, 'cpu', overhead))}, converted by the kubelet"}
+    formulas = {"cpu.weight": f"{_format_shares(compute_pod_request(pod, 'cpu', overhead))}, converted by the kubelet"}
     limits = compute_pod_limits(pod, qos, overhead, node.kubelet_minor)
     for name, file in _FILES.items():
         if name in limits:
@@ -51,7 +51,7 @@ def pod_formulas(spec: Mapping[str, Any], pod: PodResources, qos: str, node: Nod
     return formulas
 
 
-def container_formulas(
+def explain_container_values(
     spec: Mapping[str, Any], pod: PodResources, qos: str, node: NodeRules
 ) -> dict[str, dict[str, str]]:
     """Return the calculation of each cgroup file and of ``oom_score_adj``, by container."""
@@ -70,7 +70,7 @@ def container_formulas(
     return formulas
 
 
-def legend(node: NodeRules) -> str:
+def format_legend(node: NodeRules) -> str:
     """Describe the two ``cpu.weight`` formulas."""
     return (
         f"One CPU is 1024 shares. The kubelet converts a pod's shares to a weight with {WEIGHTS[LINEAR.name]}, "

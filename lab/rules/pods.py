@@ -20,7 +20,7 @@ _ZERO = Fraction(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CgroupNumbers:
+class CgroupValues:
     """A cgroup's weight and limits. Limits have the format of the cgroup files (``max`` for unlimited)."""
 
     weight: int
@@ -28,14 +28,14 @@ class CgroupNumbers:
     memory_max: str
 
 
-def pod_numbers(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> CgroupNumbers:
+def compute_pod_cgroup(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> CgroupValues:
     """Return a pod's cgroup values (``ResourceConfigForPod``, ``pkg/kubelet/cm/helpers_linux.go``).
 
     ``overhead`` comes from the RuntimeClass. Negative quantities, which the API server rejects, are treated as zero.
     """
-    request = _ZERO if qos == BEST_EFFORT else pod_request(pod, "cpu", overhead)
+    request = _ZERO if qos == BEST_EFFORT else compute_pod_request(pod, "cpu", overhead)
     limits = compute_pod_limits(pod, qos, overhead, kubelet_minor)
-    return CgroupNumbers(
+    return CgroupValues(
         weight=cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(_round_up(request * 1000))),
         cpu_max=cgroups.compute_cpu_max(_round_up(limits.get("cpu", _ZERO) * 1000)),
         memory_max=cgroups.compute_memory_max(_round_up(limits.get("memory", _ZERO))),
@@ -60,13 +60,13 @@ def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_
     return {name: limits[name] + overhead.get(name, _ZERO) for name in enforced if limits.get(name)}
 
 
-def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> CgroupNumbers:
+def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> CgroupValues:
     """Return a container's cgroup values (``calculateLinuxResources``, ``kuberuntime_container_linux.go``).
 
     Without a CPU request the weight comes from the limit. An explicit request of zero gives the minimum weight.
     """
     limits = compute_container_limits(pod, container)
-    return CgroupNumbers(
+    return CgroupValues(
         weight=formula.weight(
             cgroups.milli_cpu_to_shares(_round_up(container.requests.get("cpu", limits["cpu"]) * 1000))
         ),
@@ -100,13 +100,13 @@ def compute_oom_request(pod: PodResources, container: Requirements, *, sidecar: 
     share = 0
     if (block := pod.filled_block) is not None and block.requests.get("memory"):
         surplus = _round_up(block.requests["memory"]) - _round_up(aggregate(pod, "requests").get("memory", _ZERO))
-        share = surplus // len(pod.every_container)
+        share = surplus // len(pod.all_containers)
     if sidecar:
         request = max(request, min(_round_up(regular.requests.get("memory", _ZERO)) for regular in pod.containers))
     return request, share
 
 
-def pod_request(pod: PodResources, name: str, overhead: Overhead) -> Fraction:
+def compute_pod_request(pod: PodResources, name: str, overhead: Overhead) -> Fraction:
     """Return the effective request for a resource (``PodRequests``, ``k8s.io/component-helpers/resource``)."""
     block = pod.filled_block
     if block is not None and name in block.requests:
@@ -116,14 +116,14 @@ def pod_request(pod: PodResources, name: str, overhead: Overhead) -> Fraction:
     return request + overhead.get(name, _ZERO)
 
 
-def ranked_memory_request(pod: PodResources, overhead: Overhead) -> int:
+def compute_eviction_request(pod: PodResources, overhead: Overhead) -> int:
     """Return the memory request in bytes that the eviction ranking compares with a pod's usage.
 
     Follows ``GetResourceRequestQuantity`` (``pkg/api/v1/resource/helpers.go``), which ignores the containers if any
     pod-level resource is set, and adds the overhead only to a non-zero request.
     """
     block = pod.filled_block
-    request = pod_request(pod, "memory", {}) if block is None else block.requests.get("memory", _ZERO)
+    request = compute_pod_request(pod, "memory", {}) if block is None else block.requests.get("memory", _ZERO)
     return _round_up(request + overhead.get("memory", _ZERO)) if request else 0
 
 
@@ -134,7 +134,7 @@ def are_all_containers_limited(pod: PodResources, name: str, kubelet_minor: int)
     because ``PodLimits`` passes their sum to its callback.
     """
     if kubelet_minor >= 37:
-        return all(container.limits.get(name) for container in pod.every_container)
+        return all(container.limits.get(name) for container in pod.all_containers)
     sidecars = _ZERO
     for position, container in enumerate(pod.init_containers):
         limit = container.limits.get(name, _ZERO)

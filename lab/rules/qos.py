@@ -44,7 +44,7 @@ class Behaviour(enum.Enum):
         self.defaults = defaults
 
 
-def behaviour_of(minor: int, gates: Mapping[str, bool]) -> Behaviour:
+def select_behaviour(minor: int, gates: Mapping[str, bool]) -> Behaviour:
     """Return the behaviour of 1.``minor`` with these feature gate overrides (``pkg/features/kube_features.go``).
 
     POD_LEVEL_GATE is alpha in 1.32 and enabled by default since 1.34; the alpha differs only for huge pages and is
@@ -64,11 +64,11 @@ def behaviour_of(minor: int, gates: Mapping[str, bool]) -> Behaviour:
 
 def select_stored_behaviour(minor: int, pod_level_resources: bool, fix_gate: bool) -> Behaviour:
     """Return the behaviour for stored pods. They are already defaulted, so 1.37 without the fix equals 1.34-1.36."""
-    behaviour = behaviour_of(minor, {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
+    behaviour = select_behaviour(minor, {POD_LEVEL_GATE: pod_level_resources, FIX_GATE: fix_gate})
     return Behaviour.EMPTY_BLOCK_SHADOWS if behaviour is Behaviour.FIX_OFF else behaviour
 
 
-def is_on(gate: str, minor: int, listed: Mapping[str, bool]) -> bool:
+def is_gate_enabled(gate: str, minor: int, listed: Mapping[str, bool]) -> bool:
     """Return whether one of CLASS_GATES is enabled. Raise Missing if the component should list it but does not."""
     if gate in listed or minor < CLASS_GATES[gate]:
         return listed.get(gate, False)
@@ -77,7 +77,7 @@ def is_on(gate: str, minor: int, listed: Mapping[str, bool]) -> bool:
     return True
 
 
-def class_gates(minor: int, configured: Mapping[str, bool]) -> dict[str, bool]:
+def resolve_class_gates(minor: int, configured: Mapping[str, bool]) -> dict[str, bool]:
     """Return the effective values of the CLASS_GATES that exist in 1.``minor``."""
     pod_level = configured.get(POD_LEVEL_GATE, minor >= 34)
     # Disabling a gate also disables the gates that depend on it.
@@ -89,7 +89,7 @@ def classify(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequen
     """Return the class that the API server assigns, without validating the pod. Raise ParseError if it is malformed."""
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
     block = get_deciding_block(pod, behaviour)
-    parts = pod.every_container if block is None else (block,)
+    parts = pod.all_containers if block is None else (block,)
     # With PodLevelResources disabled, 1.37 uses its own algorithm, which gives the same class for every valid pod.
     uses_sums = behaviour in (Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS)
     return _classify_by_sums(parts) if uses_sums else _classify_by_parts(parts)

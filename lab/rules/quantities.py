@@ -44,7 +44,7 @@ def _parse(text: str) -> Fraction:
     return Fraction(_round_away_from_zero(quantity * _NANO), _NANO)
 
 
-def memory_bytes(value: QuantityLike) -> int:
+def parse_memory_bytes(value: QuantityLike) -> int:
     """Return whole bytes, rounded away from zero (``Quantity.Value``)."""
     return _round_away_from_zero(parse_quantity(value))
 

@@ -78,7 +78,7 @@ MODELS: dict[str, Model] = {
 }
 
 
-def applicable_models(pods: Sequence[RankedPod]) -> dict[str, Model]:
+def select_applicable_models(pods: Sequence[RankedPod]) -> dict[str, Model]:
     """Return the models whose inputs differ between these pods."""
     return {
         name: model
@@ -87,7 +87,7 @@ def applicable_models(pods: Sequence[RankedPod]) -> dict[str, Model]:
     }
 
 
-def consistent(order: Sequence[str], groups: Groups) -> bool:
+def is_consistent(order: Sequence[str], groups: Groups) -> bool:
     """Return whether a model allows the observed order. Raise Missing unless both have the same pods."""
     position = {name: index for index, name in enumerate(order)}
     if len(position) != len(order):
@@ -134,7 +134,7 @@ def check_sizes(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
                 f"pods {one.name} and {other.name} differ by {_format_mib(distance)} in usage over request, within the "
                 f"tolerance of {_format_mib(tolerance_bytes)}: set their allocations further apart"
             )
-    ranked = {name: model.rank(pods) for name, model in applicable_models(pods).items()}
+    ranked = {name: model.rank(pods) for name, model in select_applicable_models(pods).items()}
     for one_model, other_model in itertools.combinations(ranked, 2):
         if not are_separable(ranked[one_model], ranked[other_model]):
             raise UsageError(

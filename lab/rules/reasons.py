@@ -72,7 +72,9 @@ class Reason:
     budget: Change | None = None
 
 
-def reason(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()) -> Reason:
+def explain_class(
+    spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()
+) -> Reason:
     """Explain the class of a pod spec before defaulting. Raise ParseError if it is malformed."""
     qos = classify(spec, behaviour, limit_ranges)
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
@@ -80,7 +82,7 @@ def reason(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence
     if block is None:
         because = tuple(_explain_containers(spec, pod, qos))
     elif pod.filled_block is None:
-        parts = pod.every_container
+        parts = pod.all_containers
         has_resources = any(part.requests.get(name) or part.limits.get(name) for part in parts for name in COMPUTE)
         effect = "hides what the containers request" if has_resources else "decides, and sets nothing"
         because = (f"the empty `resources` next to `containers` {effect}",)
@@ -93,7 +95,9 @@ def reason(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence
         """Return the class after the changes, or the current class if the API server would reject them."""
         changed = apply_changes(spec, changes)
         return (
-            qos if refusals(changed, behaviour.defaults, limit_ranges) else classify(changed, behaviour, limit_ranges)
+            qos
+            if find_resource_errors(changed, behaviour.defaults, limit_ranges)
+            else classify(changed, behaviour, limit_ranges)
         )
 
     options = _suggest_changes(spec, pod, block, qos)
@@ -119,7 +123,7 @@ def _merge_with_spec(spec: Mapping[str, Any], change: Change) -> Change:
 
 def _suggest_budget(pod: PodResources) -> Change:
     """Suggest pod-level resources that cover each container's limits, or else its requests."""
-    parts = pod.every_container
+    parts = pod.all_containers
     is_example = not all(part.limits.get(name) or part.requests.get(name) for part in parts for name in COMPUTE)
 
     def make_guaranteed(part: Requirements) -> Requirements:
@@ -149,7 +153,7 @@ def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[st
     return changed
 
 
-def refusals(
+def find_resource_errors(
     spec: Mapping[str, Any], pod_level: PodLevelDefaults, limit_ranges: Sequence[Mapping[str, Any]] = ()
 ) -> list[str]:
     """Return the reasons why the API server would reject the pod's resources.

@@ -29,7 +29,7 @@ def find_structure_error(spec: Mapping[str, Any]) -> str:
     return "" if spec.get("containers") else "a pod needs a container"
 
 
-def miswritten(spec: Mapping[str, Any]) -> Iterator[str]:
+def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
     """Yield the reasons why kubectl or the API server rejects a pod, regardless of its quantities.
 
     Covers ``validateContainerCommon`` and ``ValidateContainerResourceName`` (unchanged since 1.34), and unknown fields,

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from lab.core.model import Outcome, UsageError
 from lab.core.version import RELEASE, Version
-from lab.kubernetes.releases import newest_patch
+from lab.kubernetes.releases import fetch_newest_patch
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -71,7 +71,7 @@ def list_releases(first: str, last: str, artifacts: Path | None) -> tuple[list[s
 
 def _list_published(first: int, last: int) -> set[str]:
     """Return all patch releases of these minor versions; patch numbers have no gaps."""
-    newest = {minor: int(newest_patch(f"v1.{minor}").rpartition(".")[2]) for minor in range(first, last + 1)}
+    newest = {minor: int(fetch_newest_patch(f"v1.{minor}").rpartition(".")[2]) for minor in range(first, last + 1)}
     return {f"v1.{minor}.{patch}" for minor, patches in newest.items() for patch in range(patches + 1)}
 
 

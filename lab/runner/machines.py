@@ -15,7 +15,7 @@ import yaml
 from filelock import FileLock
 
 from lab.claims import history
-from lab.core.model import EXIT_FAULT, EXIT_OK, Cell, LeftBehind, NodeError, heaviest_code
+from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.migration import find_prior_claims, store_prior_claims
 from lab.results.store import Store
 from lab.runner.records import Lab, Plan
@@ -61,8 +61,8 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
             lab.log(f"{tasks[task].label}: results received")
             if left_behind:
                 lab.log(f"{tasks[task].label}: resources were left behind on the worker: {left_behind}")
-                codes.append(LeftBehind.exit_code)
-    return heaviest_code([EXIT_OK, *codes])
+                codes.append(CleanupError.exit_code)
+    return combine_exit_codes([EXIT_OK, *codes])
 
 
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
@@ -78,9 +78,9 @@ def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
         argv += ["--provider", "local", "--results", f"{name}/results", "--counted-elsewhere"]
         result = subprocess.run(argv, capture_output=True, text=True, check=False)
         log_tail = result.stderr.strip()[-1000:]
-        if result.returncode in (NodeError.exit_code, EXIT_FAULT) or not (folder / "results").exists():
+        if result.returncode in (NodeError.exit_code, EXIT_BUG) or not (folder / "results").exists():
             raise NodeError(f"`lab run` exited with status {result.returncode}: {log_tail}")
-        return _pack(folder / "results", "."), log_tail if result.returncode == LeftBehind.exit_code else ""
+        return _pack(folder / "results", "."), log_tail if result.returncode == CleanupError.exit_code else ""
 
 
 def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id: str = "") -> int:

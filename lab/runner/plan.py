@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from decimal import Decimal
 
-from lab.claims.language import Claim, attributes_in, names_in
+from lab.claims.language import Claim, find_referenced_attributes, find_referenced_keys
 from lab.core.model import UsageError
 from lab.experiment import HELPERS, NODE, POD, Experiment
 from lab.experiment.schema import to_tuple
@@ -87,7 +87,7 @@ def _check_names(claim: Claim, experiment: Experiment) -> None:
     pods = [f"{name}-{NODE}" if case.static else name for name, case in cases.items()]
     containers = list(dict.fromkeys(name for case in cases.values() for name in case.containers))
     for kind, names in {"step": [step.name for step in experiment.steps], "pod": pods, "container": containers}.items():
-        if unknown := sorted(names_in(claim, f"{kind}s") - set(names)):
+        if unknown := sorted(find_referenced_keys(claim, f"{kind}s") - set(names)):
             available = ", ".join(names) or "none (an upgrade needs --path)"
             raise UsageError(f"claim {claim.id}: unknown {kind} {', '.join(unknown)}; available: {available}")
 
@@ -102,7 +102,7 @@ def _check_attributes(claim: Claim, experiment: Experiment) -> None:
         "containers": {*CONTAINER_NAMES, *files, *(CONTAINER_OVER_TIME if over_time else ())},
     }
     for record, attributes in known.items():
-        if unknown := sorted(attributes_in(claim, record) - attributes):
+        if unknown := sorted(find_referenced_attributes(claim, record) - attributes):
             raise UsageError(
                 f"claim {claim.id}: {record} have no {', '.join(unknown)}; available: {', '.join(sorted(attributes))}"
             )

@@ -35,12 +35,6 @@ class Plan:
     keep: str = "never"
     only_missing: bool = False
     parallel: int = 1
-    nodes_per_cell: int = 1
-    node_number: int = 1
-
-    def row(self, cell: Cell) -> str:
-        """Return the name of a cell's progress row."""
-        return cell.label if self.node_number == 1 else f"{cell.label}, node {self.node_number}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,16 +14,16 @@ from multiprocessing.context import ForkProcess
 
 from lab.claims.judge import PROBLEM
 from lab.core.model import (
-    EXIT_FAULT,
+    EXIT_BUG,
     EXIT_OK,
     JSON,
     Cell,
+    CleanupError,
     Interrupted,
     LabError,
-    LeftBehind,
     NodeError,
     TransportError,
-    heaviest_code,
+    combine_exit_codes,
 )
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
@@ -38,7 +38,6 @@ from lab.runner.schedule import (
     estimate_phases,
     select_pending,
     split_into_batches,
-    split_into_jobs,
 )
 from lab.stages.context import StageContext
 from lab.stages.contract import Stage
@@ -56,7 +55,7 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     """Measure a cell on a temporary node."""
     stages = select_pending(cell, plan, lab)
     if not stages:
-        lab.log(f"{plan.row(cell)}: nothing is missing")
+        lab.log(f"{cell.label}: nothing is missing")
         return
     progress = CellRun(cell, plan, lab.display, estimate_phases(cell, plan, lab))
     progress.report("install", "starting the node")
@@ -122,7 +121,7 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         extra={
             "seed": plan.seed,
             "node": cluster.node.id,
-            "side_by_side": min(plan.parallel, plan.nodes_per_cell * len(plan.cells)),
+            "side_by_side": min(plan.parallel, len(plan.cells)),
         },
     )
     context = StageContext(
@@ -160,19 +159,19 @@ def run(plan: Plan, lab: Lab) -> int:
             remaining = sum(estimate_duration(later, lab) for later in batches[index:])
             lab.display.update("run", ", ".join(stage.name for stage in batch.stages), remaining)
             codes.append(run_in_parallel(batch, lab))
-    return heaviest_code(codes)
+    return combine_exit_codes(codes)
 
 
 def run_in_parallel(plan: Plan, lab: Lab) -> int:
-    """Run every job in its own process. On a signal, terminate the processes and wait for their cleanup."""
-    waiting, codes = split_into_jobs(plan, lab), []
+    """Run every cell in its own process. On a signal, terminate the processes and wait for their cleanup."""
+    waiting, codes = list(plan.cells), []
     running: list[ForkProcess] = []
-    for cell, part in waiting:
-        lab.display.pause(part.row(cell), "waiting")
+    for cell in waiting:
+        lab.display.pause(cell.label, "waiting")
     try:
         while waiting or running:
             while waiting and len(running) < plan.parallel:
-                process = get_context("fork").Process(target=_measure_in_child, args=(*waiting.pop(0), lab))
+                process = get_context("fork").Process(target=_measure_in_child, args=(waiting.pop(0), plan, lab))
                 process.start()
                 running.append(process)
             connection.wait([process.sentinel for process in running])
@@ -186,9 +185,9 @@ def run_in_parallel(plan: Plan, lab: Lab) -> int:
         for process in running:
             process.join()
         # A leaked node may cost money, so this error takes precedence over the interruption.
-        if any(process.exitcode == LeftBehind.exit_code for process in running):
-            raise LeftBehind("some resources were left behind (see above); run `lab gc` to delete them")
-    return heaviest_code(codes)
+        if any(process.exitcode == CleanupError.exit_code for process in running):
+            raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them")
+    return combine_exit_codes(codes)
 
 
 def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> None:
@@ -203,9 +202,9 @@ def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> None:
             raise SystemExit(error.exit_code) from None
         except Exception:
             lab.log(f"{cell.label}: {traceback.format_exc()}")
-            raise SystemExit(EXIT_FAULT) from None
+            raise SystemExit(EXIT_BUG) from None
         finally:
-            lab.display.pause(plan.row(cell), status)
+            lab.display.pause(cell.label, status)
 
 
 class CellRun:
@@ -225,7 +224,7 @@ class CellRun:
     def report(self, phase: str, status: str, done: float = 0.0) -> None:
         """Show the current activity; ``done`` is the completed fraction of the phase."""
         remaining = sum(seconds for name, seconds in self._expected.items() if name not in self._seconds)
-        self._display.update(self.plan.row(self.cell), status, remaining - done * self._expected[phase])
+        self._display.update(self.cell.label, status, remaining - done * self._expected[phase])
 
     def end(self, phase: str) -> None:
         """Record the duration of the phase that just ended."""

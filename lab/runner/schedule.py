@@ -44,21 +44,9 @@ def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
     return [batch for batch in (shared, exclusive) if batch.stages]
 
 
-def split_into_jobs(batch: Plan, lab: Lab) -> list[tuple[Cell, Plan]]:
-    """Return what each node measures. If two local nodes per cell fit, the longest stage gets its own."""
-    longest, *others = sorted(batch.stages, key=lambda stage: -stage.seconds(batch.options))
-    has_room = lab.provider.is_local and batch.keep == "never" and batch.parallel >= 2 * len(batch.cells)
-    if not has_room or sum(stage.seconds(batch.options) for stage in others) < 4 * LOCAL_NODE_S:
-        return [(cell, batch) for cell in batch.cells]
-    first = replace(batch, nodes_per_cell=2, stages=(longest,))
-    second = replace(first, node_number=2, stages=tuple(stage for stage in batch.stages if stage is not longest))
-    return [(cell, part) for cell in batch.cells for part in (first, second)]
-
-
 def count_nodes(plan: Plan, lab: Lab) -> int:
     """Return the total number of nodes that a plan starts. A cell can use several local nodes."""
-    jobs = [job for batch in split_into_batches(plan, lab) for job in split_into_jobs(batch, lab)]
-    return sum(bool(select_pending(cell, part, lab)) for cell, part in jobs)
+    return sum(bool(select_pending(cell, batch, lab)) for batch in split_into_batches(plan, lab) for cell in plan.cells)
 
 
 def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
@@ -80,7 +68,7 @@ def estimate_duration(plan: Plan, lab: Lab) -> float:
     total = 0.0
     for batch in split_into_batches(plan, lab):
         lanes = [0.0] * batch.parallel
-        for cell, part in split_into_jobs(batch, lab):
-            lanes[lanes.index(min(lanes))] += sum(estimate_phases(cell, part, lab).values())
+        for cell in batch.cells:
+            lanes[lanes.index(min(lanes))] += sum(estimate_phases(cell, batch, lab).values())
         total += max(lanes)
     return total

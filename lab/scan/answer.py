@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
-from lab.core.texts import printable, shown_name
+from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.qos import behaviour_of
+from lab.rules.qos import select_behaviour
 from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_UPGRADE
 from lab.scan.diagnosis import EMPTY_BLOCK, RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.producers import RUNNER
@@ -220,14 +220,14 @@ class Report:
             "causes": [cause.as_json() for cause in self.causes(self.diagnoses)],
             "findings": [self._flatten(diagnosis) for diagnosis in self.diagnoses],
             "problems": [
-                {"file": shown_name(problem.file), "line": problem.line, "text": printable(problem.text)}
+                {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.text)}
                 for problem in self.problems
             ],
         }
 
     def _flatten(self, diagnosis: Diagnosis) -> JSON:
         producer = diagnosis.producer
-        today = None if self.minor is None else diagnosis.classes.get(behaviour_of(self.minor, {}).label)
+        today = None if self.minor is None else diagnosis.classes.get(select_behaviour(self.minor, {}).label)
         return diagnosis.as_json() | {
             "affected": {True: "yes", False: "no", None: "possible"}[diagnosis.affected],
             "apiVersion": diagnosis.api_version,

@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import JSON
-from lab.core.texts import printable, shown_name
+from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
 from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.defaults import amounts, is_pod_level_resource, read_pod
-from lab.rules.qos import Behaviour, behaviour_of, classify
+from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod
+from lab.rules.qos import Behaviour, classify, select_behaviour
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority
@@ -122,7 +122,7 @@ class Facts:
     @property
     def is_right_today(self) -> bool:
         """Whether the cluster's version is outside 1.34-1.36 and assigns the right class."""
-        today = Behaviour.EMPTY_BLOCK_SHADOWS if self.minor is None else behaviour_of(self.minor, {})
+        today = Behaviour.EMPTY_BLOCK_SHADOWS if self.minor is None else select_behaviour(self.minor, {})
         return today is not Behaviour.EMPTY_BLOCK_SHADOWS and self.classes[today.label] == self.right
 
 
@@ -209,7 +209,7 @@ class Diagnosis:
     def as_json(self) -> JSON:
         """Return the JSON representation, without the fields shared by a cause."""
         return {
-            "file": shown_name(self.file),
+            "file": format_file_name(self.file),
             "line": self.line,
             "kind": self.kind,
             "namespace": self.namespace,
@@ -355,7 +355,12 @@ def _find_rejected(block: Mapping[str, Any] | None) -> tuple[str, ...]:
     """Return the names that ``validatePodResources`` rejects on 1.34-1.37, which include an empty ``claims``."""
     if block is None:
         return ()
-    names = [name for key in ("requests", "limits") for name in amounts(block, key) if not is_pod_level_resource(name)]
+    names = [
+        name
+        for key in ("requests", "limits")
+        for name in parse_resource_list(block, key)
+        if not is_pod_level_resource(name)
+    ]
     return tuple(dict.fromkeys([*names, *([_CLAIMS] if block.get(_CLAIMS) is not None else [])]))
 
 

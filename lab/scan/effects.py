@@ -15,8 +15,8 @@ from fractions import Fraction
 from typing import Any
 
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
-from lab.rules.defaults import PodResources, Requirements, amounts, apply_defaults
-from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, CgroupNumbers, pod_numbers
+from lab.rules.defaults import PodResources, Requirements, apply_defaults, parse_resource_list
+from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, CgroupValues, compute_pod_cgroup
 from lab.rules.qos import Behaviour
 
 NODE_CRITICAL_PRIORITY = CRITICAL_PRIORITY + 1000
@@ -54,8 +54,8 @@ def list_effects(
     priority = read_priority(spec) if priority is None else priority
     before = apply_defaults(spec, Behaviour.EMPTY_BLOCK_SHADOWS.defaults, limit_ranges)
     after = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
-    overhead = amounts(spec, "overhead")
-    actual, correct = pod_numbers(before, wrong, overhead, 36), pod_numbers(after, right, overhead, 37)
+    overhead = parse_resource_list(spec, "overhead")
+    actual, correct = compute_pod_cgroup(before, wrong, overhead, 36), compute_pod_cgroup(after, right, overhead, 37)
     effects = [*_diff(actual, correct, wrong, right, after)]
     if not priority.node_critical:
         effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
@@ -71,7 +71,7 @@ def list_effects(
             if _has_whole_cpus(after)
             else "memory manager: no pinned memory under the static policy"
         )
-    if right == BURSTABLE and not priority.critical and any(map(_may_swap, after.every_container)):
+    if right == BURSTABLE and not priority.critical and any(map(_may_swap, after.all_containers)):
         effects.append("swap: none under LimitedSwap")
     # ValidatePodResize of 1.37 compares the stored class with the one it computes.
     effects.append(
@@ -106,11 +106,11 @@ def read_priority(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool
 
 def _has_whole_cpus(pod: PodResources) -> bool:
     """Return whether any one container requests whole CPUs (``guaranteedCPUs``, ``cpumanager/policy_static.go``)."""
-    requests = (container.requests.get("cpu", _ZERO) for container in pod.every_container)
+    requests = (container.requests.get("cpu", _ZERO) for container in pod.all_containers)
     return any(cpus >= 1 and cpus.denominator == 1 for cpus in requests)
 
 
-def _diff(actual: CgroupNumbers, correct: CgroupNumbers, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
+def _diff(actual: CgroupValues, correct: CgroupValues, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
     if actual.weight != correct.weight:
         share = ", and its share of the weight of the Burstable slice" if right == BURSTABLE else ""
         yield f"weight: cpu.weight {actual.weight} instead of {correct.weight}{share}"
@@ -147,7 +147,7 @@ def _format_oom(pod: PodResources, qos: str) -> str:
     """Return the range of ``GetContainerOOMScoreAdjust`` for a pod that is not node-critical."""
     if qos != BURSTABLE:
         return {BEST_EFFORT: "1000", GUARANTEED: "-997"}[qos]
-    parts: tuple[Requirements, ...] = pod.every_container if pod.block is None else (*pod.every_container, pod.block)
+    parts: tuple[Requirements, ...] = pod.all_containers if pod.block is None else (*pod.all_containers, pod.block)
     if all(part.requests.get("memory", _ZERO) == 0 for part in parts):
         return "999"
     return "3 to 999 (lower the more memory is requested)"

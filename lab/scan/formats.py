@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
 from lab.core.model import JSON
-from lab.core.texts import printable, shown_name
+from lab.core.texts import format_file_name, printable
 from lab.scan.advice import select_primary
 from lab.scan.answer import Report, title
 from lab.scan.diagnosis import Diagnosis
@@ -127,7 +127,7 @@ def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosi
 
 def _relativize(file: str) -> str:
     """Make a path under the working directory relative, as code scanning expects repository paths."""
-    file = shown_name(file)
+    file = format_file_name(file)
     path = os.path.relpath(file)
     return file if path.startswith("..") else path
 

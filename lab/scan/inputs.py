@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.model import ParseError, UsageError
-from lab.core.texts import UnreadableText, read_text, shown_name
+from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.core.version import parse_minor
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
@@ -146,7 +146,7 @@ class Scan:
                 if key in self._visited:
                     return
                 self._visited.add(key)
-        name = "<stdin>" if path == "-" else shown_name(os.path.normpath(path))
+        name = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
         try:
             text = read_text(path)
             if path == "-" and not text.strip():
@@ -156,7 +156,9 @@ class Scan:
             self.report.problems.append(Problem(name, None, error.cause))
 
     def _add_os_error(self, error: OSError) -> None:
-        self.report.problems.append(Problem(shown_name(error.filename), None, f"cannot be read: {error.strerror}"))
+        self.report.problems.append(
+            Problem(format_file_name(error.filename), None, f"cannot be read: {error.strerror}")
+        )
 
     def _parse(
         self, text: Text, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()

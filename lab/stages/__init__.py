@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.observe.node import NodeSeen
+from lab.observe.node import NodeSnapshot
 from lab.stages import kernel, qos_class, quota
 from lab.stages.contract import Stage
 from lab.stages.cpu import stage as cpu
@@ -14,7 +14,7 @@ from lab.stages.eviction import stage as eviction
 from lab.stages.steps import stage as steps
 from lab.stages.steps.observation import Timeline
 
-Observation = NodeSeen | quota.Answers | cpu.Shares | eviction.Evictions | Timeline
+Observation = NodeSnapshot | quota.Answers | cpu.Shares | eviction.Evictions | Timeline
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,

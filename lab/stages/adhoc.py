@@ -15,12 +15,12 @@ from typing import Any
 
 from lab.core.model import CommandError, Raw, UsageError
 from lab.experiment import NAMESPACE
-from lab.kubernetes.kubectl import pod_state
+from lab.kubernetes.kubectl import summarize_pod
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping
 from lab.nodes.host import Deadline
-from lab.rules.defaults import amounts, apply_defaults
-from lab.rules.pods import pod_request
+from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.stages import kernel
 from lab.stages.context import POD_START_S, StageContext
@@ -47,9 +47,9 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least_cpus: 
     for workload in workloads:
         # Any version will do: defaulting differs, but the total request does not.
         pod = apply_defaults(workload.spec, Behaviour.FIXED.defaults, workload.get_context("LimitRange"))
-        overhead = amounts(workload.spec, "overhead")
-        cpus += pod_request(pod, "cpu", overhead)
-        memory += pod_request(pod, "memory", overhead) / (1 << 20)
+        overhead = parse_resource_list(workload.spec, "overhead")
+        cpus += compute_pod_request(pod, "cpu", overhead)
+        memory += compute_pod_request(pod, "memory", overhead) / (1 << 20)
     # Under User-Mode Linux, lock contention makes a second CPU a net loss.
     vcpus = max(2 if most_cpus is None else 1, math.ceil(cpus), least_cpus)
     memory_mib = max(4096, math.ceil(memory * 11 / 10) + SYSTEM_MIB)
@@ -126,7 +126,7 @@ def _wait(ctx: StageContext, names: Sequence[str]) -> tuple[dict[str, Any], dict
     while True:
         items = ctx.kubectl.get("pods", "-A")["items"]
         pods = {item["metadata"]["name"]: item for item in items if item["metadata"]["namespace"].startswith(NAMESPACE)}
-        waiting = [name for name in names if pod_state(pods.get(name)) != "Running"]
+        waiting = [name for name in names if summarize_pod(pods.get(name)) != "Running"]
         stuck = {name: text for name in waiting if (text := explain_stuck(pods[name]))}
         for name, text in stuck.items():
             if text not in reported:
@@ -135,7 +135,7 @@ def _wait(ctx: StageContext, names: Sequence[str]) -> tuple[dict[str, Any], dict
         if len(stuck) == len(waiting):
             return pods, stuck
         if not deadline.remaining_s():
-            late = {name: f"not running after {POD_START_S:g} s: {pod_state(pods[name])}" for name in waiting}
+            late = {name: f"not running after {POD_START_S:g} s: {summarize_pod(pods[name])}" for name in waiting}
             return pods, late | stuck
         time.sleep(0.2)
 

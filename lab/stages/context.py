@@ -9,7 +9,7 @@ from typing import Any
 from lab.core.model import JSON, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.kubernetes.kubectl import Kubectl, pod_state
+from lab.kubernetes.kubectl import Kubectl, summarize_pod
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 POD_START_S = 400.0
@@ -97,7 +97,7 @@ class StageContext:
     def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
         """Create and delete pods until exactly these are running in the lab's namespace."""
         present = self.list_pods()
-        unusable = [name for name, pod in present.items() if name not in cases or pod_state(pod) != "Running"]
+        unusable = [name for name, pod in present.items() if name not in cases or summarize_pod(pod) != "Running"]
         self.delete_pods(unusable)
         missing = [case for case in cases if case not in present or case in unusable]
         return self._start(cases, missing, changes)
@@ -157,7 +157,7 @@ class StageContext:
         """Wait for a healthy node and start the critical pod that substitutes for CoreDNS."""
         self.wait_healthy()
         pods = self.list_pods("kube-system")
-        if pod_state(pods.get("critical")) != "Running":
+        if summarize_pod(pods.get("critical")) != "Running":
             if "critical" in pods:
                 self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
             self.kubectl.apply(self.experiment.render("critical"))

@@ -9,7 +9,15 @@ from typing import Any
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
-from lab.observe.node import CGROUPS, FILES, Files, NodeSeen, compared, mismatches, see
+from lab.observe.node import (
+    CGROUPS,
+    FILES,
+    CgroupFiles,
+    NodeSnapshot,
+    compare_with_expected,
+    list_mismatches,
+    parse_snapshot,
+)
 from lab.stages import qos_class
 from lab.stages.context import StageContext
 from lab.stages.contract import FAINT, Columns, Labels, Stage, Value, draw_pods, label_pods
@@ -46,18 +54,18 @@ def collect(ctx: StageContext) -> None:
     save_extra_files(ctx, "kernel", "files.txt")
 
 
-def view(node: NodeSeen) -> dict[str, Any]:
+def view(node: NodeSnapshot) -> dict[str, Any]:
     """Return ``pods``, their parent slices, and ``mismatches``, which is None unless all values were read."""
     pods = node.pods.values()
-    complete = all(actual is not None for pod in pods for _, actual, _ in compared(pod))
+    complete = all(actual is not None for pod in pods for _, actual, _ in compare_with_expected(pod))
     return {
         "pods": {pod.name: pod.view() for pod in pods},
         "parents": {name: files.view() for name, files in node.parents.items()},
-        "mismatches": mismatches(pods) if complete else None,
+        "mismatches": list_mismatches(pods) if complete else None,
     }
 
 
-def row(node: NodeSeen, labels: Labels) -> dict[str, str]:
+def row(node: NodeSnapshot, labels: Labels) -> dict[str, str]:
     """Return the CPU weights, limits and OOM scores of every pod."""
     cells = {}
     for name, label in label_pods(node.pods, labels):
@@ -71,7 +79,7 @@ def row(node: NodeSeen, labels: Labels) -> dict[str, str]:
     return cells
 
 
-def format_file(file: str, files: Files) -> str:
+def format_file(file: str, files: CgroupFiles) -> str:
     """Format the value of a cgroup file for display."""
     value, unit = _convert(file, files)
     return f"{_format(value)} {unit if unit == 'MiB' else ''}".strip()
@@ -81,7 +89,7 @@ def _format(value: float | str | None) -> str:
     return "-" if value is None else f"{value:g}" if isinstance(value, float) else str(value)
 
 
-def _convert(file: str, files: Files) -> tuple[float | str | None, str]:
+def _convert(file: str, files: CgroupFiles) -> tuple[float | str | None, str]:
     """Return the value of a cgroup file, converted to CPUs or MiB, and its unit."""
     content: int | str | None = getattr(files, file.replace(".", "_"))
     if content is None or isinstance(content, int):
@@ -92,7 +100,7 @@ def _convert(file: str, files: Files) -> tuple[float | str | None, str]:
     return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
 
 
-def notes(node: NodeSeen) -> list[str]:
+def notes(node: NodeSnapshot) -> list[str]:
     """List the formulas, the slice weights and all unexpected values."""
     unexpected = [
         f"{name} cpu_weight: {node.parents[name].cpu_weight}, formula gives {weight}"
@@ -103,15 +111,15 @@ def notes(node: NodeSeen) -> list[str]:
     return [
         f"weight pod/container: pods and slices linear (kubelet), containers {node.container_formula}",
         f"slice weights: {weights}",
-        *(f"not explained: {text}" for text in [*mismatches(node.pods.values()), *unexpected]),
+        *(f"not explained: {text}" for text in [*list_mismatches(node.pods.values()), *unexpected]),
     ]
 
 
-def values(node: NodeSeen) -> list[Value]:
+def values(node: NodeSnapshot) -> list[Value]:
     """Return the cgroup settings of every pod, container and slice, and the OOM scores."""
     measurements = []
 
-    def add(pod: str, title: str, files: Files, source: str) -> None:
+    def add(pod: str, title: str, files: CgroupFiles, source: str) -> None:
         for name in FILES:
             value, unit = _convert(name, files)
             measurements.append(
@@ -124,7 +132,7 @@ def values(node: NodeSeen) -> list[Value]:
         for container in pod.containers:
             is_only = len(pod.containers) == 1
             title = "container" if is_only else f"container {container.name}"
-            add(name, title, container.files, container.files.source or pod.said_source(container.name))
+            add(name, title, container.files, container.files.source or pod.locate_termination_message(container.name))
             for key, value in (("oom_score_adj", container.oom_score_adj), ("oom_score", container.oom_score)):
                 quantity = key if is_only else f"{title} {key}"
                 measurements.append(Value(pod=name, quantity=quantity, value=value, source=container.oom_source))
@@ -136,7 +144,7 @@ def values(node: NodeSeen) -> list[Value]:
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
     """Draw a table of CPU weights and oom_score_adj, coloured by QoS class."""
 
-    def format_cell(node: NodeSeen, name: str) -> tuple[str, str]:
+    def format_cell(node: NodeSnapshot, name: str) -> tuple[str, str]:
         pod = node.pods.get(name)
         if pod is None:
             return "-", FAINT
@@ -155,7 +163,7 @@ STAGE = Stage(
     manifests=manifests,
     seconds=lambda options: 5.0,
     collect=collect,
-    parse=see,
+    parse=parse_snapshot,
     view=view,
     row=row,
     notes=notes,

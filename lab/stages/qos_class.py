@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from lab.experiment import Experiment
-from lab.observe.node import NodeSeen, PodSeen, see
+from lab.observe.node import NodeSnapshot, ObservedPod, parse_snapshot
 from lab.rules import cgroups
 from lab.stages.context import StageContext
 from lab.stages.contract import BAD, FAINT, GOOD, PLAIN, Columns, Labels, Stage, Value, draw_pods, label_pods
@@ -26,7 +26,7 @@ def collect(ctx: StageContext, stage: str = "class") -> None:
     ctx.save("cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
 
 
-def view(node: NodeSeen) -> dict[str, Any]:
+def view(node: NodeSnapshot) -> dict[str, Any]:
     """Return ``pods``, and ``agree``: whether status and cgroup path have the same class for every pod."""
     pairs = [(pod.status_class, pod.cgroup_class) for pod in node.pods.values()]
     known = all(None not in pair for pair in pairs)
@@ -36,12 +36,12 @@ def view(node: NodeSeen) -> dict[str, Any]:
     }
 
 
-def row(node: NodeSeen, labels: Labels) -> dict[str, str]:
+def row(node: NodeSnapshot, labels: Labels) -> dict[str, str]:
     """Return the class of every pod."""
     return {label: format_class(node.pods[name]) for name, label in label_pods(node.pods, labels)}
 
 
-def format_class(pod: PodSeen | None) -> str:
+def format_class(pod: ObservedPod | None) -> str:
     """Return a text such as ``Burstable`` or ``Burstable / cgroup BestEffort``, or ``-`` if unknown."""
     status, path = (pod.status_class, pod.cgroup_class) if pod else (None, None)
     if status == path:
@@ -49,7 +49,7 @@ def format_class(pod: PodSeen | None) -> str:
     return f"{status or '?'} / cgroup {path or '?'}"
 
 
-def notes(node: NodeSeen) -> list[str]:
+def notes(node: NodeSnapshot) -> list[str]:
     """List the pods whose class differs from the computed one."""
     return [
         f"{name}: status.qosClass is {pod.status_class}, expected {pod.expected.qos}"
@@ -58,7 +58,7 @@ def notes(node: NodeSeen) -> list[str]:
     ]
 
 
-def values(node: NodeSeen) -> list[Value]:
+def values(node: NodeSnapshot) -> list[Value]:
     """Return the class from the status and from the cgroup, and the stored ``spec.resources``."""
     measurements = []
     for name, pod in node.pods.items():
@@ -75,7 +75,7 @@ def values(node: NodeSeen) -> list[Value]:
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
     """Draw a table of classes."""
 
-    def format_cell(node: NodeSeen, name: str) -> tuple[str, str]:
+    def format_cell(node: NodeSnapshot, name: str) -> tuple[str, str]:
         text = format_class(node.pods.get(name))
         return text, COLOURS.get(text, FAINT)
 
@@ -91,7 +91,7 @@ STAGE = Stage(
     manifests=lambda experiment: experiment.render_stage("class", *pods(experiment), "critical", "namespace"),
     seconds=lambda options: 20.0,
     collect=collect,
-    parse=see,
+    parse=parse_snapshot,
     view=view,
     row=row,
     notes=notes,

@@ -10,7 +10,7 @@ import pytest
 
 from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
-from lab.core.model import GATED, Cell, Gate, Missing, ParseError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.contract import Stage
 from tests.captures_helper import cell_of, claims, edit_json, load
@@ -31,7 +31,7 @@ def said_by(cell: Cell) -> dict[str, str]:
     return {
         "node-facts.txt": f"lab node-facts 1\n== kubelet\nKubernetes {cell.version}\n== end\n",
         "apiserver-version.json": json.dumps({"gitVersion": cell.version}),
-        **{f"gates-{component}.txt": gates(component) for component in GATED},
+        **{f"gates-{component}.txt": gates(component) for component in GATED_COMPONENTS},
     }
 
 
@@ -221,7 +221,7 @@ def test_a_release_that_no_longer_lists_a_gate_has_its_feature(entry):
     """A gate goes some releases after its feature is final. The texts are those of v1.37.1, called v1.39.0."""
     raw = load("v1.37.1", entry.name)
     later = {name: text.replace("v1.37.1", "v1.39.0") for name, text in raw.items()}
-    for component in GATED:
+    for component in GATED_COMPONENTS:
         lines = later[f"gates-{component}.txt"].splitlines(True)
         later[f"gates-{component}.txt"] = "".join(line for line in lines if "PodLevelResources" not in line)
 

@@ -153,6 +153,6 @@ def node(tmp_path, monkeypatch):
 
     known = [replace(stage, collect=collect) if stage.name == "class" else stage for stage in stages.STAGES]
     monkeypatch.setattr(stages, "STAGES", tuple(known))
-    monkeypatch.setattr(lab.nodes, "provider_named", lambda name: lambda *_: found)
+    monkeypatch.setattr(lab.nodes, "load_provider", lambda name: lambda *_: found)
     monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: found)
     return found

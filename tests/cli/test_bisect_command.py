@@ -8,7 +8,7 @@ from decimal import Decimal
 import pytest
 
 from lab.cli.main import main
-from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, LeftBehind, NodeError
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, CleanupError, NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 
 RELEASES = [f"v1.37.{patch}" for patch in range(8, 13)]
@@ -60,7 +60,7 @@ def test_unknown_releases_do_not_extend_the_search_beyond_max_cost(bisect, node)
 
 
 @pytest.mark.parametrize(
-    ("when", "error", "code"), [("fails", NodeError, EXIT_NODE), ("fails_on_removal", LeftBehind, EXIT_LEFT_BEHIND)]
+    ("when", "error", "code"), [("fails", NodeError, EXIT_NODE), ("fails_on_removal", CleanupError, EXIT_LEFT_BEHIND)]
 )
 def test_a_failed_or_leaked_node_stops_the_search(bisect, node, when, error, code):
     setattr(node, when, error("droplet 7"))

@@ -9,7 +9,7 @@ import pytest
 
 from lab.cli import installed
 from lab.cli.main import main
-from lab.core.model import EXIT_NODE, EXIT_USAGE, keep_secret
+from lab.core.model import EXIT_NODE, EXIT_USAGE, register_secret
 
 
 @pytest.fixture
@@ -26,7 +26,7 @@ def raises(monkeypatch):
 
 
 def test_a_fault_of_the_lab_has_an_exit_code_of_its_own(raises, capfd):
-    keep_secret("dop_v1_of_a_test")
+    register_secret("dop_v1_of_a_test")
     raises(ZeroDivisionError("with dop_v1_of_a_test"))
     assert main(["scan"]) == 70
     err = capfd.readouterr().err

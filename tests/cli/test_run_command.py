@@ -9,14 +9,14 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import (
+    EXIT_BUG,
     EXIT_FALSIFIED,
-    EXIT_FAULT,
     EXIT_LEFT_BEHIND,
     EXIT_NODE,
     EXIT_OK,
     EXIT_UNKNOWN,
     EXIT_USAGE,
-    LeftBehind,
+    CleanupError,
     NodeError,
 )
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
@@ -35,7 +35,7 @@ DISPROVED = CLAIM.replace("==", "~").replace("!=", "==").replace("~", "!=")
         (DISPROVED, None, None, EXIT_FALSIFIED),
         (CLAIM, "cgroups.jsonl", None, EXIT_UNKNOWN),
         (CLAIM, None, NodeError("it does not boot"), EXIT_NODE),
-        (CLAIM, None, ZeroDivisionError("of the lab"), EXIT_FAULT),
+        (CLAIM, None, ZeroDivisionError("of the lab"), EXIT_BUG),
     ],
     ids=["held", "falsified", "unknown", "no node", "fault"],
 )
@@ -160,7 +160,7 @@ def test_reused_results_decide_the_exit_code(experiment, node, capfd):
 def test_damaged_results_do_not_hide_a_leaked_node(experiment, node, capfd):
     assert main(RUN) == EXIT_OK
     next(experiment.folder.rglob("pods.json")).write_text("damaged")
-    node.fails_on_removal = LeftBehind("droplet 7")
+    node.fails_on_removal = CleanupError("droplet 7")
     assert main(["run", "--versions", "v1.37.2", "--stages", "class"]) == EXIT_LEFT_BEHIND
     assert "pods.json" in capfd.readouterr().err
 

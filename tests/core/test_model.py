@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core import model
-from lab.core.model import Cell, Gate, Stamp, UsageError, heaviest_code
+from lab.core.model import Cell, Gate, Stamp, UsageError, combine_exit_codes
 
 NAMES = st.builds(str.__add__, st.sampled_from("AZaz"), st.text("AZaz09", max_size=8))
 GATES = st.builds(Gate, name=NAMES, enabled=st.booleans(), component=st.sampled_from([None, "apiserver", "kubelet"]))
@@ -78,8 +78,8 @@ def test_values_that_look_alike_are_another_stamp(one, other):
 
 
 def test_exit_codes_are_those_of_the_documents():
-    errors = ("UsageError", "ResultsError", "NodeError", "LeftBehind", "Interrupted")
+    errors = ("UsageError", "ResultsError", "NodeError", "CleanupError", "Interrupted")
     assert [getattr(model, name).exit_code for name in errors] == [2, 4, 5, 6, 130]
-    assert [model.exit_code_of(word) for word in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
-    assert heaviest_code([]) == 0
-    assert [heaviest_code([0, 3, *more]) for more in ([], [1], [1, 5], [5, 130])] == [3, 1, 5, 130]
+    assert [model.get_exit_code(word) for word in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
+    assert combine_exit_codes([]) == 0
+    assert [combine_exit_codes([0, 3, *more]) for more in ([], [1], [1, 5], [5, 130])] == [3, 1, 5, 130]

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.core.model import UsageError
-from lab.core.texts import MAX_MIB, decoded, printable, read_text
+from lab.core.texts import MAX_MIB, decode_text, printable, read_text
 
 TEXT = 'label = "größer 中"\n\n[[runners]]\n'
 FORMS = ("utf-8", "utf-8-sig", "utf-16", "utf-32", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
@@ -30,17 +30,17 @@ def test_one_text_in_every_form(tmp_path, encoding, ending):
 @settings(derandomize=True, deadline=None)
 @given(st.text(st.characters(exclude_characters="\0\r\ufeff", exclude_categories=["Cs"])), st.sampled_from(FORMS[:4]))
 def test_any_text_comes_back(text, encoding):
-    assert decoded(text.encode(encoding), "f") == text
+    assert decode_text(text.encode(encoding), "f") == text
 
 
 def test_marks_inside_of_joined_files_go():
     part = "a: 1\n---\n".encode("utf-8-sig")
 
-    assert decoded(part * 2, "f") == "a: 1\n---\n" * 2
+    assert decode_text(part * 2, "f") == "a: 1\n---\n" * 2
 
 
 def test_an_old_code_page_costs_only_its_own_letters():
-    assert decoded("# Büro\na: 1\n".encode("cp1252"), "f") == "# B\ufffdro\na: 1\n"
+    assert decode_text("# Büro\na: 1\n".encode("cp1252"), "f") == "# B\ufffdro\na: 1\n"
 
 
 def archive() -> bytes:
@@ -56,7 +56,7 @@ def archive() -> bytes:
 )
 def test_what_is_no_text_is_refused_with_its_cause(data, cause):
     with pytest.raises(UsageError, match=rf"^web\.yaml: .*{cause}"):
-        decoded(data, "web.yaml")
+        decode_text(data, "web.yaml")
 
 
 def test_files_that_cannot_be_read(tmp_path: Path):

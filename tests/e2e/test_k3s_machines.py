@@ -19,7 +19,7 @@ from lab.kubernetes.pki import Pki
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
 from lab.nodes.contract import NodeOptions
 from lab.nodes.digitalocean import provider as droplet
-from lab.nodes.host import Command, free_ports, pack, put_texts
+from lab.nodes.host import Command, find_free_ports, pack, put_texts
 from lab.nodes.local import image, kernel, processes
 from lab.nodes.local import provider as local
 from lab.results.reading import read
@@ -115,13 +115,13 @@ class Machines(Cloud):
     def __init__(self, folder: Path, disk: image.Image, linux: Path, standin) -> None:
         super().__init__()
         self.folder, self.disk, self.linux, self.standin = folder, disk, linux, standin
-        (self.port,) = free_ports(1)
+        (self.port,) = find_free_ports(1)
 
     def answer(self, method, path, query, body):
         if (method, path) == ("POST", "droplets"):
             self.boot(body)
         if method == "DELETE" and path.startswith("droplets/"):
-            processes.end(self.folder)
+            processes.kill_all(self.folder)
         return super().answer(method, path, query, body)
 
     def boot(self, wanted):
@@ -158,6 +158,6 @@ def test_a_droplet_is_gone_afterwards(run, cache, artifacts, cloud_image, standi
             monkeypatch.setenv("LAB_DIGITALOCEAN_API", url)
             verdicts = run("--allow-from", "127.0.0.1", "--max-cost", "1")
     finally:
-        processes.end(tmp_path)
+        processes.kill_all(tmp_path)
     assert verdicts["class-fixed"] == verdicts["quota-fixed"] == "HELD"
     assert not any(cloud.things.values()), "the account is empty again"

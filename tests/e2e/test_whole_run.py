@@ -63,9 +63,9 @@ def test_a_killed_run_leaves_what_gc_removes_and_missing_finishes_it(start, cach
     killed.communicate()
 
     (folder,) = (cache / "nodes").iterdir()
-    assert processes._marked(folder)
+    assert processes._find_pids(folder)
     assert start("gc").communicate()[0] == f"Removed: {folder.name}.\n"
-    assert processes._marked(folder) == []
+    assert processes._find_pids(folder) == []
     assert not folder.exists()
 
     finished = start(*words, "--missing")

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from lab.core.model import ParseError
-from lab.kubernetes.node_facts import feature_gates, parse_node_facts, split_sections
+from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts, split_sections
 from tests.captures_helper import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]
@@ -33,7 +33,7 @@ def test_facts_and_gates_of_a_real_node(version):
     assert facts.memory_kib > 1 << 20
     for component in ("apiserver", "kubelet"):
         text = raw[f"gates-{component}.txt"]
-        found = feature_gates(text)
+        found = parse_feature_gates(text)
         assert len(found) == len(text.splitlines())
         assert found["PodLevelResources"] is True
 

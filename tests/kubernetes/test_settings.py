@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.core.model import Cell, Gate, NodeError
-from lab.kubernetes.settings import build_kubelet_config, check_config_applied, check_gates_applied, gates_of
+from lab.kubernetes.settings import build_kubelet_config, check_config_applied, check_gates_applied, resolve_gates
 
 
 def cell(*gates, version="v1.37.1"):
@@ -16,16 +16,16 @@ def cell(*gates, version="v1.37.1"):
 
 def test_gates_that_depend_on_one_that_is_off_go_off_with_it():
     both = cell("PodLevelResources=false", "PodLevelResourceManagers=true@kubelet")
-    assert gates_of(both, "apiserver") == {
+    assert resolve_gates(both, "apiserver") == {
         "PodLevelResources": False,
         "InPlacePodLevelResourcesVerticalScaling": False,
         "PodLevelResourceManagers": False,
         "PodLevelResourcesFixKubeletQOSClass": False,
         "PodLevelResourcesFixDefaulting": False,
     }
-    assert gates_of(both, "kubelet")["PodLevelResourceManagers"] is True, "what the user named stays"
-    assert list(gates_of(cell("PodLevelResources=false", version="v1.34.12"), "kubelet")) == ["PodLevelResources"]
-    assert gates_of(cell("PodLevelResources=false@kubelet"), "apiserver") == {}
+    assert resolve_gates(both, "kubelet")["PodLevelResourceManagers"] is True, "what the user named stays"
+    assert list(resolve_gates(cell("PodLevelResources=false", version="v1.34.12"), "kubelet")) == ["PodLevelResources"]
+    assert resolve_gates(cell("PodLevelResources=false@kubelet"), "apiserver") == {}
 
 
 def test_a_gate_that_did_not_take_is_an_error():

@@ -11,10 +11,10 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.explain import tree, why
-from lab.kubernetes.node_facts import feature_gates, parse_node_facts
+from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.load import load_workloads, parse_workloads
 from lab.manifest.pods import build_node_pod, build_pod, list_omitted
-from lab.observe.node import node_rules, see
+from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.adhoc import size_node
 from tests.conftest import ROOT
@@ -126,8 +126,8 @@ def test_500m_is_20_at_the_pod_and_59_at_its_container():
 def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
     folder = ROOT / "tests" / "captures_shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
-    node = node_rules(parse_node_facts(raw["node-facts.txt"]), feature_gates(raw["gates-kubelet.txt"]))
-    held = see(raw).pods
+    node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
+    held = parse_snapshot(raw).pods
     pods = parse_workloads(raw["web.yaml"], "web.yaml")
     for pod in pods:
         wanted = why.explain(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree

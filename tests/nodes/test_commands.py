@@ -10,7 +10,7 @@ import pytest
 
 from lab.cli import console
 from lab.cli.main import main
-from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, LeftBehind
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, CleanupError
 from lab.nodes import folders
 from lab.nodes.digitalocean.provider import TOKENS
 from lab.nodes.local.provider import LocalProvider
@@ -43,7 +43,7 @@ def test_gc_removes_what_nobody_uses_and_only_when_told_to(nodes, capsys):
 
 def test_what_will_not_go_is_exit_code_6(nodes, monkeypatch, capsys):
     def down(self, node_id):
-        raise LeftBehind(f"{node_id} will not go")
+        raise CleanupError(f"{node_id} will not go")
 
     monkeypatch.setattr(LocalProvider, "delete_node", down)
     assert main(["gc"]) == EXIT_LEFT_BEHIND
@@ -62,7 +62,7 @@ def test_a_node_in_use_goes_when_it_is_named(nodes, capsys):
 def test_a_closed_pipe_does_not_stop_deletions(nodes, monkeypatch, argv, remaining):
     monkeypatch.setenv("LAB_DIGITALOCEAN_API", "invalid")
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", "token-of-the-test")
-    for name in ("show", "complain"):
+    for name in ("show", "print_error"):
         monkeypatch.setattr(console, name, lambda _: sys.exit(1))
     main(argv)
     assert nodes() == remaining

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.core.model import CommandError, WaitTimeout
-from lab.nodes.host import Command, Deadline, LocalHost, free_ports, wait_until
+from lab.nodes.host import Command, Deadline, LocalHost, find_free_ports, wait_until
 
 
 def sh(script, **options):
@@ -53,4 +53,4 @@ def test_at_its_deadline_a_command_ends_with_its_children():
 
 
 def test_ports_are_different():
-    assert len(set(free_ports(50))) == 50
+    assert len(set(find_free_ports(50))) == 50

@@ -22,7 +22,7 @@ from lab.claims.language import parse_claims
 from lab.cli import console
 from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
 from lab.report import ci, diff, export, page, summary, terminal
-from lab.report.finding import Finding, format_minors, summary_sentence
+from lab.report.finding import Finding, format_conclusion, format_minors
 from lab.report.selection import Comparison, select
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
@@ -141,7 +141,7 @@ def test_no_headline_without_its_evidence(outcome):
     assert "BestEffort" not in finding.title()
     assert "class-empty-block" in finding.list_remarks()[0][1]
     assert f"1 {outcome.value.lower()}" in finding.count()
-    assert f"1 {outcome.value.lower()}" in summary_sentence(finding)
+    assert f"1 {outcome.value.lower()}" in format_conclusion(finding)
 
 
 @pytest.mark.parametrize(
@@ -261,12 +261,12 @@ def test_what_counts_as_changed(a, b, said):
 
 def test_a_diff_says_first_whether_it_matters():
     findings = [found(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
-    sides = [diff.side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
+    sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 4 of ")
-    assert diff.compare(*reversed(sides)).sentence().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
+    assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: no such results; available: v1\.34\.12, v1\.37\.1"):
-        diff.side("1.33", Path("results"), lambda folder: findings)
+        diff.load_side("1.33", Path("results"), lambda folder: findings)
 
 
 def test_published_numbers_are_of_things_that_the_stages_measure():
@@ -298,7 +298,7 @@ def test_what_was_not_measured_is_empty_in_the_table_of_values():
     pods = made.observation.pods
     unlisted = {**pods, "be": dataclasses.replace(pods["be"], listed=None)}
     made = dataclasses.replace(made, observation=dataclasses.replace(made.observation, pods=unlisted))
-    rows = list(csv.DictReader(io.StringIO(export.frame(select([made]), by_name).to_csv(index=False))))
+    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([made]), by_name).to_csv(index=False))))
     mine = {(row["pod"], row["quantity"]): row["value"] for row in rows}
     assert mine["be", "class"] == ""
     assert mine["emp-burstable", "class"] == "BestEffort"
@@ -312,7 +312,7 @@ def test_junit_fails_for_what_is_falsified_and_never_passes_what_is_unknown():
         ("class-views-agree", "MISSED"),
     ):
         made = with_outcome(made, claim, Outcome(outcome), "a node said \x1b[31m")
-    root = ElementTree.fromstring(ci.junit(found(made)))
+    root = ElementTree.fromstring(ci.render_junit(found(made)))
     kinds = {case.get("name"): case[0].tag for case in root.iter("testcase")}
     assert kinds["class-empty-block"] == "failure"
     assert kinds["class-controls"] == "error"
@@ -329,7 +329,7 @@ def test_cells_with_changed_gates_have_a_table_of_their_own():
 
 
 def test_a_quick_run_shows_what_each_stage_saw():
-    [(header, rows)] = terminal.stage_tables(found(attempt("v1.37.1", "class")))
+    [(header, rows)] = terminal.build_stage_tables(found(attempt("v1.37.1", "class")))
 
     assert header == ["class", "v1.37.1"]
     assert ["no requests", "BestEffort"] in rows
@@ -377,21 +377,21 @@ def test_repetitions_are_told_apart_in_the_table_of_values():
     made = attempt(BEFORE, "eviction")
     [once] = made.observation.repetitions
     twice = dataclasses.replace(made.observation, repetitions=(once, dataclasses.replace(once, repetition=2)))
-    rows = export.frame(select([dataclasses.replace(made, observation=twice)]), by_name)
+    rows = export.build_frame(select([dataclasses.replace(made, observation=twice)]), by_name)
 
     assert set(rows[rows.quantity == "first reclaim after"].repetition) == {1, 2}
 
 
 def test_seconds_are_compared_with_the_number_of_nodes_side_by_side(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
-    sides = [diff.side("1.34", tmp_path, lambda _, made=made: [found(made)]) for made in (alone, shared)]
+    sides = [diff.load_side("1.34", tmp_path, lambda _, made=made: [found(made)]) for made in (alone, shared)]
 
     assert diff.compare(*sides).inputs() == ["eviction: nodes in parallel (1 / 2)"]
 
 
 def test_a_diff_lists_every_changed_setting():
     findings = [found(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
-    rows = diff.compare(*(diff.side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER))).rows
+    rows = diff.compare(*(diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER))).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
 
@@ -400,8 +400,8 @@ def test_a_stage_without_an_observation_shows_its_problem():
     finding, selection = found(failed), select([failed])
     assert "timed out" in summary.render([finding], selection)
     assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
-    assert export.frame(selection, by_name).empty
-    assert diff.side(BEFORE, Path("results"), lambda _: [finding]).cells[0].points == {}
+    assert export.build_frame(selection, by_name).empty
+    assert diff.load_side(BEFORE, Path("results"), lambda _: [finding]).cells[0].points == {}
 
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
@@ -421,7 +421,7 @@ def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
     made = attempt(AFTER, "kernel")
     pods = {**made.observation.pods, name: made.observation.pods["be"]}
     made = dataclasses.replace(made, observation=dataclasses.replace(made.observation, pods=pods))
-    rows = list(csv.DictReader(io.StringIO(export.frame(select([made]), by_name).to_csv(index=False))))
+    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([made]), by_name).to_csv(index=False))))
     assert written in {row["pod"] for row in rows}
     assert "-997" in {row["value"] for row in rows}
 
@@ -430,7 +430,7 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
     finding = found(*read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md")))
-    console.show_table(*terminal.effects_table(finding))
+    console.show_table(*terminal.build_effects_table(finding))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1*"

@@ -10,7 +10,7 @@ import pytest
 
 from lab.claims import history
 from lab.claims.judge import judge
-from lab.claims.language import names_in
+from lab.claims.language import find_referenced_keys
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
 from lab.results.reading import read
@@ -85,6 +85,6 @@ def test_a_step_that_was_not_taken_proves_nothing(folder):
                 file: text for file, text in raw.items() if not file[0].isdigit() or int(file.split("-")[0]) < number
             }
             verdicts = judge(by_name["steps"], attempt.cell, cut, claims).verdicts
-            late = {claim.id for claim in claims if names_in(claim, "steps") & set(names[number - 1 :])}
+            late = {claim.id for claim in claims if find_referenced_keys(claim, "steps") & set(names[number - 1 :])}
             found = {each.claim: each.outcome for each in verdicts if each.claim in late}
             assert set(found.values()) <= {"UNKNOWN"}, (attempt.place, number, found)

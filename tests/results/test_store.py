@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from lab.core.model import Cell, Environment, ResultsError, Stamp, keep_secret
+from lab.core.model import Cell, Environment, ResultsError, Stamp, register_secret
 from lab.results.store import Store
 
 CELL = Cell(distro="upstream", version="v1.37.1")
@@ -123,7 +123,7 @@ def test_an_attempt_of_a_newer_lab_is_refused_with_what_to_do(store):
 
 
 def test_no_secret_is_ever_stored(store):
-    keep_secret("token-of-this-test")
+    register_secret("token-of-this-test")
     writer = begin(store)
     writer.save("journal-2.log", "Authorization: token-of-this-test\n")
 

@@ -20,13 +20,13 @@ import yaml
 
 from lab.core.model import Cell, Gate
 from lab.kubernetes.releases import Releases
-from lab.kubernetes.settings import gates_of
-from lab.kubernetes.upstream import Running
+from lab.kubernetes.settings import resolve_gates
+from lab.kubernetes.upstream import Installation
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
 from lab.rules import qos
-from lab.rules.reasons import refusals
-from lab.rules.validation import miswritten
+from lab.rules.reasons import find_resource_errors
+from lab.rules.validation import find_validation_errors
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
@@ -71,7 +71,7 @@ class Server:
 
     @property
     def behaviour(self) -> qos.Behaviour:
-        return qos.behaviour_of(self.cell.minor, self.gates)
+        return qos.select_behaviour(self.cell.minor, self.gates)
 
     def post(self, path: str, body: dict[str, Any]) -> tuple[int, dict[str, Any]]:
         """Status and answer: again while it speaks of the server itself, as when etcd was too slow."""
@@ -141,21 +141,21 @@ def server(request, cache, artifacts, tmp_path_factory):
     folder = tmp_path_factory.mktemp("server")
     try:
         nowhere = SimpleNamespace(folder=folder, controller_address="127.0.0.1")
-        plane = Running(nowhere, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
-        plane.start_store()
-        plane.start_plane()
-        plane.finish_plane()
+        plane = Installation(nowhere, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
+        plane.start_etcd()
+        plane.start_apiserver()
+        plane.start_controllers()
         here = folder / "control-plane"
         config = yaml.safe_load((here / "admin.kubeconfig").read_text())
         with requests.Session() as session:
             session.trust_env = False
             session.verify, session.cert = f"{here}/ca.crt", (f"{here}/admin.crt", f"{here}/admin.key")
             url = config["clusters"][0]["cluster"]["server"]
-            found = Server(cell, gates_of(cell, "apiserver"), number, url, session)
+            found = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
             make_namespaces(found)
             yield found
     finally:
-        processes.end(folder)
+        processes.kill_all(folder)
 
 
 def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) -> None:
@@ -164,7 +164,7 @@ def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) 
     pod = manifest(drawn.spec)
     status, answer = server.dry_run(drawn.ranges, pod)
     quota_status, quota_answer = server.dry_run(f"{drawn.ranges}-quota", pod)
-    refused = refusals(drawn.spec, server.behaviour.defaults, limit_ranges)
+    refused = find_resource_errors(drawn.spec, server.behaviour.defaults, limit_ranges)
     if status != 201:
         assert status in (403, 422), answer
         assert quota_status == status, quota_answer
@@ -268,8 +268,8 @@ def test_what_is_miswritten_is_judged_as_by_the_api_server(server):
     ]:
         spec = with_images({"containers": containers})
 
-        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*miswritten(spec)]), containers
+        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), containers
     for field in ({"resources": {"cpu": 1}}, {"limits": {"cpu": 1}}, {"resource": {}}, {"resources": {}}):
         spec = with_images({"containers": [{"name": "a"}], **field})
 
-        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*miswritten(spec)]), field
+        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), field

@@ -9,13 +9,13 @@ from lab.rules.cgroups import (
     LINEAR,
     LOG_QUADRATIC,
     compute_cpu_max,
+    compute_fair_share,
     compute_linear_weight,
     compute_log_quadratic_weight,
     compute_memory_max,
     compute_oom_score_adj,
-    fair_share,
     milli_cpu_to_shares,
-    qos_from_path,
+    parse_qos_from_path,
     select_weight_formula,
 )
 
@@ -174,7 +174,7 @@ def test_oom_score_adj(qos, request_bytes, adjust):
 def test_the_class_of_a_pod_is_read_from_its_path(qos, pod):
     container = f"{pod}/cri-containerd-0abc.scope"
     for path in (pod, "/" + pod, f"0::/{pod}", f"0::/{container}\n", f"/sys/fs/cgroup/{container}/"):
-        assert qos_from_path(path) == qos
+        assert parse_qos_from_path(path) == qos
 
 
 @pytest.mark.parametrize(
@@ -199,7 +199,7 @@ def test_the_class_of_a_pod_is_read_from_its_path(qos, pod):
     ],
 )
 def test_paths_without_a_class(path):
-    assert qos_from_path(path) is None
+    assert parse_qos_from_path(path) is None
 
 
 def test_innermost_node_decides():
@@ -207,32 +207,32 @@ def test_innermost_node_decides():
     inner = (
         "kubelet.slice/kubelet-kubepods.slice/kubelet-kubepods-burstable.slice/kubelet-kubepods-burstable-pod1_2.slice"
     )
-    assert qos_from_path(f"/{outer}/cri-containerd-1.scope/{inner}/cri-containerd-2.scope") == "Burstable"
-    assert qos_from_path(f"/{outer}/cri-containerd-1.scope/kubepods/pod7/x") == "Guaranteed"
+    assert parse_qos_from_path(f"/{outer}/cri-containerd-1.scope/{inner}/cri-containerd-2.scope") == "Burstable"
+    assert parse_qos_from_path(f"/{outer}/cri-containerd-1.scope/kubepods/pod7/x") == "Guaranteed"
 
 
 def test_article_shares_without_and_with_the_empty_block():
-    control = fair_share(2, {"burstable": (63, {"ctl": (20, 1), "neighbour": (39, 2)}), "besteffort": (1, {})})
+    control = compute_fair_share(2, {"burstable": (63, {"ctl": (20, 1), "neighbour": (39, 2)}), "besteffort": (1, {})})
     assert control["burstable"]["ctl"] == pytest.approx(0.678, abs=5e-4)
     assert control["besteffort"] == {}
-    empty = fair_share(2, {"burstable": (43, {"neighbour": (39, 2)}), "besteffort": (1, {"emp": (1, 1)})})
+    empty = compute_fair_share(2, {"burstable": (43, {"neighbour": (39, 2)}), "besteffort": (1, {"emp": (1, 1)})})
     assert empty["besteffort"]["emp"] == pytest.approx(0.045, abs=5e-4)
     assert empty["burstable"]["neighbour"] == pytest.approx(2 - 2 / 44)
 
 
 def test_what_a_slice_does_not_want_goes_to_its_siblings():
-    shares = fair_share(4, {"small": (100, {"idle": (1, 0.5)}), "large": (1, {"busy": (1, 4)})})
+    shares = compute_fair_share(4, {"small": (100, {"idle": (1, 0.5)}), "large": (1, {"busy": (1, 4)})})
     assert shares == {"small": {"idle": 0.5}, "large": {"busy": 3.5}}
 
 
 def test_what_a_pod_does_not_want_goes_to_its_siblings():
-    shares = fair_share(3, {"one": (7, {"a": (10, 0.25), "b": (5, 9), "c": (5, 1)})})
+    shares = compute_fair_share(3, {"one": (7, {"a": (10, 0.25), "b": (5, 9), "c": (5, 1)})})
     assert shares == {"one": {"a": 0.25, "b": 1.75, "c": 1.0}}
 
 
 def test_idle_machine_gives_everyone_their_demand():
     tree = {"a": (1, {"x": (1, 0.3)}), "b": (9999, {"y": (1, 0.4), "z": (3, 0.0)})}
-    assert fair_share(2, tree) == {"a": {"x": 0.3}, "b": {"y": 0.4, "z": 0.0}}
+    assert compute_fair_share(2, tree) == {"a": {"x": 0.3}, "b": {"y": 0.4, "z": 0.0}}
 
 
 PODS = st.dictionaries(
@@ -247,7 +247,7 @@ PODS = st.dictionaries(
     st.dictionaries(st.sampled_from("abc"), st.tuples(st.integers(1, 10000), PODS), max_size=3),
 )
 def test_share_is_work_conserving_and_fair(cpus, tree):
-    shares = fair_share(cpus, tree)
+    shares = compute_fair_share(cpus, tree)
     demand = sum(want for _, pods in tree.values() for _, want in pods.values())
     given_out = sum(cores for pods in shares.values() for cores in pods.values())
     assert given_out == pytest.approx(min(cpus, demand))

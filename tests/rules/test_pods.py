@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from lab.rules.defaults import read_pod
-from lab.rules.pods import compute_oom_request, pod_numbers, ranked_memory_request
+from lab.rules.pods import compute_eviction_request, compute_oom_request, compute_pod_cgroup
 
 CAPPED = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m", "memory": "128Mi"}}
 
@@ -18,7 +18,7 @@ def test_a_sidecar_before_it_stands_in_for_an_init_container_without_limits_up_t
             "containers": [{"name": "web", "resources": CAPPED}],
         }
     )
-    numbers = pod_numbers(pod, "Burstable", {}, minor)
+    numbers = compute_pod_cgroup(pod, "Burstable", {}, minor)
 
     assert (numbers.cpu_max, numbers.memory_max) == limits
 
@@ -40,6 +40,6 @@ def test_the_eviction_ranking_takes_the_pod_level_request_alone():
     by_pod = read_pod({"resources": {"requests": {"memory": "256Mi"}}, "containers": containers})
     without_memory = read_pod({"resources": {"requests": {"cpu": "1"}}, "containers": containers})
 
-    assert ranked_memory_request(by_pod, {}) == 256 << 20
-    assert ranked_memory_request(without_memory, {}) == 0
-    assert ranked_memory_request(read_pod({"containers": containers}), {}) == 64 << 20
+    assert compute_eviction_request(by_pod, {}) == 256 << 20
+    assert compute_eviction_request(without_memory, {}) == 0
+    assert compute_eviction_request(read_pod({"containers": containers}), {}) == 64 << 20

@@ -11,8 +11,8 @@ from lab.rules.qos import (
     FIX_GATE,
     POD_LEVEL_GATE,
     Behaviour,
-    behaviour_of,
     classify,
+    select_behaviour,
     select_stored_behaviour,
 )
 
@@ -93,7 +93,7 @@ def test_behaviour_for_pods_that_were_read_back(minor, pod_level, fix, behaviour
     ],
 )
 def test_behaviour_by_version_and_gates(minor, gates, behaviour):
-    assert behaviour_of(minor, gates) is behaviour
+    assert select_behaviour(minor, gates) is behaviour
 
 
 def test_labels_are_those_of_the_tables():

@@ -221,7 +221,7 @@ def test_reading():
     assert found.containers == (req({"cpu": 0, "memory": 1024}),)
     assert found.init_containers == (req(),) * 3
     assert found.sidecars == {1}
-    assert found.every_container == (req(),) * 3 + found.containers
+    assert found.all_containers == (req(),) * 3 + found.containers
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core.model import ParseError
-from lab.rules.quantities import memory_bytes, parse_quantity
+from lab.rules.quantities import parse_memory_bytes, parse_quantity
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_cores(text, milli):
     ],
 )
 def test_memory_in_bytes(text, size):
-    assert memory_bytes(text) == size
+    assert parse_memory_bytes(text) == size
 
 
 @pytest.mark.parametrize("suffix", ["", "Ki", "Ei", "n", "E", "e-9"])
@@ -84,8 +84,8 @@ def test_places_are_rounded_up_to_nano_and_else_exact(suffix, digits, places):
 
 
 def test_binary_suffix_is_capped_at_int64_and_decimal_is_not():
-    assert memory_bytes("8Ei") == 2**63 - 1
-    assert memory_bytes("9223372036854775808") == 2**63
+    assert parse_memory_bytes("8Ei") == 2**63 - 1
+    assert parse_memory_bytes("9223372036854775808") == 2**63
 
 
 def test_finer_than_nano_is_rounded_away_from_zero():
@@ -95,7 +95,7 @@ def test_finer_than_nano_is_rounded_away_from_zero():
 
 
 def test_negative_rounds_away_from_zero():
-    assert memory_bytes("-1500m") == -2
+    assert parse_memory_bytes("-1500m") == -2
 
 
 BAD_TEXTS = [
@@ -122,7 +122,7 @@ def test_decimal_text_is_exact(digits, places):
 @given(st.integers(0, 2**40), st.sampled_from(["", "Ki", "Mi"]))
 def test_suffix_only_scales(number, suffix):
     factor = {"": 1, "Ki": 2**10, "Mi": 2**20}[suffix]
-    assert memory_bytes(f"{number}{suffix}") == min(number * factor, 2**63 - 1)
+    assert parse_memory_bytes(f"{number}{suffix}") == min(number * factor, 2**63 - 1)
 
 
 @given(st.text(alphabet="0123456789.+-eEKMGTPimunk ", max_size=8))

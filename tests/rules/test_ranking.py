@@ -11,14 +11,14 @@ from lab.core.model import Missing, UsageError
 from lab.rules.ranking import (
     MODELS,
     RankedPod,
-    applicable_models,
     are_separable,
     check_sizes,
-    consistent,
+    is_consistent,
     rank_as_kubelet,
     rank_by_class,
     rank_by_priority,
     rank_by_usage,
+    select_applicable_models,
 )
 
 MIB = 2**20
@@ -52,24 +52,24 @@ def groups(text):
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
 def test_source_gives_the_order_of_the_article_on_every_version(pods):
     assert rank_as_kubelet(pods) == groups("be|ctl|gua-ctl|emp|gua-emp")
-    assert consistent(OBSERVED, rank_as_kubelet(pods))
+    assert is_consistent(OBSERVED, rank_as_kubelet(pods))
 
 
 def test_class_tiers_follow_the_stored_class():
     assert rank_by_class(ON_1_36) == groups("be emp gua-emp|ctl|gua-ctl")
     assert rank_by_class(ON_1_37) == groups("be|ctl emp|gua-ctl gua-emp")
-    assert not consistent(OBSERVED, rank_by_class(ON_1_36))
-    assert not consistent(OBSERVED, rank_by_class(ON_1_37))
+    assert not is_consistent(OBSERVED, rank_by_class(ON_1_36))
+    assert not is_consistent(OBSERVED, rank_by_class(ON_1_37))
 
 
 def test_usage_only_ignores_requests():
     assert rank_by_usage(ON_1_36) == groups("ctl|gua-ctl|emp|be gua-emp")
-    assert not consistent(OBSERVED, rank_by_usage(ON_1_36))
+    assert not is_consistent(OBSERVED, rank_by_usage(ON_1_36))
 
 
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
 def test_five_pods_separate_the_models_that_apply(pods):
-    assert list(applicable_models(pods)) == ["class_tiers", "kubelet_source", "usage_only"]
+    assert list(select_applicable_models(pods)) == ["class_tiers", "kubelet_source", "usage_only"]
     check_sizes(pods, TOLERANCE)
     assert are_separable(rank_by_class(pods), rank_as_kubelet(pods))
 
@@ -77,12 +77,12 @@ def test_five_pods_separate_the_models_that_apply(pods):
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
 def test_a_pod_of_lower_priority_brings_in_the_fourth_model(pods):
     six = [*pods, LOW]
-    assert list(applicable_models(six)) == list(MODELS)
+    assert list(select_applicable_models(six)) == list(MODELS)
     check_sizes(six, TOLERANCE)
     assert rank_as_kubelet(six) == groups("be|low|ctl|gua-ctl|emp|gua-emp")
     assert rank_by_priority(six) == groups("low|be|ctl|gua-ctl|emp|gua-emp")
-    assert consistent(["be", "low", *OBSERVED[1:]], rank_as_kubelet(six))
-    assert not consistent(["be", "low", *OBSERVED[1:]], rank_by_priority(six))
+    assert is_consistent(["be", "low", *OBSERVED[1:]], rank_as_kubelet(six))
+    assert not is_consistent(["be", "low", *OBSERVED[1:]], rank_by_priority(six))
 
 
 def test_with_one_priority_the_source_and_priority_first_agree():
@@ -118,12 +118,12 @@ def test_equal_pods_form_one_group():
 @pytest.mark.parametrize("order", [["be", "ctl"], [*OBSERVED, "coredns"], []])
 def test_an_order_of_other_pods_is_not_judged(order):
     with pytest.raises(Missing):
-        consistent(order, rank_as_kubelet(ON_1_36))
+        is_consistent(order, rank_as_kubelet(ON_1_36))
 
 
 def test_an_order_with_a_pod_twice_is_refused():
     with pytest.raises(UsageError, match="twice"):
-        consistent([*OBSERVED, "be"], rank_as_kubelet(ON_1_36))
+        is_consistent([*OBSERVED, "be"], rank_as_kubelet(ON_1_36))
 
 
 def test_separable_needs_the_same_pods():
@@ -196,7 +196,7 @@ def test_separable_means_that_no_order_fits_both(pods, one, other):
     both = [
         order
         for order in itertools.permutations([p.name for p in pods])
-        if consistent(order, first) and consistent(order, second)
+        if is_consistent(order, first) and is_consistent(order, second)
     ]
     assert are_separable(first, second) == (not both)
 

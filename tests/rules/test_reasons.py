@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 
 from lab.rules.qos import Behaviour, classify
-from lab.rules.reasons import CLASSES, apply_changes, reason, refusals
+from lab.rules.reasons import CLASSES, apply_changes, explain_class, find_resource_errors
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods
 
 SHADOWS, FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
@@ -43,7 +43,7 @@ FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m"
     ],
 )
 def test_the_reason_names_who_and_what_decides(spec, behaviour, parts, written):
-    found = reason(spec, behaviour)
+    found = explain_class(spec, behaviour)
 
     assert all(part in "; ".join(found.because) for part in parts), found.because
     assert found.changes[0].written() == written
@@ -52,7 +52,7 @@ def test_the_reason_names_who_and_what_decides(spec, behaviour, parts, written):
 def test_what_is_to_be_written_keeps_what_the_pod_has():
     """It is pasted over the old block."""
     has = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "0.5"}, "claims": [{"name": "gpu"}]}
-    [change] = reason({"containers": [{"name": "web", "resources": has}]}, FIXED).changes
+    [change] = explain_class({"containers": [{"name": "web", "resources": has}]}, FIXED).changes
 
     assert change.whole == {**has, "requests": {"cpu": "1"}}
 
@@ -61,9 +61,9 @@ def test_what_is_to_be_written_keeps_what_the_pod_has():
 def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
     ranges = [limit_range(LIMIT_RANGES[drawn.ranges])]
     for behaviour in Behaviour:
-        found = reason(drawn.spec, behaviour, ranges)
+        found = explain_class(drawn.spec, behaviour, ranges)
         assert found.qos == classify(drawn.spec, behaviour, ranges)
         assert found.because
-        if found.higher and not refusals(drawn.spec, behaviour.defaults, ranges):
+        if found.higher and not find_resource_errors(drawn.spec, behaviour.defaults, ranges):
             after = classify(apply_changes(drawn.spec, found.changes), behaviour, ranges)
             assert CLASSES.index(found.higher) == CLASSES.index(after) > CLASSES.index(found.qos), found

@@ -15,14 +15,14 @@ import pytest
 
 from lab.claims.history import ClaimFile
 from lab.core.model import (
-    EXIT_FAULT,
+    EXIT_BUG,
     EXIT_INTERRUPTED,
     EXIT_LEFT_BEHIND,
     EXIT_NODE,
     EXIT_OK,
+    CleanupError,
     Environment,
     Interrupted,
-    LeftBehind,
     NodeError,
     TransportError,
 )
@@ -34,7 +34,6 @@ from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.runner import run as lifecycle
-from lab.runner.schedule import count_nodes
 from lab.stages import by_name
 from lab.stages.contract import Options
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
@@ -179,7 +178,7 @@ def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
     ("happens", "code"),
     [
         (raising(TransportError("the node is lost")), EXIT_NODE),
-        (raising(ZeroDivisionError("a fault of the lab")), EXIT_FAULT),
+        (raising(ZeroDivisionError("a fault of the lab")), EXIT_BUG),
         (lambda: os.kill(os.getpid(), signal.SIGTERM), EXIT_INTERRUPTED),
         (lambda: os.kill(os.getpid(), signal.SIGHUP), EXIT_INTERRUPTED),
     ],
@@ -240,18 +239,6 @@ def test_results_do_not_count_when_nobody_can_date_their_claims(lab):
     assert [each.countable for each in lab.store.attempts()] == [False]
 
 
-def test_the_longest_stage_gets_its_own_node_where_there_is_room(lab, notes):
-    def together():
-        notes.add("measuring")
-        notes.wait_for("measuring", 4)
-
-    stages = [replaying(name, together, seconds=lambda options: 100) for name in ("class", "kernel")]
-
-    assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=4), lab) == EXIT_OK
-    assert [attempt.extra["side_by_side"] for attempt in lab.store.attempts()] == [4] * 4
-    assert [count_nodes(plan(*stages, cells=(OLD, NEW), parallel=count), lab) for count in (3, 4)] == [2, 4]
-
-
 def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
     def together():
         notes.add("shared")
@@ -270,7 +257,7 @@ def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
     [
         (signal.SIGTERM, lambda: None, EXIT_INTERRUPTED),
         (signal.SIGINT, lambda: None, EXIT_INTERRUPTED),
-        (signal.SIGINT, raising(LeftBehind("droplet 104")), EXIT_LEFT_BEHIND),
+        (signal.SIGINT, raising(CleanupError("droplet 104")), EXIT_LEFT_BEHIND),
     ],
 )
 def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removing, code):
@@ -284,7 +271,7 @@ def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removi
         with interrupt_on_signal():
             try:
                 lifecycle.run(plan(replaying("class", hang), cells=(OLD, NEW), parallel=2), lab)
-            except (Interrupted, LeftBehind) as error:
+            except (Interrupted, CleanupError) as error:
                 raise SystemExit(error.exit_code) from None
 
     process = multiprocessing.get_context("fork").Process(target=start)

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from lab.observe.node import COMPARED, mismatches
+from lab.observe.node import COMPARED, list_mismatches
 from lab.stages import kernel
 from tests.captures_helper import (
     EXPERIMENT,
@@ -73,7 +73,7 @@ def test_every_claim_for_the_version_held(version):
 def test_no_number_of_a_capture_is_unexplained(version):
     observation = observation_of(STAGE, version, load(version, STAGE))
 
-    assert mismatches(observation.pods.values()) == []
+    assert list_mismatches(observation.pods.values()) == []
     assert not [note for note in kernel.notes(observation) if note.startswith("not explained")]
 
 

@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from lab.observe.lines import of_kind, records
+from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules import cgroups
 from lab.stages import STAGES
 from tests.stages.node_programs import BURSTABLE, ESCAPED, NAMES, NO_PROCESS, SCRIPTS, UID
@@ -312,21 +312,21 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_form_that_the_parser_t
 
     assert scripts.pod_cgroups.main() == 0
 
-    found = records(capsys.readouterr().out, "pod-cgroups")
-    levels = [(record["level"], record["pod"], record["path"]) for record in of_kind(found, "level")]
+    found = parse_records(capsys.readouterr().out, "pod-cgroups")
+    levels = [(record["level"], record["pod"], record["path"]) for record in filter_by_kind(found, "level")]
     assert levels == [
         ("pod", "there", f"/{BURSTABLE}"),
         ("container", "there", f"/{BURSTABLE}/cri-containerd-a.scope"),
         ("parent", "", "/kubepods.slice"),
         ("parent", "", "/kubepods.slice/kubepods-burstable.slice"),
     ]
-    assert cgroups.qos_from_path(levels[0][2]) == "Burstable"
-    files = [record["files"] for record in of_kind(found, "level")]
+    assert cgroups.parse_qos_from_path(levels[0][2]) == "Burstable"
+    files = [record["files"] for record in filter_by_kind(found, "level")]
     assert files[0] == {name.replace("_", "."): value for name, value in FILES.items()}
     assert files[1] == {**dict.fromkeys(files[0]), "cpu.weight": "17"}
     assert files[2]["cpu.weight"] == "79"
-    assert [(record["pod"], record["uid"]) for record in of_kind(found, "absent")] == [("gone", "11111111-0000")]
-    alive, ended = of_kind(found, "process")
+    assert [(record["pod"], record["uid"]) for record in filter_by_kind(found, "absent")] == [("gone", "11111111-0000")]
+    alive, ended = filter_by_kind(found, "process")
     assert (alive["pid"], alive["comm"]) == (own, Path(f"/proc/{own}/comm").read_text().strip())
     assert -1000 <= int(alive["oom_score_adj"]) <= 1000
     assert (ended["comm"], ended["cgroup"], ended["oom_score_adj"], ended["oom_score"]) == (None, None, None, None)
@@ -364,4 +364,4 @@ def test_a_pod_without_a_process_is_an_error_of_the_program(scripts, tree, capsy
     monkeypatch.setattr(sys, "argv", ["pod_signal.py", "CONT", UID])
 
     assert scripts.pod_signal.main() == code
-    assert records(capsys.readouterr().out, "pod-signal")[-1]["sent"] == 0
+    assert parse_records(capsys.readouterr().out, "pod-signal")[-1]["sent"] == 0

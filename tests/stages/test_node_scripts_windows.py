@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from lab.observe.lines import of_kind, records
+from lab.observe.lines import filter_by_kind, parse_records
 from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 
 # --- cpu_window -------------------------------------------------------------------------------------------------------
@@ -72,15 +72,15 @@ def test_a_window_has_its_samples_at_both_ends_and_runs_the_neighbour_meanwhile(
     tree("kubepods.slice/kubepods-podbb.slice", cpu_stat="usage_usec 3")
     code, sent, clock = window_main(scripts, monkeypatch, f"target={UID}", "neighbour=bb")
 
-    found = records(capsys.readouterr().out, "cpu-window", 2)
-    samples = of_kind(found, "sample")
+    found = parse_records(capsys.readouterr().out, "cpu-window", 2)
+    samples = filter_by_kind(found, "sample")
     assert (code, clock.now) == (0, 75.0)
     assert [record["mono"] for record in samples] == [55.0 + number for number in range(21)]
     assert sent == [("bb", "CONT"), ("bb", "STOP")]
     assert samples[0]["usage_usec"]["target-container"] == 4
     assert samples[0]["usage_usec"]["kubepods"] is None
     assert samples[0]["running"] == {"target": 1, "neighbour": 0}
-    assert of_kind(found, "before")[0]["weights"]["target-pod"] == "20"
+    assert filter_by_kind(found, "before")[0]["weights"]["target-pod"] == "20"
 
 
 def test_the_neighbour_is_stopped_even_when_sampling_fails(scripts, tree, capsys, monkeypatch):
@@ -108,7 +108,7 @@ def test_a_window_without_its_pods_says_so(scripts, tree, capsys, monkeypatch):
     code, sent, _ = window_main(scripts, monkeypatch, f"target={UID}", "neighbour=not-there")
 
     assert (code, sent) == (1, [])
-    assert records(capsys.readouterr().out, "cpu-window", 2)[-1]["ok"] is False
+    assert parse_records(capsys.readouterr().out, "cpu-window", 2)[-1]["ok"] is False
 
 
 # --- hog --------------------------------------------------------------------------------------------------------------
@@ -170,7 +170,7 @@ def test_the_hog_does_not_press_when_a_pod_has_no_cgroup(scripts, tree, capsys, 
 
     assert scripts.hog.main() == 1
 
-    found = records(capsys.readouterr().out, "hog", 3)
+    found = parse_records(capsys.readouterr().out, "hog", 3)
     assert (found[0]["missing"], found[-1]["ok"], found[-1]["reason"]) == (["evict-a"], False, "no cgroup of evict-a")
 
 
@@ -201,9 +201,9 @@ def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[
     options = ["url=https://127.0.0.1:10250", "folder=/etc/lab", "deadline_s=10", "tolerance=5", "namespace=lab"]
     monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *(words or ("a=uid-a:100",))])
     code = scripts.working_set.main()
-    found = records(capsys.readouterr().out, "working-set", 2)
-    assert len(of_kind(found, "poll")) == len(answers) - len(left)
-    return code, len(of_kind(found, "poll")), found[-1]
+    found = parse_records(capsys.readouterr().out, "working-set", 2)
+    assert len(filter_by_kind(found, "poll")) == len(answers) - len(left)
+    return code, len(filter_by_kind(found, "poll")), found[-1]
 
 
 @pytest.mark.parametrize(

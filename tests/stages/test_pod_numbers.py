@@ -7,13 +7,13 @@ import json
 import pytest
 
 from lab.experiment import Experiment
-from lab.observe.node import see
+from lab.observe.node import parse_snapshot
 from lab.stages import kernel
 from tests.captures_helper import ROOT
 
 FOLDER = ROOT / "tests" / "captures_shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
-SEEN = see(RAW)
+SEEN = parse_snapshot(RAW)
 PODS = kernel.view(SEEN)["pods"]
 
 

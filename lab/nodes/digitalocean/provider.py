@@ -18,7 +18,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
-from lab.core.model import JSON, LabError, LeftBehind, NodeError, UsageError, WaitTimeout, keep_secret
+from lab.core.model import JSON, CleanupError, LabError, NodeError, UsageError, WaitTimeout, register_secret
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord
@@ -72,7 +72,7 @@ class DropletProvider(folders.FolderProvider):
             raise UsageError("no token for DigitalOcean: set DIGITALOCEAN_TOKEN")
         from lab.nodes.digitalocean.api import Client
 
-        keep_secret(token)
+        register_secret(token)
         return Client(token, **options)
 
     def check(self) -> None:
@@ -246,10 +246,10 @@ class DropletProvider(folders.FolderProvider):
         cause = sys.exception()
         try:
             self._load_resources(cloud_name).remove()
-        except LeftBehind as error:
+        except CleanupError as error:
             # Report the original error first.
             prefix = f"{cause}\n" if isinstance(cause, LabError) else ""
-            raise LeftBehind(f"{prefix}{error}. Retry with `lab down {cloud_name.node_id}`") from error
+            raise CleanupError(f"{prefix}{error}. Retry with `lab down {cloud_name.node_id}`") from error
         shutil.rmtree(self._folders / cloud_name.node_id, ignore_errors=True)
 
     def _list_names(self) -> list[CloudName]:

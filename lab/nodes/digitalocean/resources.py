@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import LeftBehind, NodeError
+from lab.core.model import CleanupError, NodeError
 from lab.nodes.digitalocean.api import ApiError, Client
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.names import CloudName
@@ -98,7 +98,7 @@ class Resources:
                     failures[0] += ". It may still be running and cost money; its firewall, key and tag were kept"
                     break
         if failures:
-            raise LeftBehind(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
+            raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
 
     def _build_deletion_probe(self, kind: Kind) -> Callable[[], tuple[bool | None, str]]:
         """Return a probe that retries deletion until the API confirms it."""

@@ -35,7 +35,7 @@ def describe_build_time() -> str:
     return f"once, in about {max(1, round(BUILD_CPU_S / (os.cpu_count() or 1) / 60))} min"
 
 
-def most_cpus() -> int:
+def read_max_cpus() -> int:
     """Return the maximum number of CPUs that the kernel supports."""
     match = re.search(r"^CONFIG_NR_CPUS=(\d+)$", (HERE / "node.config").read_text(encoding="utf-8"), re.MULTILINE)
     assert match is not None

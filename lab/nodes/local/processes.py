@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from lab.core.model import LeftBehind, WaitTimeout
+from lab.core.model import CleanupError, WaitTimeout
 from lab.nodes.host import Deadline, wait_until
 
 MARK = "LAB_NODE_FOLDER"
@@ -38,11 +38,11 @@ def start(
     return child
 
 
-def end(folder: Path) -> None:
+def kill_all(folder: Path) -> None:
     """Kill all processes of a node. Uses SIGKILL, because User-Mode Linux panics and spins on SIGTERM."""
 
     def probe() -> tuple[bool | None, str]:
-        pids = _marked(folder)
+        pids = _find_pids(folder)
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 # Kill the group: User-Mode Linux's helper processes lack the environment variable.
@@ -54,10 +54,10 @@ def end(folder: Path) -> None:
         for child in _children.pop(folder, []):
             child.wait(KILLED_S)
     except (WaitTimeout, subprocess.TimeoutExpired) as error:
-        raise LeftBehind(f"node {folder.name}: {error}") from error
+        raise CleanupError(f"node {folder.name}: {error}") from error
 
 
-def _marked(folder: Path) -> list[int]:
+def _find_pids(folder: Path) -> list[int]:
     marker = os.fsencode(f"{MARK}={folder.resolve()}")
     pids = []
     for proc in Path("/proc").glob("[0-9]*"):

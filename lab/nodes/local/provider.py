@@ -15,7 +15,7 @@ from lab.core.model import NodeError, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import folders
 from lab.nodes.contract import Node, NodeOptions
-from lab.nodes.host import Command, Deadline, free_ports, pack, wait_until
+from lab.nodes.host import Command, Deadline, find_free_ports, pack, wait_until
 from lab.nodes.local import debian, image, kernel, processes
 from lab.nodes.local.image import Image
 from lab.nodes.ssh import KeyPair, SshHost, known_address
@@ -100,7 +100,7 @@ class LocalProvider(folders.FolderProvider):
     def _boot(self, folder: Path, disk: Image, files: Mapping[str, Path]) -> Node:
         engine, options = choose_engine(self._cache), self._options
         host_key, login = KeyPair.make(), KeyPair.make()
-        (port,) = free_ports(1)
+        (port,) = find_free_ports(1)
         write_seed(folder, host_key, login, files)
         size = f"{options.vcpus} CPU{'s' * (options.vcpus > 1)}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
@@ -155,7 +155,7 @@ class LocalProvider(folders.FolderProvider):
 
 
 def _remove(folder: Path) -> None:
-    processes.end(folder)
+    processes.kill_all(folder)
     # `lab down` may have deleted it already.
     with suppress(FileNotFoundError):
         shutil.rmtree(folder)

@@ -8,8 +8,8 @@ from fractions import Fraction
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
-from lab.rules.defaults import amounts, apply_defaults
-from lab.rules.pods import pod_request
+from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.stages.contract import Setup
 
@@ -19,7 +19,7 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
     return to_tuple(experiment.get_settings("cpu").compare, experiment.pods)
 
 
-def cpus_needed(experiment: Experiment) -> dict[str, int]:
+def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
     """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
     reserved = _compute_request(experiment, experiment.get_settings("cpu").neighbour) + _compute_request(
         experiment, "critical"
@@ -29,7 +29,7 @@ def cpus_needed(experiment: Experiment) -> dict[str, int]:
 
 def validate(setup: Setup) -> None:
     """Raise UsageError if a pod would be unschedulable."""
-    for name, cpus in cpus_needed(setup.experiment).items():
+    for name, cpus in compute_required_cpus(setup.experiment).items():
         if setup.node and cpus > setup.node.cpus:
             raise UsageError(
                 f"stage cpu: pod {name} does not fit next to the busy neighbour on a node with {setup.node.cpus} CPUs: "
@@ -40,4 +40,6 @@ def validate(setup: Setup) -> None:
 def _compute_request(experiment: Experiment, name: str) -> Fraction:
     spec = experiment.render_spec(name)
     # Any behaviour will do: they default spec.resources differently, but the effective request is the same.
-    return pod_request(apply_defaults(spec, Behaviour.FIXED.defaults), "cpu", amounts(spec, "overhead"))
+    return compute_pod_request(
+        apply_defaults(spec, Behaviour.FIXED.defaults), "cpu", parse_resource_list(spec, "overhead")
+    )

@@ -21,7 +21,7 @@ from lab.core.model import Raw
 from lab.experiment import Experiment
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.observe.pods import lab_pods
+from lab.observe.pods import parse_lab_pods
 from lab.rules import cgroups
 from lab.stages.context import RunningPod, StageContext
 from lab.stages.contract import FAINT, Columns, Labels, Options, Stage, Value, label_pods
@@ -166,7 +166,7 @@ def parse(raw: Raw) -> Shares:
             never = ("the window was not run",)
             windows.append(Window(pair=pair, pod=name, position=position, number=None, usage=None, problems=never))
             continue
-        uid = lab_pods(raw[f"pods-{pair}-{name}.json"])[name].uid
+        uid = parse_lab_pods(raw[f"pods-{pair}-{name}.json"])[name].uid
         for number, label in tries.items():
             load = raw.get(f"controller-{label}.json")
             usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], uid)
@@ -283,7 +283,7 @@ def compute_fair_share(shares: Shares, pod: str) -> float | None:
         },
         cgroups.GUARANTEED: {"burstable": (weight["burstable"], neighbour), "own": (weight["target-pod"], target)},
     }[window.usage.target_class]
-    parts = cgroups.fair_share(cpus, tree)
+    parts = cgroups.compute_fair_share(cpus, tree)
     return next(pods["target"] for pods in parts.values() if "target" in pods)
 
 

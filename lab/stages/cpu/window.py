@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import ParseError
-from lab.observe.lines import Record, of_kind, records
+from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
 
 MIN_BUSY = 0.95
@@ -81,12 +81,12 @@ def parse_window(
     ``target`` is the expected pod UID, if known. Unreadable output invalidates only this window.
     """
     try:
-        entries = records(text, "cpu-window", 2)
+        entries = parse_records(text, "cpu-window", 2)
         if not entries[-1]["ok"]:
             return None, (entries[-1]["reason"],)
         if target not in (None, entries[0]["options"]["target"]):
             return None, (f"the window belongs to another pod, {entries[0]['options']['target']}",)
-        if len(of_kind(entries, "sample")) < 2:
+        if len(filter_by_kind(entries, "sample")) < 2:
             return None, ("fewer than two samples",)
         usage = _compute_usage(entries, json.loads(load or "")["snapshots"])
         return usage, find_problems(usage, params)
@@ -95,7 +95,11 @@ def parse_window(
 
 
 def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> Usage:
-    samples, before, after = of_kind(entries, "sample"), of_kind(entries, "before")[0], of_kind(entries, "after")[0]
+    samples, before, after = (
+        filter_by_kind(entries, "sample"),
+        filter_by_kind(entries, "before")[0],
+        filter_by_kind(entries, "after")[0],
+    )
     first, last = samples[0], samples[-1]
     seconds = last["mono"] - first["mono"]
     # Assume the smallest clock offset between the node and this machine that the snapshots allow.
@@ -110,7 +114,7 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
         seconds=round(seconds, 3),
         samples=len(samples),
         longest_gap_s=round(max(b["mono"] - a["mono"] for a, b in itertools.pairwise(samples)), 3),
-        target_class=cgroups.qos_from_path(before["paths"]["target-pod"]),
+        target_class=cgroups.parse_qos_from_path(before["paths"]["target-pod"]),
         weights=before["weights"],
         weights_after=after["weights"],
         pods=after["pods"],

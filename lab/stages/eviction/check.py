@@ -8,10 +8,10 @@ from collections.abc import Sequence
 from lab.core.model import UsageError
 from lab.kubernetes.contract import EVICTION_THRESHOLD
 from lab.rules import ranking
-from lab.rules.defaults import amounts, read_pod
-from lab.rules.pods import ranked_memory_request
-from lab.rules.qos import behaviour_of, classify
-from lab.rules.quantities import memory_bytes
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.pods import compute_eviction_request
+from lab.rules.qos import classify, select_behaviour
+from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
 from lab.stages.contract import Setup
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, MIB, shorten_names
@@ -33,9 +33,9 @@ def validate(setup: Setup, names: Sequence[str]) -> None:
         allocations += [(container, case.get_load(container["name"]).memory_mib) for container in others]
         for owner, allocated in allocations:
             limit = owner.get("resources", {}).get("limits", {}).get("memory")
-            if allocated and limit is not None and memory_bytes(str(limit)) <= allocated * MIB:
+            if allocated and limit is not None and parse_memory_bytes(str(limit)) <= allocated * MIB:
                 raise UsageError(f"pod {name} cannot allocate {allocated} MiB of memory: its limit is {limit}")
-    threshold = memory_bytes(EVICTION_THRESHOLD) // MIB
+    threshold = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
     needed = threshold + sum(usage_mib.values()) + SYSTEM_MIB
     if setup.node and setup.node.memory_mib < needed:
         raise UsageError(
@@ -54,8 +54,10 @@ def validate(setup: Setup, names: Sequence[str]) -> None:
             planned = [
                 RankedPod(
                     name=name,
-                    qos=classify(spec, behaviour_of(cell.minor, gates)),
-                    memory_request_bytes=ranked_memory_request(read_pod(spec), amounts(spec, "overhead")),
+                    qos=classify(spec, select_behaviour(cell.minor, gates)),
+                    memory_request_bytes=compute_eviction_request(
+                        read_pod(spec), parse_resource_list(spec, "overhead")
+                    ),
                     usage_bytes=usage_mib[name] * MIB,
                 )
                 for name, spec in specs.items()

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field
 from lab.core.model import Missing, Raw, UsageError
 from lab.experiment import NAMESPACE
 from lab.observe.kubelet_log import EvictionEvent, parse_events
-from lab.observe.lines import Record, of_kind, records
-from lab.observe.pods import critical_pods, lab_pods
+from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.observe.pods import find_critical_pods, parse_lab_pods
 from lab.rules import ranking
-from lab.rules.defaults import amounts, read_pod
-from lab.rules.pods import ranked_memory_request
-from lab.rules.quantities import memory_bytes
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.pods import compute_eviction_request
+from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
 
 HELD_MIB = 100
@@ -36,16 +36,18 @@ def shorten_names(cases: Sequence[str]) -> dict[str, str]:
 
 def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) -> list[RankedPod]:
     """Return the inputs of the kubelet's ranking; raise Missing if a pod is not in the pod list."""
-    last = of_kind(records(working_sets, "working-set", 2), "poll")[-1]["summary"]["pods"]
+    last = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")[-1]["summary"]["pods"]
     short = shorten_names(cases)
-    pods = {name: (pod, pod.status_class) for name, pod in lab_pods(pod_list).items() if pod.status_class}
+    pods = {name: (pod, pod.status_class) for name, pod in parse_lab_pods(pod_list).items() if pod.status_class}
     if absent := sorted(set(cases) - set(pods)):
         raise Missing(f"the pod list does not have {', '.join(absent)}")
     return [
         RankedPod(
             name=short[f"{NAMESPACE}/{name}"],
             qos=qos,
-            memory_request_bytes=ranked_memory_request(read_pod(pod.spec), amounts(pod.spec, "overhead")),
+            memory_request_bytes=compute_eviction_request(
+                read_pod(pod.spec), parse_resource_list(pod.spec, "overhead")
+            ),
             usage_bytes=int(last[f"{NAMESPACE}/{name}"]),
             priority=pod.priority,
         )
@@ -105,7 +107,7 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
         return Repetition(repetition=number, problems=tuple(f"not collected: {part}" for part in absent))
     texts = {part: raw[f"{number}-{part}"] for part in PARTS}
     # The legacy version 2 differs only in how the hog allocates memory.
-    hog = records(texts["hog.jsonl"], "hog", 3, or_version=2)
+    hog = parse_records(texts["hog.jsonl"], "hog", 3, or_version=2)
     ranked = parse_ranked_pods(texts["working-sets.jsonl"], texts["pods-before.json"], cases)
     names = shorten_names(cases)
     events, slow = resolve_slow_kills(parse_events(texts["kubelet.log"]), names)
@@ -141,7 +143,7 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
         refused_critical=tuple(
             sorted({pod for event in events if event.kind == "critical_refused" for pod in event.pods})
         ),
-        critical_last=_are_critical_last(events, critical_pods(texts["pods-before.json"])),
+        critical_last=_are_critical_last(events, find_critical_pods(texts["pods-before.json"])),
     )
 
 
@@ -200,12 +202,12 @@ def _match_models(order: Sequence[str], ranked: Sequence[RankedPod]) -> tuple[tu
         ranking.check_sizes(ranked, LEAST_DISTANCE_MIB * MIB)
     except UsageError as error:
         return None, str(error)
-    models = ranking.applicable_models(ranked)
-    return tuple(sorted(name for name, model in models.items() if ranking.consistent(order, model.rank(ranked)))), ""
+    models = ranking.select_applicable_models(ranked)
+    return tuple(sorted(name for name, model in models.items() if ranking.is_consistent(order, model.rank(ranked)))), ""
 
 
 def _find_start(hog: Sequence[Record]) -> float | None:
-    pressed = of_kind(hog, "press")
+    pressed = filter_by_kind(hog, "press")
     return float(pressed[0]["t"]) if pressed else None
 
 
@@ -237,7 +239,7 @@ def _find_available(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> 
         for event in before
         if event.kind == "observation" and event.detail.get("signal") == "memory.available"
     ]
-    return round(memory_bytes(quantities[-1]) / MIB, 1) if quantities else None
+    return round(parse_memory_bytes(quantities[-1]) / MIB, 1) if quantities else None
 
 
 def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
@@ -248,8 +250,8 @@ def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]
     if begin < 0 or end < begin:
         problems.append("the kernel log does not cover the whole window")
         return None
-    counts = [record["oom_kill"] for kind in ("press", "release") for record in of_kind(hog, kind)]
-    events = [_parse_oom_count(record["pod_events"]) for record in of_kind(hog, "sample")]
+    counts = [record["oom_kill"] for kind in ("press", "release") for record in filter_by_kind(hog, kind)]
+    events = [_parse_oom_count(record["pod_events"]) for record in filter_by_kind(hog, "sample")]
     if len(counts) != 2 or None in counts or len(events) < 2 or None in (events[0], events[-1]):
         problems.append("the kill counters were not read at both ends of the window")
         return None
@@ -268,11 +270,11 @@ def _check_target(hog: Sequence[Record], evicted: Sequence[Evicted]) -> tuple[bo
     start = _find_start(hog)
     if start is None or not evicted or evicted[0].after_s is None:
         return None, "unknown"
-    if [record["watcher_status"] for record in of_kind(hog, "release")] != [0]:
+    if [record["watcher_status"] for record in filter_by_kind(hog, "release")] != [0]:
         return None, "unknown: the watcher failed"
     held = sorted(
         record["mem_available_kib"] / 1024
-        for record in of_kind(hog, "sample")
+        for record in filter_by_kind(hog, "sample")
         if record["mem_available_kib"] is not None and record["t"] >= start + evicted[0].after_s
     )
     if not held:

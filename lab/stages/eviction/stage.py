@@ -17,7 +17,7 @@ from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.nodes.host import Command
-from lab.rules.quantities import memory_bytes
+from lab.rules.quantities import parse_memory_bytes
 from lab.stages.context import RunningPod, StageContext
 from lab.stages.contract import PLAIN, Columns, Labels, Options, Stage, Value, draw_pods
 from lab.stages.eviction.check import OVERHEAD_MIB, validate
@@ -64,7 +64,7 @@ def _compare_memory(ctx: StageContext, cases: Sequence[str]) -> None:
     ctx.save("meminfo.txt", text)
     free = int(text.partition("MemAvailable:")[2].split()[0]) // 1024
     allocated = sum(ctx.experiment.cases[name].allocated_mib + OVERHEAD_MIB for name in cases)
-    threshold = memory_bytes(str(ctx.params["threshold"])) // MIB
+    threshold = parse_memory_bytes(str(ctx.params["threshold"])) // MIB
     summary = f"{free} MiB of memory are free, the pods will use {allocated}, and the kubelet evicts below {threshold}"
     if free - allocated <= threshold:
         raise NodeError(f"{summary}: it would evict them before the test begins; use a node with more memory")

@@ -12,9 +12,9 @@ from lab.core.model import LabError, UsageError
 from lab.experiment import HELPERS, NAMESPACE, Experiment
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.kubectl import pod_state
+from lab.kubernetes.kubectl import summarize_pod
 from lab.nodes.host import Command, Completed, Deadline, put_texts, wait_until
-from lab.rules.quantities import memory_bytes
+from lab.rules.quantities import parse_memory_bytes
 from lab.stages.context import POD_STOP_S, StageContext
 from lab.stages.contract import Setup
 from lab.stages.steps.waits import validate_condition
@@ -118,7 +118,7 @@ def _resize(ctx: StageContext, resize: Resize) -> Answer:
 
 def _start_hog(ctx: StageContext, press: Press) -> None:
     _wait_for_statistics(ctx)
-    target = memory_bytes(press.available) >> 20
+    target = parse_memory_bytes(press.available) >> 20
     args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}", f"target_mib={target}"]
     args += [f"floor_mib={target // 2}", "deadline_s=3600", "hold_s=3600"]
     script = f"{PROJECT_FOLDER}/node-scripts/hog.py"
@@ -142,7 +142,7 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         usage = json.loads(ctx.host.run(Command(argv=argv, repeatable=True)).stdout).get("pods", {})
         for name in ctx.experiment.pods:
             reported, expected = (usage.get(f"{NAMESPACE}/{name}") or 0) >> 20, ctx.experiment.cases[name].allocated_mib
-            if pod_state(pods.get(name)) == "Running" and reported < expected:
+            if summarize_pod(pods.get(name)) == "Running" and reported < expected:
                 lagging[name] = f"{reported} of {expected} MiB"
         return (None if lagging else True), str(lagging)
 
@@ -181,7 +181,7 @@ def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> Non
         if step.resize and step.resize.container not in (None, *containers):
             raise UsageError(f"unknown container {step.resize.container!r}; available: {', '.join(containers)}")
     if step.press:
-        memory_bytes(step.press.available)
+        parse_memory_bytes(step.press.available)
     for condition in (step.after, step.wait, step.until):
         if condition is not None:
             validate_condition(condition, experiment)

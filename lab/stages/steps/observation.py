@@ -11,9 +11,9 @@ from typing import Any
 from lab.core.model import Raw
 from lab.experiment import NAMESPACE
 from lab.experiment.schema import ACTIONS
-from lab.kubernetes.node_facts import kubelet_version
+from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe.kubelet_log import parse_events
-from lab.observe.node import PodSeen, see
+from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod
 from lab.stages.kernel import format_file
 
@@ -37,7 +37,7 @@ class PodSnapshot:
     """A pod after a step: its API object and its state on the node."""
 
     listed: ListedPod
-    observed: PodSeen
+    observed: ObservedPod
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -171,7 +171,7 @@ def parse(raw: Raw) -> Timeline:
 
 
 def _parse_snapshot(files: Raw, number: int) -> Snapshot:
-    observed = see(files).pods
+    observed = parse_snapshot(files).pods
     pods = {name: PodSnapshot(listed=pod.listed, observed=pod) for name, pod in observed.items() if pod.listed}
     killed, killed_containers = _find_oom_victims([pod.listed for pod in pods.values()], files["kernel.log"])
     evictions, ranking = _parse_evictions(files["evictions.log"], number) if "evictions.log" in files else (None, None)
@@ -192,7 +192,7 @@ def _describe_binaries(files: Raw) -> tuple[str, ...]:
     """Return the version and abbreviated SHA-256 of the API server and the kubelet."""
     sha256 = json.loads(files["binaries.json"])
     version = json.loads(files["apiserver-version.json"])["gitVersion"]
-    versions = {"kube-apiserver": version, "kubelet": kubelet_version(files["node-facts.txt"])}
+    versions = {"kube-apiserver": version, "kubelet": parse_kubelet_version(files["node-facts.txt"])}
     return tuple(
         f"{name} {version} ({sha256.get(name, sha256.get('k3s', ''))[:12]})" for name, version in versions.items()
     )

@@ -17,7 +17,7 @@ from lab.experiment import Experiment
 from lab.experiment.schema import Step, to_tuple
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import MARKS
-from lab.observe.pods import lab_pods
+from lab.observe.pods import parse_lab_pods
 from lab.stages.context import StageContext
 from lab.stages.contract import BAD, FAINT, GOOD, Columns, Labels, Stage, Value, draw_table
 from lab.stages.kernel import list_extra_files, save_extra_files
@@ -76,7 +76,7 @@ def _save_snapshot(ctx: StageContext, number: int, step: Step, cursor: str) -> N
     text = ctx.kubectl.get_text("pods", "-A")
     ctx.save(f"{number}-pods.json", text)
     ctx.save(f"{number}-node.json", ctx.get_node_json())
-    args = [f"{name}={pod.uid}" for name, pod in lab_pods(text).items()]
+    args = [f"{name}={pod.uid}" for name, pod in parse_lab_pods(text).items()]
     ctx.save(f"{number}-cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     lines = ctx.journal(cursor, unit=ctx.cluster.kubelet_unit).splitlines(keepends=True)

@@ -52,7 +52,7 @@ def list_targets(experiment: Experiment, cell: Cell) -> list[Cell]:
     return list(dict.fromkeys(cell.with_change(change) for change in changes))
 
 
-def upgrade_table(observation: Observation | None, labels: Labels) -> str:
+def format_upgrade_table(observation: Observation | None, labels: Labels) -> str:
     """Return a Markdown table of the pods after every upgrade step; empty without those or a step named start."""
     steps = observation.steps if isinstance(observation, Timeline) else {}
     upgrades = [name for name, step in steps.items() if step.upgrade]

@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import UsageError
 from lab.experiment import NODE, Experiment
-from lab.kubernetes.kubectl import pod_state
+from lab.kubernetes.kubectl import summarize_pod
 from lab.nodes.host import Deadline, wait_until
 from lab.stages.context import StageContext
 
@@ -71,7 +71,7 @@ def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -
 
 def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
     pod = ctx.list_pods().get(args[0])
-    state = pod_state(pod)
+    state = summarize_pod(pod)
     # A pod can be Running while a sidecar is waiting.
     waiting = [
         entry["state"]["waiting"].get("reason", "") for entry in _list_statuses(pod) if "waiting" in entry["state"]
@@ -157,7 +157,7 @@ def get_transient_state(pod: Mapping[str, Any]) -> str:
         return ""
     requested = {entry["name"]: entry.get("resources", {}) for entry in pod["spec"]["containers"]}
     actual = {entry["name"]: entry.get("resources", {}) for entry in pod["status"].get("containerStatuses", [])}
-    state = pod_state(dict(pod))
+    state = summarize_pod(dict(pod))
     if state == "Running" and any(actual.get(name, {}) != resources for name, resources in requested.items()):
         return "has other resources than its spec"
     return "" if state.startswith(("Running", "Failed", "Succeeded")) else state

@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.core.model import LabError, LeftBehind, NodeError, UsageError, WaitTimeout
+from lab.core.model import CleanupError, LabError, NodeError, UsageError, WaitTimeout
 from lab.core.signals import SIGNALS, interrupt_on_signal
 from lab.nodes import names
 from lab.nodes.digitalocean import api as digitalocean_api
@@ -167,7 +167,7 @@ def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypa
     monkeypatch.setattr(resources, "DELETE_S", 0.05)
     provider = make(tmp_path)
     cloud.deaf = 1_000_000
-    with pytest.raises(LeftBehind, match=r"droplet 104: .*cost money.*lab down v1-36-5"), borrowed(provider) as node:
+    with pytest.raises(CleanupError, match=r"droplet 104: .*cost money.*lab down v1-36-5"), borrowed(provider) as node:
         pass
     assert all(cloud.things.values()), "the droplet keeps its firewall"
     assert [(record.id, record.is_left_over) for record in provider.list_nodes()] == [(node.id, True)]
@@ -197,7 +197,7 @@ def test_no_droplet_is_made_with_a_token_that_could_not_remove_it(tmp_path, clou
 
 def test_what_a_token_may_not_remove_is_named_after_what_went_wrong_first(tmp_path, cloud):
     cloud.lacking = {"droplet:create", "firewall:delete", "tag:delete"}
-    with pytest.raises(LeftBehind) as caught, borrowed(make(tmp_path)):
+    with pytest.raises(CleanupError) as caught, borrowed(make(tmp_path)):
         pytest.fail("there is no node")
     first, then = str(caught.value).splitlines()
     assert "POST droplets" in first

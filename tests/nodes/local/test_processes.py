@@ -32,8 +32,8 @@ def is_running(process):
 def test_what_a_dead_lab_started_ends_with_the_node_and_nothing_else(tmp_path):
     ours, neighbour = start_elsewhere(tmp_path / "node"), start_elsewhere(tmp_path / "node-2")
     assert is_running(ours)
-    processes.end(tmp_path / "node")
+    processes.kill_all(tmp_path / "node")
     assert not is_running(ours)
     assert is_running(neighbour)
-    processes.end(tmp_path / "node-2")
+    processes.kill_all(tmp_path / "node-2")
     assert not is_running(neighbour)

@@ -12,7 +12,7 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.nodes.contract import NodeOptions
-from lab.nodes.host import Command, Deadline, free_ports
+from lab.nodes.host import Command, Deadline, find_free_ports
 from lab.nodes.local import image, processes
 from lab.nodes.local import provider as local
 from lab.nodes.ssh import KeyPair, SshHost, known_address
@@ -43,7 +43,7 @@ def left_over(provider) -> list[str]:
 
 
 def processes_of(cache: Path, node_id: str) -> list[int]:
-    return processes._marked(cache / "nodes" / node_id)
+    return processes._find_pids(cache / "nodes" / node_id)
 
 
 def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
@@ -100,7 +100,7 @@ def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
     """Under emulation, since not every machine that runs tests has KVM: one CPU, about a minute."""
     host_key, login = KeyPair.make(), KeyPair.make()
     local.write_seed(tmp_path, host_key, login, {})
-    (port,) = free_ports(1)
+    (port,) = find_free_ports(1)
     host = SshHost(known_address(tmp_path, "127.0.0.1", port, login, host_key), "emulated")
     child = local.start_qemu(tmp_path, image.ensure(cache, print), port, NodeOptions(vcpus=1, memory_mib=1024), "tcg")
     try:
@@ -109,7 +109,7 @@ def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
         assert host.run(Command(argv=("systemd-detect-virt",), check=False, timeout_s=60)).stdout == "qemu\n"
     finally:
         host.close()
-        processes.end(tmp_path)
+        processes.kill_all(tmp_path)
         child.wait()
 
 

@@ -228,7 +228,7 @@ def test_negative_cores_do_not_count(name):
         ({-1: {"ok": False, "reason": "the target or the neighbour has no cgroup"}}, "has no cgroup"),
         ({0: {"version": 1}}, "format version 1, this lab reads 2"),
         ({0: {"program": "hog"}}, "not the output of cpu-window"),
-        ({-1: {"kind": "sample"}}, "the output is cut"),
+        ({-1: {"kind": "sample"}}, "truncated output"),
         ({1: {"kind": "other"}}, "IndexError"),
         ({-2: {"kind": "other"}}, "IndexError"),
         ({6: {"mono": 7.0}, 3: {"mono": 7.0}, 4: {"mono": 7.0}, 5: {"mono": 7.0}}, "ZeroDivisionError"),

@@ -49,7 +49,7 @@ def test_the_experiment_of_this_repository_can_tell_the_rules_apart():
 @pytest.mark.parametrize(
     ("cases", "asked", "node_mib", "why"),
     [
-        (PODS, "'kubelet_source' in models", 4096, "cannot tell the models kubelet_source and usage_only apart"),
+        (PODS, "'kubelet_source' in models", 4096, "cannot distinguish the models kubelet_source and usage_only"),
         (PODS, "orders[0][0] == 'web-asks'", 4096, "`orders` calls that pod 'asks'"),
         (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
         (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot allocate"),

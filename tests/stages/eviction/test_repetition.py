@@ -139,7 +139,7 @@ def test_a_whole_repetition():
         first_ranking=("a", "b"),
         # Each rule but one says the same of two such pods.
         models=None,
-        undecided="these pods cannot tell the models class_tiers and kubelet_source apart: "
+        undecided="these pods cannot distinguish the models class_tiers and kubelet_source: "
         "some order agrees with both, so change the allocations or requests",
         oom_kills=0,
         held=True,

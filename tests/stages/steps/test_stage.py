@@ -42,7 +42,7 @@ def test_a_step_that_cannot_be_executed(step, expected):
 def test_an_upgrade_names_the_pods_that_it_makes_anew():
     folder = ROOT / "experiments" / "upgrade"
     attempt = Store(folder / "results").attempts(stage="steps")[-1]
-    table = upgrade.upgrade_table(steps.parse(attempt.raw()), {})
+    table = upgrade.format_upgrade_table(steps.parse(attempt.raw()), {})
 
     assert "Restarted or recreated: static-empty-block-node after kubelet v1.37.1, kubelet v1.36.5" in table
     assert "no-block after" not in table
@@ -165,7 +165,7 @@ def test_the_table_names_the_component_that_was_upgraded():
     raw = Store(folder / "results").attempts(stage="steps")[-1].raw()
     raw["plan.json"] = raw["plan.json"].replace('"old"', '"start"')
 
-    assert "| API server v1.37.1 |" in upgrade.upgrade_table(steps.parse(raw), {})
+    assert "| API server v1.37.1 |" in upgrade.format_upgrade_table(steps.parse(raw), {})
 
 
 # --- waiting ----------------------------------------------------------------------------------------------------------
