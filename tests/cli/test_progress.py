@@ -24,7 +24,7 @@ with display.live():
     process = multiprocessing.get_context("fork").Process(target=cell)
     process.start()
     process.join()
-console.complain("left behind")
+console.print_error("left behind")
 sys.exit(6 + process.exitcode)
 """
 

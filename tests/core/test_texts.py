@@ -52,7 +52,12 @@ def archive() -> bytes:
 
 @pytest.mark.parametrize(
     ("data", "cause"),
-    [(gzip.compress(b"a: 1\n"), "gzip"), (archive(), "zip"), (b"a: 1\nb: \0\n", "line 2"), (b"\x7fELF\0\0\0\0", "NUL")],
+    [
+        (gzip.compress(b"a: 1\n", mtime=0), "gzip"),
+        (archive(), "zip"),
+        (b"a: 1\nb: \0\n", "line 2"),
+        (b"\x7fELF\0\0\0\0", "NUL"),
+    ],
 )
 def test_what_is_no_text_is_refused_with_its_cause(data, cause):
     with pytest.raises(UsageError, match=rf"^web\.yaml: .*{cause}"):
