@@ -15,6 +15,7 @@ from lab.core.model import GATED_COMPONENTS, Cell, UsageError
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.liveness import KubeletWatch
 from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import Product
@@ -109,6 +110,7 @@ class K3s(Distro):
             environment=replace(environment, shown={**environment.shown, "k3s": version}),
             texts=raw_output,
             swap=_reject_swap,
+            check_kubelet=KubeletWatch(host, UNIT).check,
         )
 
 

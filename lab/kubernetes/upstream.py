@@ -20,6 +20,7 @@ from lab.core.model import GATED_COMPONENTS, Cell, NodeError
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.liveness import KubeletWatch
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
@@ -157,7 +158,7 @@ class Installation:
             f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
             f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
-            "--anonymous-auth=false", "--authorization-mode=AlwaysAllow", "--profiling=false",
+            "--allow-privileged", "--anonymous-auth=false", "--authorization-mode=AlwaysAllow", "--profiling=false",
             *format_gate_flags(self.cells["apiserver"], "apiserver"),
         )  # fmt: skip
 
@@ -264,6 +265,7 @@ class Installation:
             plane_cpu_s=self.cpu_s,
             restart_kubelet=lambda flags: self.restart_kubelet(kubectl, flags),
             restore_kubelet=lambda: self.restart_kubelet(kubectl, ()) if self._kubelet_flags else None,
+            check_kubelet=KubeletWatch(self.node.host, KUBELET_UNIT).check,
         )
 
     def check_alive(self) -> None:
