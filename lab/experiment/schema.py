@@ -139,6 +139,8 @@ class NodeSettings(Table, frozen=True):
     cpus: Positive = 2
     memory_mib: Positive = 4096
     swap_mib: Count = 0
+    hugepages: dict[str, Positive] = field(default_factory=dict)
+    """The number of huge pages to reserve, by page size."""
     program: str | None = None
 
 
