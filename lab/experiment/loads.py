@@ -5,8 +5,10 @@ from __future__ import annotations
 from lab.experiment.schema import Load
 
 FOREVER_S = 100000000
+ENTER_CGROUP = "cd /sys/fs/cgroup\n"
+ENTER_CGROUP_PRIVILEGED = 'read -r own </proc/self/cgroup\ncd "/sys/fs/cgroup${own#0::}"\n'
+"""A privileged container has no cgroup namespace, so it sees the root of the node's hierarchy."""
 REPORT_CGROUP = """\
-cd /sys/fs/cgroup
 for file in cpu.weight cpu.max memory.max memory.min memory.low memory.high memory.swap.max /proc/self/oom_score_adj; do
     read -r value <$file
     echo "${file##*/} $value"
@@ -37,7 +39,7 @@ def build_command(load: Load) -> list[str]:
     return last.split()
 
 
-def build_init_command(load: Load) -> list[str]:
+def build_init_command(load: Load, privileged: bool = False) -> list[str]:
     """Return the command of an init container, which first reports its cgroup settings."""
     script = "" if load == Load() else " ".join(build_command(load)).removeprefix("sh -c ")
-    return ["sh", "-c", REPORT_CGROUP + script]
+    return ["sh", "-c", (ENTER_CGROUP_PRIVILEGED if privileged else ENTER_CGROUP) + REPORT_CGROUP + script]
