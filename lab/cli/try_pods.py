@@ -18,7 +18,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError, UsageErr
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import printable
 from lab.manifest.load import load_workloads
-from lab.manifest.pods import build_node_pod, build_pod, list_omitted, make_pod_name
+from lab.manifest.pods import build_pod, make_pod_name
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 
@@ -49,8 +49,8 @@ def try_pod(
 ) -> int:
     """Run your pods on real nodes of several versions and compare their cgroups.
 
-    LimitRanges and ResourceQuotas in the input are applied. Values that differ from `lab why` are marked. Exit code: 0
-    measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node failed.
+    LimitRanges, ResourceQuotas, RuntimeClasses and PriorityClasses in the input are applied. Values that differ from
+    `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node failed.
     """
     cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
     node_flags = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
@@ -76,8 +76,9 @@ def try_pod(
         if gate:
             console.show(f"With {', '.join(gate)}:")
         codes = [code, *(_show(workload, readings["kernel"]) for workload in workloads)]
+        _show_substitutions(workloads, readings["kernel"])
         memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) / 1024
-        console.show(f"\noom_score_adj is for a node with {memory:.1f} GiB; see `lab why --node-memory`.", "dim")
+        console.show(f"oom_score_adj is for a node with {memory:.1f} GiB; see `lab why --node-memory`.", "dim")
         if cpu:
             codes.append(_show_cpu(workloads, readings["cpu"]))
     return combine_exit_codes(codes)
@@ -93,33 +94,32 @@ def _measure(
     artifacts: Path | None,
 ) -> tuple[dict[str, list[Reading]], int]:
     """Run the pods on each version, even if a node fails. Return the readings by stage, and an exit code."""
-    import yaml
-
-    from lab.experiment import Experiment
     from lab.kubernetes import releases
     from lab.nodes.contract import NodeOptions
     from lab.nodes.local import kernel
     from lab.nodes.local.provider import USER_MODE, choose_engine
     from lab.results.reading import read_all
+    from lab.rules.quantities import parse_memory_bytes
     from lab.runner import run as lifecycle
-    from lab.stages import by_name
-    from lab.stages.adhoc import make_stage, size_node
+    from lab.stages import adhoc, by_name
     from lab.stages.contract import Options
     from lab.stages.cpu.check import compute_required_cpus
 
-    (folder / "manifests").mkdir()
-    (folder / "manifests" / "pods.yaml").write_text(yaml.safe_dump_all(map(build_node_pod, workloads)))
-    experiment = Experiment.load(folder)
     cells = make_cells("upstream", versions or ",".join(releases.KNOWN["upstream"][-2:]), gates, ())
     is_user_mode = choose_engine(get_cache_folder()) == USER_MODE
+    huge_pages = {} if is_user_mode else adhoc.count_huge_pages(workloads)
+    experiment = adhoc.build_experiment(workloads, folder, {"hugepages": huge_pages})
+    if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
+        raise UsageError("--cpu needs pods with the same LimitRanges and ResourceQuotas: try one namespace at a time")
     min_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
-    cpus, memory_mib = size_node(workloads, kernel.read_max_cpus() if is_user_mode else None, min_cpus)
+    cpus, memory_mib = adhoc.size_node(workloads, kernel.read_max_cpus() if is_user_mode else None, min_cpus)
+    memory_mib += sum(count * parse_memory_bytes(size) for size, count in huge_pages.items()) >> 20
     lab = make_lab(experiment, "local", NodeOptions(vcpus=cpus, memory_mib=memory_mib), results or folder, artifacts)
     lab.provider.check()
     plan = lifecycle.Plan(
         run_id=lifecycle.new_run_id(),
         cells=cells,
-        stages=(make_stage(workloads), *([by_name["cpu"]] if cpu else [])),
+        stages=(adhoc.STAGE, *([by_name["cpu"]] if cpu else [])),
         options=Options(quick=True, reps=1),
         seed=0,
         parallel=count_parallel_nodes(USED_MIB),
@@ -144,14 +144,23 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
     """Print a pod's cgroups on each version, or why it did not run. Return an exit code."""
     from lab.explain import tree
     from lab.observe.node import NodeSnapshot
-    from lab.stages.adhoc import REJECTED, read_failures
+    from lab.stages.adhoc import read_failures
+    from lab.stages.admission import read_admissions
+    from lab.stages.context import REJECTED
 
     console.show(f"\n{printable(workload.title)}", "bold")
     pod_name = make_pod_name(workload)
     errors = [read_failures(run.raw()).get(pod_name, "") for run in readings]
-    for text in dict.fromkeys(filter(None, errors)):
-        versions = " and ".join(run.cell.version for run, error in zip(readings, errors, strict=True) if error == text)
-        console.show(f"{versions}: {printable(text)}", "red")
+    messages: dict[tuple[str, str], list[str]] = {}
+    for run, error in zip(readings, errors, strict=True):
+        admission = read_admissions(run.raw()).get(pod_name)
+        lines = [(f"API server warning: {text}", "yellow") for text in (admission.warnings if admission else ())]
+        if error and admission and admission.qos:
+            lines.append((f"admitted as {admission.qos}", "bold"))
+        for line in [*lines, (error, "red")] if error else lines:
+            messages.setdefault(line, []).append(run.cell.version)
+    for (text, style), versions in messages.items():
+        console.show(f"{' and '.join(versions)}: {printable(text)}", style)
     running = [run for run, error in zip(readings, errors, strict=True) if not error]
     if running:
         names = [run.cell.version for run in running]
@@ -165,9 +174,19 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
             console.show(
                 "`lab why` computes the marked values incorrectly: please report this with your manifest.", "red"
             )
-    if omitted := list_omitted(workload):
-        console.show(f"Omitted from the pod: {printable(', '.join(omitted))}.", "dim")
     return EXIT_UNKNOWN if any(error and not error.startswith(REJECTED) for error in errors) else EXIT_OK
+
+
+def _show_substitutions(workloads: Sequence[Workload], readings: Sequence[Reading]) -> None:
+    from lab.stages.admission import group_substitutions, read_admissions
+
+    titles = {make_pod_name(workload): workload.title for workload in workloads}
+    if len(set(titles.values())) < len(titles):
+        titles = {name: name for name in titles}
+    admissions = [entry for run in readings for entry in read_admissions(run.raw()).items()]
+    console.show("")
+    for line in group_substitutions({titles[name]: pod.substitutions for name, pod in admissions if pod.qos}):
+        console.show(f"{printable(line)}.", "dim")
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:
@@ -197,8 +216,9 @@ def _show_cpu(workloads: Sequence[Workload], attempts: Sequence[Reading]) -> int
 def _dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
     from lab.explain.why import explain_stored
+    from lab.kubernetes.kubectl import REJECTION
     from lab.nodes.host import NOT_FOUND, Command, LocalHost
-    from lab.stages.adhoc import format_rejection
+    from lab.stages.admission import format_rejection, list_warnings
 
     rows = []
     for workload in workloads:
@@ -210,11 +230,13 @@ def _dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
         result = LocalHost().run(Command(argv=argv, stdin=json.dumps(manifest), timeout_s=60, check=False))
         if result.exit_status == NOT_FOUND:
             raise UsageError("--live requires kubectl, which is not on PATH")
+        for warning in list_warnings(result.stderr):
+            console.show(printable(f"{workload.title}: API server warning: {warning}"), "yellow")
         if result.exit_status == 0:
             pod = json.loads(result.stdout)
             qos = str(pod["status"]["qosClass"])
             rows.append([printable(workload.title), qos, printable(explain_stored(pod["spec"], qos))])
-        elif result.stderr.startswith(("Error from server", "The Pod")):
+        elif REJECTION.search(result.stderr) or "Error from server" in result.stderr:
             rows.append([printable(workload.title), "rejected", printable(format_rejection(result.stderr))])
         else:
             detail = result.stderr.strip().rpartition("\n")[2].partition("; if you choose")[0]

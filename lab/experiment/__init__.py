@@ -21,9 +21,11 @@ from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
 from lab.experiment.files import read_folder
 from lab.experiment.loads import build_command
-from lab.experiment.plain import NODE, render_objects, render_pod
+from lab.experiment.plain import render_objects, render_pod
 from lab.experiment.program import Program
 from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
+from lab.experiment.substitution import NODE, Substituted, substitute
+from lab.manifest.workloads import get_mapping
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]
 
@@ -54,23 +56,26 @@ class Experiment:
         manifests = read_folder(path.parent)
         if not manifests.pods and not path.exists():
             raise UsageError(f"{path.parent} has no pods: add a manifest such as web.yaml")
-        cases = {name: Case(name=name, spec=spec) for name, spec in manifests.pods.items()}
+        cases = {
+            name: Case(name=name, spec=spec, metadata=manifests.metadata[name]) for name, spec in manifests.pods.items()
+        }
         cases |= {name: Case(template="", objects=tuple(objects)) for name, objects in manifests.objects.items()}
         text = read_text(path) if path.exists() else ""
         try:
-            return cls._decode(folder, tomllib.loads(text), cases)
+            return cls.from_cases(folder, tomllib.loads(text), cases)
         except (UsageError, tomllib.TOMLDecodeError) as error:
             raise UsageError(f"{path if text else path.parent}: {error}") from error
 
     @classmethod
-    def _decode(cls, folder: Path, data: JSON, cases: dict[str, Case]) -> Experiment:
+    def from_cases(cls, folder: Path, data: JSON, cases: dict[str, Case]) -> Experiment:
+        """Combine the cases from manifests with the content of ``cases.toml``."""
         converted, helpers = legacy.convert(data)
         file = decode(converted, CasesFile)
         for name, table in file.cases.items():
             manifest = cases.get(name, Case())
             if manifest.objects:
                 raise UsageError(f"cases.{name}: the manifest with this name is not a pod; choose another name")
-            cases[name] = decode_case(name, table, manifest.spec)
+            cases[name] = decode_case(name, table, manifest)
         if reserved := cases.keys() & HELPERS:
             raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
         for stage, settings in file.stages.items():
@@ -141,26 +146,43 @@ class Experiment:
         """Return the YAML of a case, with some of its fields overridden."""
         case = structs.replace(self.cases[name], **changes)
         if case.objects:
-            return render_objects(case.objects)
-        # A load set by a stage replaces the whole load of the first container.
-        load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
-        command = build_command(Load(**load) if load else case)
-        if case.spec:
-            return render_pod(case, case.spec, command, self.cases)
+            return render_objects(case.objects, case.namespace)
+        if substituted := self.substitute(name, **changes):
+            return render_pod(substituted)
         undefined = [key for key in ("label", "load", "value") if getattr(case, key) is None]
         variables = {key: value for key, value in structs.asdict(case).items() if key not in undefined}
         try:
-            text = self.templates.get_template(case.template).render(variables, command=command)
+            text = self.templates.get_template(case.template).render(variables, command=_choose_command(case, changes))
             yaml.safe_load(text)
         except (jinja2.TemplateError, yaml.YAMLError) as error:
             raise UsageError(f"cases.{name}: cannot render template {case.template!r}: {error}") from error
         return text
 
+    def substitute(self, name: str, **changes: Any) -> Substituted | None:
+        """Return a pod before and after the lab's substitutions, or None if it does not come from a manifest."""
+        case = structs.replace(self.cases[name], **changes)
+        if not case.spec:
+            return None
+        return substitute(case, _choose_command(case, changes), self.index_objects(), self.program is not None)
+
+    def index_objects(self) -> dict[tuple[str, str], JSON]:
+        """Return the experiment's objects other than pods, by kind and name."""
+        return {
+            (str(obj.get("kind")), obj.get("metadata", {}).get("name")): obj
+            for name, case in self.cases.items()
+            if case.template != POD and name not in HELPERS
+            for obj in case.objects or [yaml.safe_load(self.render(name))]
+            if isinstance(obj, dict)
+        }
+
     def render_spec(self, name: str) -> JSON:
-        """Return the spec of a pod as it is applied."""
+        """Return the spec of a pod as it is applied, with the overhead of its RuntimeClass."""
         for document in yaml.safe_load_all(self.render(name)):
             if document["kind"] == "Pod":
-                return dict(document["spec"])
+                spec = dict(document["spec"])
+                runtime = self.index_objects().get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
+                overhead = get_mapping(runtime, "overhead").get("podFixed")
+                return spec | {"overhead": overhead} if overhead else spec
         raise UsageError(f"case {name} is not a pod; correct [stages] in cases.toml")
 
     def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
@@ -176,6 +198,12 @@ class Experiment:
         in_steps = [name for step in self.steps for name in to_tuple(step.apply)]
         default = tuple(name for name, case in self.cases.items() if case.objects and name not in in_steps)
         return to_tuple(self.get_settings(stage).objects, default)
+
+
+def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:
+    """A load set by a stage replaces the whole load of the first container."""
+    load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
+    return build_command(Load(**load) if load else case)
 
 
 def _format_flow(value: Any) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from msgspec import field
 from msgspec.structs import asdict, replace
 
 from lab.core.model import JSON, UsageError
@@ -29,6 +30,7 @@ class Case(TemplateCase, frozen=True):
     """A pod manifest (``spec``), other manifests that share a name (``objects``), or else a template."""
 
     spec: JSON | None = None
+    metadata: JSON = field(default_factory=dict)
     objects: tuple[JSON, ...] = ()
 
     @property
@@ -49,13 +51,14 @@ class Case(TemplateCase, frozen=True):
         return self if container == self.containers[0] else (self.load or {}).get(container, Load())
 
 
-def decode_case(name: str, table: JSON, spec: JSON | None = None) -> Case:
-    """Combine ``[cases.NAME]`` with the spec from the pod's manifest, if it has one."""
+def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
+    """Combine ``[cases.NAME]`` with the pod's manifest, if it has one."""
+    spec, metadata = (manifest.spec, manifest.metadata) if manifest else (None, {})
     key = f"cases.{name}"
     if spec and (misplaced := table.keys() & {*TemplateCase.__struct_fields__} - {*ManifestCase.__struct_fields__}):
         raise UsageError(f"{key}.{min(misplaced)}: this pod has a manifest; set the value there")
     fields = asdict(decode(table, ManifestCase if spec else TemplateCase, key))
-    case = replace(Case(**fields), name=table.get("name", name), spec=spec)
+    case = replace(Case(**fields), name=table.get("name", name), spec=spec, metadata=metadata)
     loads, first = case.load or {}, case.containers[0]
     if unknown := loads.keys() - case.containers:
         raise UsageError(f"{key}.load.{min(unknown)}: unknown container; allowed keys: {', '.join(case.containers)}")

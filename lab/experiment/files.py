@@ -10,8 +10,9 @@ from typing import Any
 from lab.core.model import JSON, UsageError
 from lab.core.texts import read_text
 from lab.manifest.load import collect_workloads
+from lab.manifest.pods import select_metadata
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, find_files, read
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import drop_nulls, get_mapping
 from lab.rules.validation import find_validation_errors, is_resource_name
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
@@ -22,9 +23,10 @@ _SERVER_METADATA = (
 
 @dataclass(kw_only=True)
 class Manifests:
-    """The pod specs and the other objects of a directory, by name."""
+    """The pod specs, their labels and annotations, and the other objects of a directory, by name."""
 
     pods: dict[str, JSON] = field(default_factory=dict)
+    metadata: dict[str, JSON] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
 
 
@@ -38,6 +40,7 @@ def read_folder(folder: Path) -> Manifests:
         files[kind, name] = item.file
         if kind == "Pod":
             manifests.pods[name] = _read_pod_spec(item, name)
+            manifests.metadata[name] = select_metadata(item.value)
         else:
             manifests.objects.setdefault(name, []).append(_prepare_object(item.file, kind, name, item.value))
         if name in manifests.pods and name in manifests.objects:
@@ -87,7 +90,7 @@ def _prepare_object(file: str, kind: str, name: str, obj: JSON) -> JSON:
 def _read_pod_spec(item: Item, name: str) -> JSON:
     if not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
-    spec = collect_workloads([replace(item, kind="Pod")], item.file)[0].spec
+    spec = drop_nulls(collect_workloads([replace(item, kind="Pod")], item.file)[0].spec)
     errors = list(find_validation_errors(spec))
     for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
         resources = owner.get("resources")
@@ -97,6 +100,9 @@ def _read_pod_spec(item: Item, name: str) -> JSON:
             errors.append(f"resources must be a mapping, not {resources!r}")
     if errors:
         raise UsageError(f"{item.file}: pod {name}: {errors[0]}")
+    if spec.get("overhead"):
+        # Experiments may state an overhead alone, but the API server accepts one only with a RuntimeClass.
+        spec.setdefault("runtimeClassName", f"lab-{name}")
     return dict(spec)
 
 

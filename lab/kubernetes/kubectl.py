@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import NodeError, ParseError
+from lab.core.model import CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
     from lab.kubernetes.api import Api
+
+REJECTION = re.compile(
+    r"^(Error from server \((AlreadyExists|BadRequest|Forbidden|Invalid)\)|The .* is invalid)", re.MULTILINE
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -99,22 +104,12 @@ class Kubectl:
 
         wait_until(f"pods to be deleted: {', '.join(names)}", probe, deadline, interval_s=0.2)
 
-    def wait_running(self, namespace: str, names: Sequence[str], deadline: Deadline) -> dict[str, Any]:
-        """Wait until the pods are running with all containers ready, and return the pod list."""
 
-        def probe() -> tuple[dict[str, Any] | None, str]:
-            listing = self.get("pods", "-n", namespace)
-            pods = {item["metadata"]["name"]: item for item in listing["items"]}
-            states = {name: summarize_pod(pods.get(name)) for name in names}
-            terminated = {name: state for name, state in states.items() if state.startswith(("Failed", "Succeeded"))}
-            if terminated:
-                raise NodeError(f"pods terminated unexpectedly: {terminated}")
-            if all(state == "Running" for state in states.values()):
-                return listing, ""
-            pending = [name for name, state in states.items() if state != "Running"]
-            return None, ", ".join(f"{name} {states[name]}{_explain_unschedulable(pods.get(name))}" for name in pending)
-
-        return wait_until(f"pods to run: {', '.join(names)}", probe, deadline, interval_s=0.2)
+def require_response(result: Completed) -> Completed:
+    """Raise CommandError unless kubectl succeeded or the API server rejected the request."""
+    if result.exit_status != 0 and not REJECTION.search(result.stderr):
+        raise CommandError(f"kubectl exited with status {result.exit_status}: {result.stderr.strip()[-400:]}")
+    return result
 
 
 def parse_object(text: str) -> dict[str, Any]:
@@ -126,11 +121,6 @@ def parse_object(text: str) -> dict[str, Any]:
     if not isinstance(value, dict):
         raise ParseError("not a JSON object", text)
     return value
-
-
-def _explain_unschedulable(pod: dict[str, Any] | None) -> str:
-    conditions = (pod or {}).get("status", {}).get("conditions", [])
-    return "".join(f" ({entry['message']})" for entry in conditions if entry.get("reason") == "Unschedulable")
 
 
 def summarize_pod(pod: dict[str, Any] | None) -> str:

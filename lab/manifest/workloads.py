@@ -73,6 +73,13 @@ def get_mapping(value: Object, key: str) -> Object:
     return child if isinstance(child, dict) else {}
 
 
+def drop_nulls(value: Any) -> Any:
+    """Return a copy without the keys whose value is null, as ``kubectl apply`` sends it."""
+    if isinstance(value, dict):
+        return {key: drop_nulls(child) for key, child in value.items() if child is not None}
+    return [drop_nulls(child) for child in value] if isinstance(value, list) else value
+
+
 def get_namespace(obj: Object) -> str | None:
     """Return an object's namespace, if it is set."""
     namespace = get_mapping(obj, "metadata").get("namespace")

@@ -11,6 +11,7 @@ from lab.report import notes as notes_md
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.frames import summarize_stage, to_table
 from lab.report.selection import Comparison, Selection, format_attempt, get_facts
+from lab.stages import admission
 
 OUTCOME_LABELS = {
     Outcome.HELD: "✅ held",
@@ -140,6 +141,7 @@ def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
     by_note: dict[str, list[str]] = {}
     for attempt in comparison.attempts:
         notes = [] if attempt.observation is None else stage.notes(attempt.observation)
+        notes = [*notes, *admission.list_notes(attempt.raw())]
         if attempt.problem and attempt.observation is not None:
             notes = [*notes, f"problem: {attempt.problem}"]
         for note in dict.fromkeys(map(_join_lines, notes)):

@@ -2,18 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+import itertools
+import time
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
-from lab.core.model import JSON, NodeError
+from lab.core.model import JSON, CommandError, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.kubernetes.kubectl import Kubectl, summarize_pod
+from lab.kubernetes.kubectl import Kubectl, require_response, summarize_pod
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
+from lab.stages import admission
+from lab.stages.startup import StartWatch
 
 POD_START_S = 400.0
 POD_STOP_S = 240.0
+POLICY_S = 3.0
+"""``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
+REJECTED = "rejected: "
 
 MEASURE = """\
 out=$1 limit=$2
@@ -64,6 +71,9 @@ class StageContext:
     seed: int
     progress: Callable[[str], None]
     status: Callable[[str, float], None] = lambda text, done: None
+    problems: list[str] = field(default_factory=list)
+    """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
+    dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
 
     @property
     def host(self) -> Host:
@@ -95,35 +105,100 @@ class StageContext:
         return {pod["metadata"]["name"]: pod for pod in self.kubectl.get("pods", "-n", namespace)["items"]}
 
     def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
-        """Create and delete pods until exactly these are running in the lab's namespace."""
-        present = self.list_pods()
-        unusable = [name for name, pod in present.items() if name not in cases or summarize_pod(pod) != "Running"]
-        self.delete_pods(unusable)
-        missing = [case for case in cases if case not in present or case in unusable]
-        return self._start(cases, missing, changes)
+        """Create and delete pods until exactly these are running in the lab's namespace, or raise NodeError."""
+        self.delete_other_pods(cases)
+        running, failures = self.start_pods(cases, **changes)
+        if failures:
+            raise NodeError(describe_failures(failures))
+        return running
 
     def add_pod(self, case: str, **changes: Any) -> RunningPod:
-        """Start an additional pod."""
-        return self._start([case], [case], changes)[case]
+        """Start an additional pod, or raise NodeError."""
+        running, failures = self.start_pods([case], **changes)
+        if failures:
+            raise NodeError(describe_failures(failures))
+        return running[case]
 
-    def _start(self, cases: Sequence[str], missing: Sequence[str], changes: Mapping[str, Any]) -> dict[str, RunningPod]:
-        if missing:
-            self.kubectl.apply("---\n".join(self.experiment.render(case, **changes) for case in missing))
-        pod_list = self.kubectl.wait_running(NAMESPACE, cases, Deadline.after(POD_START_S))
-        pods = {item["metadata"]["name"]: item for item in pod_list["items"]}
-        return {
+    def delete_other_pods(self, cases: Sequence[str]) -> None:
+        """Delete the pods of the lab's namespace, except those of these cases that are running."""
+        pods = self.list_pods()
+        self.delete_pods([name for name in pods if name not in cases or summarize_pod(pods[name]) != "Running"])
+
+    def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
+        """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
+        failures, existing = {}, self._find_pods(cases)
+        for name in (name for name in cases if name not in existing):
+            try:
+                if rejection := self._admit(name, changes):
+                    failures[name] = REJECTED + admission.format_rejection(rejection.stderr)
+                else:
+                    self.kubectl.apply(self.experiment.render(name, **changes))
+            except (admission.SubstitutionError, CommandError) as error:
+                failures[name] = str(error)
+        pods, stuck = self._wait_started([name for name in cases if name not in failures])
+        running = {
             name: RunningPod(
                 name=name,
-                uid=pods[name]["metadata"]["uid"],
-                container_id=pods[name]["status"]["containerStatuses"][0]["containerID"].rpartition("//")[2],
+                uid=pod["metadata"]["uid"],
+                container_id=_get_first_status(pod)["containerID"].rpartition("//")[2],
             )
-            for name in cases
+            for name, pod in pods.items()
+            if name not in stuck
         }
+        return running, failures | stuck
 
-    def apply_objects(self, stage: str) -> None:
+    def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
+        """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
+        if rejection := self._admit(name, changes):
+            return rejection
+        # The admission check has applied the objects that precede the pod.
+        manifest = self.experiment.render(name, **changes).rpartition("\n---\n")[2]
+        return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
+
+    def _admit(self, name: str, changes: Mapping[str, Any]) -> Completed | None:
+        """Return the API server's rejection of the original pod, if any."""
+        pod = self.experiment.substitute(name, **changes)
+        if pod is None:
+            return None
+        file = f"{admission.PREFIX}{next(self.dry_runs):03}.json"
+        response = admission.check(self.kubectl, pod, lambda text: self.save(file, text))
+        for warning in admission.list_warnings(response.stderr):
+            self.progress(f"{name}: API server warning: {warning}")
+        return response if response.exit_status else None
+
+    def _find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
+        items = self.kubectl.get("pods", "-A")["items"]
+        pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
+        return {name: pods[key] for name in cases if (key := (self.experiment.cases[name].namespace, name)) in pods}
+
+    def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
+        deadline, watch, reported = Deadline.after(POD_START_S), StartWatch(self.kubectl), set[str]()
+        while True:
+            pods = self._find_pods(cases)
+            stuck = watch.find_stuck(pods) | {name: "was deleted or preempted" for name in cases if name not in pods}
+            for name in stuck.keys() - reported:
+                reported.add(name)
+                self.progress(f"{name}: {stuck[name]}")
+            states = {name: summarize_pod(pod) for name, pod in pods.items() if name not in stuck}
+            late = {name: f"{state} after {POD_START_S:g} s" for name, state in states.items() if state != "Running"}
+            if not late or not deadline.remaining_s():
+                return pods, stuck | late
+            self.cluster.check_kubelet()
+            time.sleep(0.2)
+
+    def apply_objects(self, stage: str, **changes: Any) -> None:
         """Apply the objects that the pods of a stage depend on, such as a PriorityClass."""
-        for case in self.experiment.select_objects(stage):
-            self.kubectl.apply(self.experiment.render(case))
+        names = self.experiment.select_objects(stage)
+        for name in names:
+            self.kubectl.apply(self.experiment.render(name, **changes))
+        self.wait_for_policies(names)
+
+    def wait_for_policies(self, names: Sequence[str]) -> None:
+        """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
+        if any(
+            "dmission" in str(obj.get("apiVersion")) for name in names for obj in self.experiment.cases[name].objects
+        ):
+            time.sleep(POLICY_S)
 
     def delete_pods(self, names: Sequence[str]) -> None:
         """Delete pods of the lab's namespace and wait until they are gone."""
@@ -160,8 +235,7 @@ class StageContext:
         if summarize_pod(pods.get("critical")) != "Running":
             if "critical" in pods:
                 self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
-            self.kubectl.apply(self.experiment.render("critical"))
-            self.kubectl.wait_running("kube-system", ["critical"], Deadline.after(POD_START_S))
+            self.add_pod("critical")
 
     def get_journal_cursor(self) -> str:
         """Return the cursor of the newest entry in the node's journal."""
@@ -181,3 +255,14 @@ class StageContext:
     def get_node_json(self) -> str:
         """Return the raw JSON of the Node object."""
         return self.kubectl.get_text("node", NODE)
+
+
+def describe_failures(failures: Mapping[str, str]) -> str:
+    """Join the reasons why pods are not running."""
+    return "; ".join(f"pod {name}: {reason}" for name, reason in failures.items())
+
+
+def _get_first_status(pod: JSON) -> JSON:
+    """Return the status of the first container. The kubelet sorts statuses by name."""
+    statuses: dict[str, JSON] = {status["name"]: status for status in pod["status"]["containerStatuses"]}
+    return statuses[pod["spec"]["containers"][0]["name"]]

@@ -8,7 +8,7 @@ from typing import Any
 from lab.experiment import Experiment
 from lab.observe.node import NodeSnapshot, ObservedPod, parse_snapshot
 from lab.rules import cgroups
-from lab.stages.context import StageContext
+from lab.stages.context import StageContext, describe_failures
 from lab.stages.contract import BAD, FAINT, GOOD, PLAIN, Columns, Labels, Stage, Value, draw_pods, label_pods
 
 COLOURS = {cgroups.BEST_EFFORT: BAD, cgroups.BURSTABLE: GOOD, cgroups.GUARANTEED: PLAIN}
@@ -19,11 +19,21 @@ pods = partial(Experiment.select_pods, stage="class")
 def collect(ctx: StageContext, stage: str = "class") -> None:
     """Start the pods and save their API objects and cgroups."""
     ctx.ensure_critical()
+    if failures := measure_pods(ctx, stage):
+        ctx.problems.append(describe_failures(failures))
+
+
+def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
+    """Save the API objects and cgroups of the pods that start. Return the reasons of those that do not."""
+    names = ctx.experiment.select_pods(stage)
     ctx.apply_objects(stage)
-    started = ctx.ensure_pods(ctx.experiment.select_pods(stage))
+    ctx.delete_other_pods(names)
+    running, failures = ctx.start_pods(names)
     ctx.save("pods.json", ctx.kubectl.get_text("pods", "-A"))
-    args = [f"{pod.name}={pod.uid}" for pod in started.values()]
+    # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
+    args = [f"{name}={running[name].uid if name in running else 'none'}" for name in names]
     ctx.save("cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
+    return failures
 
 
 def view(node: NodeSnapshot) -> dict[str, Any]:

@@ -18,7 +18,7 @@ from lab.stages.context import StageContext
 from lab.stages.contract import BAD, FAINT, GOOD, Columns, Labels, Stage, Value, draw_pods, label_pods
 
 NAMESPACE = "lab-quota"
-CHANGES = {"namespace": NAMESPACE, "scheduled": False}
+CHANGES: dict[str, Any] = {"namespace": NAMESPACE, "scheduled": False}
 REJECTION_PARTS = ("exceeded quota: no-besteffort, ", "requested: pods=1, ", "limited: pods=0")
 MODES = ("dry_run", "create")
 
@@ -36,12 +36,12 @@ def collect(ctx: StageContext) -> None:
     names = pods(ctx.experiment)
     kubectl.apply(ctx.experiment.render("quota-namespace"))
     kubectl.apply(ctx.experiment.render("quota"))
+    ctx.apply_objects("quota", **CHANGES)
     _wait_for_quota(ctx)
     ctx.save("quota.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", NAMESPACE))
     for name in names:
-        manifest = ctx.experiment.render(name, **CHANGES)
         for mode in MODES:
-            result = kubectl.create(manifest, dry_run=mode == "dry_run", check=False)
+            result = ctx.create_pod(name, dry_run=mode == "dry_run", **CHANGES)
             response = {"exit": result.exit_status, "stdout": result.stdout, "stderr": result.stderr}
             ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
     ctx.save("quota-after.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", NAMESPACE))

@@ -1,45 +1,28 @@
-"""Waiting for pods."""
-
-from __future__ import annotations
-
-import json
+"""Interpret kubectl's output."""
 
 import pytest
 
-from lab.core.model import NodeError, WaitTimeout
-from lab.kubernetes.kubectl import Kubectl
-from lab.nodes.host import Completed, Deadline
+from lab.core.model import CommandError
+from lab.kubernetes.kubectl import require_response, summarize_pod
+from lab.nodes.host import Completed
 
 
-class Answers:
-    """A host on which kubectl gives one list of pods after the other."""
-
-    name = "answers"
-
-    def __init__(self, *states):
-        self.left = [json.dumps({"items": [{"metadata": {"name": "web"}, "status": state}]}) for state in states]
-
-    def run(self, command):
-        text = self.left.pop(0) if len(self.left) > 1 else self.left[0]
-        return Completed(exit_status=0, stdout=text, stderr="", seconds=0)
+def failed(stderr):
+    return Completed(exit_status=1, stdout="", stderr=stderr, seconds=0)
 
 
-def wait(*states, seconds=60):
-    kubectl = Kubectl(host=Answers(*states), argv=("kubectl",), kubeconfig="config")
-    return kubectl.wait_running("lab", ["web"], Deadline.after(seconds))
+@pytest.mark.parametrize(("ready", "state"), [((True, True), "Running"), ((True, False), "not ready")])
+def test_a_pod_runs_when_all_its_containers_are_ready(ready, state):
+    statuses = [{"ready": value, "state": {"running": {}}} for value in ready]
+    assert summarize_pod({"status": {"phase": "Running", "containerStatuses": statuses}}) == state
 
 
-def running(*ready):
-    return {"phase": "Running", "containerStatuses": [{"ready": value, "state": {"running": {}}} for value in ready]}
+@pytest.mark.parametrize("text", ['Warning: x\nThe Pod "a" is invalid: y', "Error from server (Forbidden): no"])
+def test_a_rejection_is_a_response(text):
+    assert require_response(failed(text)).stderr == text
 
 
-def test_a_pod_runs_when_all_its_containers_are_ready():
-    found = wait({"phase": "Pending"}, running(True, False), running(True, True))
-    assert found["items"][0]["status"] == running(True, True)
-    with pytest.raises(WaitTimeout, match="web not ready"):
-        wait(running(True, False), seconds=0)
-
-
-def test_a_pod_that_ended_is_not_waited_for():
-    with pytest.raises(NodeError, match=r"web.*Failed \(OutOfcpu\)"):
-        wait({"phase": "Failed", "reason": "OutOfcpu"})
+@pytest.mark.parametrize("text", ["The connection to the server was refused", "Error from server (Timeout): slow"])
+def test_a_failed_request_is_not_a_rejection(text):
+    with pytest.raises(CommandError):
+        require_response(failed(text))

@@ -13,7 +13,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.explain import tree, why
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.load import load_workloads, parse_workloads
-from lab.manifest.pods import build_node_pod, build_pod, list_omitted
+from lab.manifest.pods import build_pod
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.adhoc import size_node
@@ -22,24 +22,11 @@ from tests.conftest import ROOT
 CHARTS = ROOT / "tests" / "charts.yaml"
 
 
-def test_every_pod_template_is_found_and_what_is_left_out_is_said():
+def test_every_pod_template_is_found():
     found = {each.title: each for each in parse_workloads(CHARTS.read_text(), "charts.yaml")}
 
     assert len(found) == 10
-    assert build_node_pod(found["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
-    assert list_omitted(found["Deployment llama"]) == ("nvidia.com/gpu",)
-    assert "volumes" in list_omitted(found["Deployment ingress-nginx-controller"])
-
-
-def test_only_priority_classes_that_every_cluster_has_reach_the_node():
-    text = "{{apiVersion: v1, kind: Pod, spec: {{priorityClassName: {}, containers: [{{name: a}}]}}}}"
-    (own,) = parse_workloads(text.format("gold"), "pod.yaml")
-    (system,) = parse_workloads(text.format("system-node-critical"), "pod.yaml")
-
-    assert "priorityClassName" not in build_node_pod(own)["spec"]
-    assert build_pod(own)["spec"]["priorityClassName"] == "gold"
-    assert list_omitted(own) == ("priorityClassName",)
-    assert build_node_pod(system) == build_pod(system)
+    assert build_pod(found["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
 
 
 def test_a_cluster_is_asked_with_what_its_admission_looks_at():
@@ -50,14 +37,6 @@ def test_a_cluster_is_asked_with_what_its_admission_looks_at():
     (found,) = parse_workloads(text, "web.yaml")
 
     assert build_pod(found)["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
-    assert build_node_pod(found)["metadata"] == {"name": "web-1"}
-
-
-def test_devices_that_a_node_does_not_have_are_left_out():
-    text = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {claims: [{name: gpu}]}}]}}"
-    (found,) = parse_workloads(text, "pod.yaml")
-
-    assert list_omitted(found) == ("resource claims",)
 
 
 PATCH = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {template: {spec: {priorityClassName: b}}}}"
@@ -252,7 +231,7 @@ def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    from lab.stages.adhoc import explain_stuck
+    from lab.stages.startup import explain_stuck
 
     found = explain_stuck({"status": status})
 

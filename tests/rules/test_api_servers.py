@@ -19,6 +19,9 @@ import requests
 import yaml
 
 from lab.core.model import Cell, Gate
+from lab.experiment.cases import Case
+from lab.experiment.plain import render_pod
+from lab.experiment.substitution import substitute
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.settings import resolve_gates
 from lab.kubernetes.upstream import Installation
@@ -273,3 +276,31 @@ def test_what_is_miswritten_is_judged_as_by_the_api_server(server):
         spec = with_images({"containers": [{"name": "a"}], **field})
 
         assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), field
+
+
+def test_every_field_of_the_schema_is_kept_or_reported_as_substituted(server):
+    schemas = server.session.get(f"{server.url}/openapi/v3/api/v1", timeout=PATIENCE_S).json()["components"]["schemas"]
+
+    def sample(schema):
+        if alternatives := schema.get("allOf") or schema.get("oneOf"):
+            return sample(alternatives[0])
+        if "$ref" in schema:
+            return sample(schemas[schema["$ref"].rpartition("/")[2]])
+        if "items" in schema:
+            return [sample(schema["items"])]
+        if "additionalProperties" in schema:
+            return {"key": sample(schema["additionalProperties"])}
+        if schema["type"] == "object":
+            return {name: sample(child) for name, child in schema.get("properties", {}).items()}
+        return {"string": "text", "integer": 7, "boolean": True}[schema["type"]]
+
+    spec = sample(schemas["io.k8s.api.core.v1.PodSpec"])
+    result = substitute(Case(name="web", spec=spec), ["sleep"], {}, False)
+    rendered = list(yaml.safe_load_all(render_pod(result)))[-1]["spec"]
+
+    pairs = [(spec.pop(key)[0], rendered.pop(key)[0]) for key in ("containers", "initContainers")] + [(spec, rendered)]
+    changed = {name for before, after in pairs for name in before if before[name] != after.get(name)}
+    assert min(len(before) for before, _ in pairs) > 20
+    assert not result.errors
+    assert changed == {name for fields in result.changes.values() for name in fields}
+    assert not changed & {"resizePolicy", "restartPolicy", "overhead", "tolerations", "priority"}

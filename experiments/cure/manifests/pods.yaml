@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: job-before}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: build, resources: {requests: {cpu: 500m, memory: 128Mi}, limits: {cpu: "1", memory: 256Mi}}}
@@ -13,6 +14,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: job-cured}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: build, resources: {requests: {cpu: 500m, memory: 128Mi}, limits: {cpu: "1", memory: 256Mi}}}
@@ -22,6 +24,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-before}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -30,6 +33,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-quota}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -38,6 +42,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-quota-cured}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -46,6 +51,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-cured}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -54,6 +60,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-after}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -62,6 +69,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: web-warned}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -70,6 +78,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: real-before}
 spec:
+  restartPolicy: Never
   resources: {requests: {cpu: 200m, memory: 128Mi}, limits: {cpu: 500m, memory: 256Mi}}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}
@@ -78,6 +87,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: real-cured}
 spec:
+  restartPolicy: Never
   resources: {requests: {cpu: 200m, memory: 128Mi}, limits: {cpu: 500m, memory: 256Mi}}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 500m, memory: 128Mi}}}

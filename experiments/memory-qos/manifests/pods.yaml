@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: guaranteed}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {cpu: 100m, memory: 128Mi}}}
 ---
@@ -9,6 +10,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: burstable}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 264Mi}}}
 ---
@@ -16,5 +18,6 @@ apiVersion: v1
 kind: Pod
 metadata: {name: best-effort}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app}

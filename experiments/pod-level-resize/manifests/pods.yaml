@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: budget}
 spec:
+  restartPolicy: Never
   resources:
     requests: {cpu: 200m, memory: 128Mi}
     limits: {cpu: 200m, memory: 128Mi}

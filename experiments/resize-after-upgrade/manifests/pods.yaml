@@ -2,6 +2,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: from-before}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
   - name: app
@@ -12,6 +13,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: new}
 spec:
+  restartPolicy: Never
   resources: {}
   containers:
   - name: app

@@ -3,6 +3,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: guaranteed}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 200m, memory: 64Mi}, limits: {cpu: 200m, memory: 64Mi}}}
 ---
@@ -10,6 +11,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: limits-only}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {limits: {cpu: 200m, memory: 64Mi}}}
 ---
@@ -17,6 +19,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: burstable}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 32Mi}, limits: {cpu: 200m, memory: 64Mi}}}
 ---
@@ -24,6 +27,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: requests-only}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m}}}
 ---
@@ -31,6 +35,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: memory-only}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 64Mi}}}
 ---
@@ -38,6 +43,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: one-of-two}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {cpu: 100m, memory: 64Mi}}}
     - {name: helper}
@@ -46,6 +52,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: nothing}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app}
 ---
@@ -53,6 +60,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: sidecar}
 spec:
+  restartPolicy: Never
   initContainers:
     - {name: proxy, restartPolicy: Always}
   containers:
@@ -62,6 +70,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: init}
 spec:
+  restartPolicy: Never
   initContainers:
     - {name: migrate}
   containers:
@@ -71,6 +80,7 @@ apiVersion: v1
 kind: Pod
 metadata: {name: empty-requests}
 spec:
+  restartPolicy: Never
   resources: {requests: {}}
   containers:
     - {name: app, resources: {requests: {cpu: 100m, memory: 32Mi}, limits: {cpu: 200m, memory: 64Mi}}}
@@ -79,5 +89,6 @@ apiVersion: v1
 kind: Pod
 metadata: {name: zeros}
 spec:
+  restartPolicy: Never
   containers:
     - {name: app, resources: {requests: {cpu: "0", memory: "0"}}}

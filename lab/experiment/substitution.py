@@ -1,0 +1,413 @@
+"""The table of everything that the lab changes in a pod. A field that it does not list reaches the API server as is."""
+
+from __future__ import annotations
+
+import json
+import posixpath
+from collections.abc import Callable, Container, Iterator
+from copy import deepcopy
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.core.model import JSON, UsageError
+from lab.experiment.cases import Case
+from lab.experiment.loads import build_command, build_init_command
+from lab.experiment.schema import Load
+from lab.manifest.workloads import drop_nulls
+
+NODE = "node"
+IMAGE = "lab.local/busybox:1"
+BUILT_IN = (
+    ("ServiceAccount", "default"),
+    ("ConfigMap", "kube-root-ca.crt"),
+    ("PriorityClass", "system-cluster-critical"),
+    ("PriorityClass", "system-node-critical"),
+)
+DEFAULTS = {"automountServiceAccountToken": False, "enableServiceLinks": False, "terminationGracePeriodSeconds": 0}
+_REFERENCES = {
+    **dict.fromkeys(("configMap", "configMapRef", "configMapKeyRef"), "ConfigMap"),
+    **dict.fromkeys(("secret", "secretRef", "secretKeyRef"), "Secret"),
+}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Draft:
+    """A pod that is being edited. ``objects`` holds the kind and name of all other objects of the input."""
+
+    case: Case
+    command: list[str]
+    """The command of the first container."""
+    objects: Container[tuple[str, str]]
+    has_driver: bool
+    metadata: JSON
+    spec: JSON
+    required: list[JSON] = field(default_factory=list)
+    errors: list[str] = field(default_factory=list)
+
+    @property
+    def containers(self) -> list[JSON]:
+        """The containers and init containers."""
+        return [*self.spec["containers"], *self.spec.get("initContainers", ())]
+
+    def exists(self, kind: str, name: str) -> bool:
+        """Return whether the cluster will have this object."""
+        return (kind, name) in BUILT_IN or (kind, name) in self.objects
+
+    def resolves(self, source: JSON) -> bool:
+        """Return whether the ConfigMaps and Secrets of a variable or volume exist or are optional."""
+        return all(
+            reference.get("optional") or self.exists(kind, reference.get("name", reference.get("secretName")))
+            for key, kind in _REFERENCES.items()
+            if (reference := source.get(key))
+        )
+
+    def find_owners(self, path: str) -> list[JSON]:
+        """Return the mappings that can hold a field such as ``container.ports``."""
+        return {"metadata": [self.metadata], "spec": [self.spec], "container": self.containers}[path.partition(".")[0]]
+
+    def read(self, path: str) -> list[Any]:
+        """Return a copy of the values of a field."""
+        return [deepcopy(owner.get(path.partition(".")[2])) for owner in self.find_owners(path)]
+
+    def to_pod(self) -> JSON:
+        """Return a copy of the Pod in its current state."""
+        return deepcopy({"apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec})
+
+
+@dataclass(frozen=True, kw_only=True)
+class Substitution:
+    """A row of the table. ``edit`` may change only the fields in ``edits``. A ``routine`` row applies to every pod."""
+
+    name: str
+    reason: str
+    removes: tuple[str, ...] = ()
+    edits: tuple[str, ...] = ()
+    edit: Callable[[Draft], None] = lambda draft: None
+    routine: bool = False
+
+
+def _retain(owner: JSON, key: str, keep: Callable[[Any], Any]) -> None:
+    """Filter the items of a list or the keys of a mapping."""
+    if isinstance(owner.get(key), dict):
+        owner[key] = {name: value for name, value in owner[key].items() if keep(name)}
+    elif owner.get(key):
+        owner[key] = [item for item in owner[key] if keep(item)]
+        if not owner[key]:
+            del owner[key]
+
+
+def _edit_server_fields(draft: Draft) -> None:
+    _retain(draft.metadata, "annotations", lambda name: not name.startswith("kubernetes.io/config."))
+
+
+def _edit_missing_image(draft: Draft) -> None:
+    for container in draft.containers:
+        container.setdefault("image", IMAGE)
+
+
+def _edit_account(draft: Draft) -> None:
+    for key in ("serviceAccountName", "serviceAccount"):
+        if draft.spec.get(key) and not draft.exists("ServiceAccount", draft.spec[key]):
+            del draft.spec[key]
+
+
+def _edit_priority(draft: Draft) -> None:
+    spec, name = draft.spec, draft.spec.get("priorityClassName")
+    if not name or draft.exists("PriorityClass", name):
+        return
+    if "priority" in spec:
+        values = {"value": spec["priority"], "preemptionPolicy": spec.get("preemptionPolicy")}
+        draft.required.append(_build_object("scheduling.k8s.io/v1", "PriorityClass", name) | drop_nulls(values))
+    else:
+        del spec["priorityClassName"]
+        spec.pop("preemptionPolicy", None)
+
+
+def _edit_runtime(draft: Draft) -> None:
+    spec, name = draft.spec, draft.spec.get("runtimeClassName")
+    if not name or draft.exists("RuntimeClass", name):
+        return
+    if "overhead" in spec:
+        values = {"handler": "runc", "overhead": {"podFixed": spec["overhead"]}}
+        draft.required.append(_build_object("node.k8s.io/v1", "RuntimeClass", name) | values)
+    else:
+        del spec["runtimeClassName"]
+
+
+def _build_object(api_version: str, kind: str, name: str) -> JSON:
+    return {"apiVersion": api_version, "kind": kind, "metadata": {"name": name}}
+
+
+def _edit_program(draft: Draft) -> None:
+    case = draft.case
+    for index, container in enumerate(draft.containers):
+        load = case.get_load(container["name"])
+        command = build_command(load) if index else draft.command
+        if index >= len(draft.spec["containers"]) and container.get("restartPolicy") != "Always":
+            if load != Load() and not load.lives_s:
+                key = f"cases.{case.name}.load.{container['name']}"
+                raise UsageError(f"{key}: an init container must exit; add lives_s")
+            command = build_init_command(load, bool(container.get("securityContext", {}).get("privileged")))
+        container.update(image=IMAGE, imagePullPolicy="Never", command=list(command))
+
+
+def _edit_defaults(draft: Draft) -> None:
+    draft.spec.update(DEFAULTS | draft.spec | {"hostNetwork": True})
+
+
+def _edit_restart_policy(draft: Draft) -> None:
+    loads = [draft.case.get_load(container["name"]) for container in draft.containers]
+    if any(build_command(load) != build_command(Load()) for load in loads):
+        exits = any(load.lives_s for load in loads[: len(draft.spec["containers"])])
+        draft.spec.setdefault("restartPolicy", "Always" if exits else "Never")
+
+
+def _edit_hooks(draft: Draft) -> None:
+    for container in draft.containers:
+        _retain(container, "lifecycle", lambda hook: hook not in ("postStart", "preStop"))
+
+
+def _edit_variables(draft: Draft) -> None:
+    def is_usable(variable: JSON) -> bool:
+        source = variable.get("valueFrom", {})
+        return variable.get("name") != "PATH" and "fileKeyRef" not in source and draft.resolves(source)
+
+    for container in draft.containers:
+        _retain(container, "env", is_usable)
+        _retain(container, "envFrom", draft.resolves)
+
+
+def _edit_volumes(draft: Draft) -> None:
+    def is_local(volume: JSON) -> bool:
+        known = {"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "serviceAccountToken"}
+        sources = volume.get("projected", {}).get("sources", ())
+        return volume.keys() <= known and draft.resolves(volume) and all(map(is_local, sources))
+
+    def is_mountable(mount: JSON) -> bool:
+        path = posixpath.normpath("/" + mount.get("mountPath", "").lstrip("/"))
+        return mount.get("name") in names and path not in ("/", "/bin")
+
+    _retain(draft.spec, "volumes", is_local)
+    names = {volume.get("name") for volume in draft.spec.get("volumes", ())}
+    for container in draft.containers:
+        _retain(container, "volumeMounts", is_mountable)
+
+
+def _edit_network(draft: Draft) -> None:
+    _retain(draft.spec.get("securityContext", {}), "sysctls", lambda sysctl: not sysctl["name"].startswith("net"))
+    if draft.spec.get("hostUsers") is False:
+        del draft.spec["hostUsers"]
+        for container in draft.containers:
+            container.get("securityContext", {}).pop("procMount", None)
+
+
+def _edit_user(draft: Draft) -> None:
+    for container in draft.containers:
+        effective = draft.spec.get("securityContext", {}) | container.get("securityContext", {})
+        if effective.get("runAsNonRoot") and "runAsUser" not in effective:
+            container.setdefault("securityContext", {})["runAsUser"] = 65534
+
+
+def _edit_profiles(draft: Draft) -> None:
+    _retain(draft.metadata, "annotations", lambda name: not name.startswith("container.apparmor.security."))
+    for owner in (draft.spec, *draft.containers):
+        context = owner.get("securityContext", {})
+        context.pop("appArmorProfile", None)
+        if context.get("seccompProfile", {}).get("type") == "Localhost":
+            del context["seccompProfile"]
+
+
+def _edit_devices(draft: Draft) -> None:
+    def is_defined(claim: JSON) -> bool:
+        keys = {"ResourceClaim": "resourceClaimName", "ResourceClaimTemplate": "resourceClaimTemplateName"}
+        return any(draft.exists(kind, claim.get(key, "")) for kind, key in keys.items())
+
+    _retain(draft.spec, "resourceClaims", is_defined)
+    names = {claim.get("name") for claim in draft.spec.get("resourceClaims", ())}
+    for container in draft.containers:
+        resources = container.get("resources", {})
+        _retain(resources, "claims", lambda claim: claim.get("name") in names)
+        if "claims" in resources:
+            # Stored stamps have this key last.
+            resources["claims"] = resources.pop("claims")
+        for key in ("requests", "limits"):
+            _retain(resources, key, lambda name: draft.has_driver or "/" not in name)
+
+
+def _fields(owner: str, names: str) -> tuple[str, ...]:
+    return tuple(f"{owner}.{name}" for name in names.split())
+
+
+BEFORE_DRY_RUN = (
+    Substitution(
+        name="running state",
+        reason="removed, because a new pod cannot have ephemeral containers or be a mirror pod",
+        removes=("spec.ephemeralContainers",),
+        edits=("metadata.annotations",),
+        edit=_edit_server_fields,
+    ),
+    Substitution(
+        name="missing image",
+        reason="added, because the API server requires one",
+        edits=("container.image",),
+        edit=_edit_missing_image,
+        routine=True,
+    ),
+    Substitution(
+        name="ServiceAccount",
+        reason="the pod uses the default one",
+        edits=_fields("spec", "serviceAccountName serviceAccount"),
+        edit=_edit_account,
+    ),
+    Substitution(
+        name="PriorityClass",
+        reason="not in the input; the priority is spec.priority if that is set, otherwise the default",
+        edits=_fields("spec", "priorityClassName preemptionPolicy"),
+        edit=_edit_priority,
+    ),
+    Substitution(
+        name="RuntimeClass",
+        reason="not in the input; the pod runs on runc, and its values lack any overhead that is not in spec.overhead",
+        edits=("spec.runtimeClassName",),
+        edit=_edit_runtime,
+    ),
+)
+"""Without these, the API server would reject the original for a reason that does not apply in the user's cluster."""
+
+AFTER_DRY_RUN = (
+    Substitution(
+        name="image and command",
+        reason="containers sleep, or run their load, in the lab's image",
+        removes=("spec.imagePullSecrets", *_fields("container", "args terminationMessagePath")),
+        edits=_fields("container", "image imagePullPolicy command"),
+        edit=_edit_program,
+        routine=True,
+    ),
+    Substitution(
+        name="defaults",
+        reason="the node's network; no API token, service links or grace period unless the pod sets them",
+        edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
+        edit=_edit_defaults,
+        routine=True,
+    ),
+    Substitution(
+        name="restart policy",
+        reason="a pod with a load and no restartPolicy is restarted only if it has lives_s",
+        edits=("spec.restartPolicy",),
+        edit=_edit_restart_policy,
+        routine=True,
+    ),
+    Substitution(
+        name="probes and hooks",
+        reason="removed, because they need the real program",
+        removes=_fields("container", "livenessProbe readinessProbe startupProbe"),
+        edits=("container.lifecycle",),
+        edit=_edit_hooks,
+    ),
+    Substitution(
+        name="variables",
+        reason="PATH and those from unavailable ConfigMaps, Secrets or files are removed",
+        edits=_fields("container", "env envFrom"),
+        edit=_edit_variables,
+    ),
+    Substitution(
+        name="volumes",
+        reason="those that need storage, host files or unavailable objects, or that hide /bin, are removed",
+        removes=("container.volumeDevices",),
+        edits=("spec.volumes", "container.volumeMounts"),
+        edit=_edit_volumes,
+    ),
+    Substitution(
+        name="network",
+        reason="ports, network sysctls and user namespaces are removed, because pods share the node's network",
+        removes=("container.ports", "spec.hostnameOverride"),
+        edits=("spec.hostUsers", "spec.securityContext", "container.securityContext"),
+        edit=_edit_network,
+    ),
+    Substitution(
+        name="user",
+        reason="runAsNonRoot gets user 65534, because the lab's image names no user",
+        edits=("container.securityContext",),
+        edit=_edit_user,
+    ),
+    Substitution(
+        name="security profiles",
+        reason="AppArmor and Localhost seccomp profiles are removed, because the node lacks them",
+        edits=("metadata.annotations", "spec.securityContext", "container.securityContext"),
+        edit=_edit_profiles,
+    ),
+    Substitution(
+        name="placement",
+        reason="removed, because the lab has one node and one scheduler",
+        removes=_fields(
+            "spec", "nodeName nodeSelector affinity topologySpreadConstraints schedulerName schedulingGates"
+        ),
+    ),
+    Substitution(
+        name="devices",
+        reason="extended resources and undefined resource claims are removed, so they use up no quota",
+        edits=("spec.resourceClaims", "container.resources"),
+        edit=_edit_devices,
+    ),
+)
+TABLE = (*BEFORE_DRY_RUN, *AFTER_DRY_RUN)
+HANDLER = Substitution(name="runtime handler", reason="the pod runs on runc, with the overhead of its RuntimeClass")
+
+
+def substitute_object(obj: JSON) -> JSON:
+    """Apply HANDLER to a RuntimeClass. Other objects are unchanged."""
+    if obj.get("kind") != "RuntimeClass":
+        return obj
+    return {key: value for key, value in obj.items() if key != "scheduling"} | {"handler": "runc"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Substituted:
+    """The pod for the dry run, the pod that runs, the objects that both need, and the changed fields by row."""
+
+    original: JSON
+    pod: JSON
+    required: list[JSON]
+    changes: dict[Substitution, list[str]]
+    errors: list[str]
+    """Rows that failed on a malformed field. The dry run of the original is expected to reject it by name."""
+
+    def describe(self) -> list[str]:
+        """Return a line for every substitution that was made."""
+        return [
+            f"{row.name}{f' ({names})' if (names := ', '.join(fields)) and not row.routine else ''}: {row.reason}"
+            for row, fields in self.changes.items()
+        ]
+
+
+def substitute(case: Case, command: list[str], objects: dict[tuple[str, str], JSON], has_driver: bool) -> Substituted:
+    """Apply the table to the manifest of a case. ``has_driver`` keeps devices, which a node program may provide."""
+    # The round trip separates values that share a YAML anchor, and turns dates back into strings.
+    metadata, spec = drop_nulls(json.loads(json.dumps([case.metadata, case.spec], default=str)))
+    metadata = {"name": case.name, "namespace": case.namespace, **metadata}
+    draft = Draft(case=case, command=command, objects=objects, has_driver=has_driver, metadata=metadata, spec=spec)
+    changes = dict(_apply(BEFORE_DRY_RUN, draft))
+    original = draft.to_pod()
+    changes |= _apply(AFTER_DRY_RUN, draft)
+    runtime = objects.get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
+    if substitute_object(runtime) != runtime:
+        changes[HANDLER] = [str(runtime.get("handler"))]
+    spec |= ({"nodeName": NODE} if case.bound else {}) | ({} if case.scheduled else {"schedulerName": "nobody"})
+    return Substituted(
+        original=original, pod=draft.to_pod(), required=draft.required, changes=changes, errors=draft.errors
+    )
+
+
+def _apply(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
+    for row in rows:
+        before, count = {path: draft.read(path) for path in (*row.removes, *row.edits)}, len(draft.required)
+        for path in row.removes:
+            for owner in draft.find_owners(path):
+                owner.pop(path.partition(".")[2], None)
+        try:
+            row.edit(draft)
+        except (AttributeError, KeyError, TypeError) as error:
+            draft.errors.append(f"{row.name}: {error!r}")
+        changed = [path.partition(".")[2] for path, values in before.items() if draft.read(path) != values]
+        if changed or len(draft.required) > count:
+            yield row, list(dict.fromkeys(changed))

@@ -1,0 +1,128 @@
+"""Have the API server judge a pod as it was written, and verify that the substituted pod is equivalent."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import asdict, dataclass
+
+from lab.core.model import JSON, NodeError, Raw
+from lab.experiment.substitution import Substituted
+from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
+from lab.nodes.host import Completed, Deadline, wait_until
+
+PREFIX = "admission-"
+WARNING = "Warning: "
+NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
+_SUBJECT = re.compile(
+    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[Pp]ods? "[^"]*" is \w+: )?'
+)
+
+
+class SubstitutionError(NodeError):
+    """The lab cannot run a pod that is equivalent to the original."""
+
+
+def check(kubectl: Kubectl, pod: Substituted, save: Callable[[str], None]) -> Completed:
+    """Dry-run both pods and save the responses. Return the one to the original, or raise SubstitutionError."""
+    for obj in pod.required:
+        kubectl.apply(json.dumps(obj))
+    original = _dry_run(kubectl, pod.original)
+    substituted = None if original.exit_status else _dry_run(kubectl, pod.pod)
+    name = pod.pod["metadata"]["name"]
+    responses = {"original": asdict(original), "substituted": substituted and asdict(substituted)}
+    save(json.dumps({"pod": name, "substitutions": pod.describe(), **responses}, indent=1) + "\n")
+    if substituted is None:
+        return original
+    if pod.errors:
+        problem = f"errors remain: {'; '.join(pod.errors)}"
+    elif substituted.exit_status:
+        problem = f"the API server rejects it: {format_rejection(substituted.stderr)}"
+    else:
+        problem = "; ".join(_compare(parse_object(original.stdout), parse_object(substituted.stdout)))
+    if problem:
+        raise SubstitutionError(f"cannot measure {name} as written: after the lab's substitutions, {problem}")
+    return original
+
+
+def _dry_run(kubectl: Kubectl, pod: JSON) -> Completed:
+    path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods?dryRun=All&fieldValidation=Strict"
+
+    def probe() -> tuple[Completed | None, str]:
+        result = kubectl.call("create", "--raw", path, "-f", "-", stdin=json.dumps(pod), check=False, repeatable=True)
+        return (None if any(text in result.stderr for text in NAMESPACE_NOT_READY) else result), result.stderr
+
+    return require_response(wait_until("the namespace to accept pods", probe, Deadline.after(60), interval_s=0.3))
+
+
+def _compare(original: JSON, substituted: JSON) -> Iterator[str]:
+    before, after = _extract_resources(original), _extract_resources(substituted)
+    for key in before | after:
+        if before.get(key) != after.get(key):
+            yield f"{key} is {after.get(key, 'unset')} instead of {before.get(key, 'unset')}"
+
+
+def _extract_resources(pod: JSON) -> JSON:
+    """Return the stored values that decide a pod's class, cgroups and eviction rank."""
+    spec = pod["spec"]
+    values = {"the QoS class": pod["status"]["qosClass"], **{key: spec.get(key) for key in ("overhead", "priority")}}
+    for owner in (spec, *spec["containers"], *spec.get("initContainers", ())):
+        for kind in ("requests", "limits"):
+            for resource, quantity in owner.get("resources", {}).get(kind, {}).items():
+                if "/" not in resource:
+                    values[f"{kind}.{resource} of {owner.get('name', 'the pod')}"] = quantity
+    return values
+
+
+def format_rejection(text: str) -> str:
+    """Return the reason in kubectl's error output, on one line."""
+    lines = [line.strip().removeprefix("* ") for line in text.splitlines() if not line.startswith(WARNING)]
+    return _SUBJECT.sub("", " ".join(filter(None, lines)))
+
+
+def list_warnings(text: str) -> list[str]:
+    """Return the API server's warnings in kubectl's error output."""
+    return [line.removeprefix(WARNING) for line in text.splitlines() if line.startswith(WARNING)]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Admission:
+    """The stored dry run of an original pod. ``qos`` is None if it was rejected."""
+
+    qos: str | None
+    warnings: list[str]
+    substitutions: list[str]
+
+
+def read_admissions(raw: Raw) -> dict[str, Admission]:
+    """Return the last dry run of every pod in an attempt."""
+    admissions = {}
+    for name in sorted(name for name in raw if name.startswith(PREFIX)):
+        record = parse_object(raw[name])
+        response = record["original"]
+        admissions[record["pod"]] = Admission(
+            qos=None if response["exit_status"] else parse_object(response["stdout"])["status"]["qosClass"],
+            warnings=list_warnings(response["stderr"]),
+            substitutions=record["substitutions"],
+        )
+    return admissions
+
+
+def list_notes(raw: Raw) -> list[str]:
+    """List the API server's warnings and the substitutions of an attempt."""
+    admissions = read_admissions(raw)
+    warnings = [f"{name}: API server warning: {text}" for name, pod in admissions.items() for text in pod.warnings]
+    return warnings + group_substitutions({name: pod.substitutions for name, pod in admissions.items()})
+
+
+def group_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
+    """Return a line per substitution, with the pods that it applies to."""
+    pods: dict[str, list[str]] = {}
+    for name, lines in by_pod.items():
+        for line in lines:
+            pods.setdefault(line, []).append(name)
+    return [
+        f"Substituted in {'all pods' if len(names) == len(by_pod) > 1 else ', '.join(names)}: {line}"
+        for line, names in pods.items()
+    ]

@@ -1,0 +1,78 @@
+"""Find out why a pod does not start, from its status and its Warning events."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+
+from lab.core.model import JSON
+from lab.kubernetes.kubectl import Kubectl, parse_object, summarize_pod
+
+STARTING = ("", "ContainerCreating", "PodInitializing")
+CONFIRM_S = 3.0
+"""How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
+SLOW_CONFIRM_S = 40.0
+SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMount")
+"""Reasons that are normal while a node, a driver or a namespace is new."""
+HUGE_PAGES = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
+
+
+class StartWatch:
+    """Tracks how long pods have had a reason not to start."""
+
+    def __init__(self, kubectl: Kubectl) -> None:
+        self._kubectl = kubectl
+        self._since: dict[tuple[str, float], float] = {}
+        self._events: list[JSON] = []
+        self._read_at = time.monotonic()
+
+    def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, str]:
+        """Return the lasting reasons by pod name. Call this in every poll."""
+        now, since, stuck = time.monotonic(), {}, {}
+        if now - self._read_at >= 1:
+            self._events = parse_object(self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning"))["items"]
+            self._read_at = now
+        for name, pod in pods.items():
+            if reason := explain_stuck(pod, self._events):
+                delay = SLOW_CONFIRM_S if any(text in reason for text in SLOW_TO_CLEAR) else CONFIRM_S
+                since[name, delay] = self._since.get((name, delay), now)
+                if now - since[name, delay] >= delay:
+                    stuck[name] = reason
+        self._since = since
+        return stuck
+
+
+def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
+    """Return why the scheduler, kubelet or runtime does not run a pod; an empty string if it runs or is starting."""
+    if summarize_pod(pod) == "Running":
+        return ""
+    status = pod.get("status", {})
+    if status.get("phase") == "Failed" and (text := status.get("message") or status.get("reason")):
+        return f"failed: {text}"
+    conditions = {condition["type"]: condition for condition in status.get("conditions", ())}
+    if (text := conditions.get("PodScheduled", {}).get("message")) and not status.get("nominatedNodeName"):
+        text = text.partition(" no new claims to deallocate")[0].partition(" preemption:")[0]
+        return f"cannot be scheduled: {text}{HUGE_PAGES if 'Insufficient hugepages' in text else ''}"
+    for key in ("initContainerStatuses", "containerStatuses"):
+        for entry in status.get(key, ()):
+            if text := _explain_container(entry, may_exit=key == "initContainerStatuses"):
+                return f"container {entry['name']} {text}"
+    if conditions.get("PodReadyToStartContainers", {}).get("status") != "True":
+        for event in reversed(events):
+            is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
+            if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
+                return f"does not start: {event['reason']}: {event['message']}"
+    return "failed: no reason given" if status.get("phase") == "Failed" else ""
+
+
+def _explain_container(status: JSON, *, may_exit: bool) -> str:
+    state = status.get("state", {})
+    waiting, terminated = state.get("waiting", {}), state.get("terminated")
+    if waiting.get("reason") == "CrashLoopBackOff":
+        terminated = status.get("lastState", {}).get("terminated")
+    if terminated and (terminated["exitCode"] or not may_exit):
+        detail = terminated.get("message") if terminated.get("reason") == "StartError" else None
+        return f"terminated: {terminated.get('reason', '')}: {detail or 'exit code ' + str(terminated['exitCode'])}"
+    if waiting.get("reason", "") not in STARTING:
+        return f"does not start: {waiting['reason']}: {waiting.get('message', '')}"
+    return ""

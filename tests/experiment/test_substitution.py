@@ -1,0 +1,73 @@
+"""The substitution table. tests/rules/test_api_servers.py checks it against the API server's schema."""
+
+from pathlib import Path
+
+import pytest
+
+from lab.cli.main import main
+from lab.experiment.cases import Case
+from lab.experiment.plain import render_pod
+from lab.experiment.substitution import HANDLER, TABLE, substitute
+from lab.manifest.load import load_workloads
+from lab.stages.adhoc import build_experiment
+from tests.conftest import NEWEST, ROOT
+
+AWKWARD = Path(__file__).with_name("awkward.yaml")
+
+
+def apply(load=None, objects=None, **spec):
+    case = Case(name="web", spec={"containers": [{"name": "a"}], **spec}, **(load or {}))
+    return substitute(case, ["sleep"], objects or {}, False)
+
+
+def test_only_what_cannot_run_is_removed(tmp_path):
+    result = build_experiment(load_workloads(str(AWKWARD)), tmp_path, {}).substitute("awkward-1")
+    (container,) = result.pod["spec"]["containers"]
+
+    assert [volume["name"] for volume in result.original["spec"]["volumes"]] == ["data", "scratch", "config"]
+    assert [mount["name"] for mount in container["volumeMounts"]] == ["scratch"]
+    assert [variable["name"] for variable in container["env"]] == ["LIMIT"]
+    assert list(container["resources"]["limits"]) == ["cpu", "memory", "ephemeral-storage"]
+    assert [(obj["kind"], obj["value"]) for obj in result.required] == [("PriorityClass", 1000)]
+    unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes}
+    assert unused == {"missing image", "RuntimeClass", "restart policy"}
+
+
+def test_an_unknown_field_is_kept():
+    assert "futureField: 1" in render_pod(apply(futureField=1))
+
+
+def test_a_volume_is_kept_if_its_object_exists():
+    volumes = [{"name": "a", "secret": {"secretName": "tls"}}]
+    assert apply(volumes=volumes, objects={("Secret", "tls"): {}}).pod["spec"]["volumes"] == volumes
+    assert apply(volumes=volumes, objects={("ConfigMap", "tls"): {}}).pod["spec"].get("volumes") is None
+
+
+@pytest.mark.parametrize(
+    ("load", "written", "policy"),
+    [({}, None, None), ({}, "OnFailure", "OnFailure"), ({"busy": 1}, None, "Never"), ({"lives_s": 1}, None, "Always")],
+)
+def test_the_restart_policy_is_defaulted_only_for_a_load(load, written, policy):
+    assert apply(load, restartPolicy=written).pod["spec"].get("restartPolicy") == policy
+
+
+def test_a_removed_field_is_part_of_the_stamp():
+    assert render_pod(apply(nodeSelector={"a": "valid"})) != render_pod(apply(nodeSelector={"a": "not valid"}))
+
+
+def test_the_manual_lists_every_row():
+    manual = (ROOT / "docs" / "substitutions.md").read_text()
+    assert [row.name for row in (*TABLE, HANDLER) if f"| {row.name} |" not in manual] == []
+
+
+def test_a_real_node_runs_it_next_to_a_pod_that_cannot_start(cache, artifacts, tmp_path, monkeypatch, capsys):
+    broken = "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {limits: {memory: 128m}}}]}}"
+    (tmp_path / "pods.yaml").write_text(f"{AWKWARD.read_text()}---\n{broken}")
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+
+    code = main(["try", str(tmp_path / "pods.yaml"), "--versions", NEWEST, "--artifacts", str(artifacts)])
+
+    output = " ".join(capsys.readouterr().out.split())
+    assert code == 3
+    for text in ("Guaranteed", "0.3 CPUs", "96 MiB", "fractional byte value", "FailedCreatePodSandBox", "(kata)"):
+        assert text in output

@@ -1,0 +1,54 @@
+"""The comparison of the original and the substituted pod."""
+
+import json
+from unittest.mock import Mock
+
+import pytest
+
+from lab.experiment.cases import Case
+from lab.experiment.substitution import substitute
+from lab.nodes.host import Completed
+from lab.stages import admission
+
+REJECTED = Completed(exit_status=1, stdout="", stderr='The Pod "web" is invalid: spec.x: Forbidden', seconds=0)
+
+
+def admitted(qos="Burstable", overhead=None, **limits):
+    spec = {"overhead": overhead, "containers": [{"name": "a", "resources": {"limits": {"cpu": "1", **limits}}}]}
+    pod = json.dumps({"spec": spec, "status": {"qosClass": qos}})
+    return Completed(exit_status=0, stdout=pod, stderr="Warning: odd\n", seconds=0)
+
+
+def check(*responses, **spec):
+    saved, pod = [], substitute(Case(name="web", spec={"containers": [{"name": "a"}], **spec}), ["sleep"], {}, False)
+    response = admission.check(Mock(call=Mock(side_effect=responses)), pod, saved.append)
+    return response, admission.list_notes({"admission-001.json": saved[0]})
+
+
+@pytest.mark.parametrize(
+    ("substituted", "reason"),
+    [
+        (admitted("BestEffort"), "the QoS class is BestEffort instead of Burstable"),
+        (admitted(memory="1Gi"), "limits.memory of a is 1Gi instead of unset"),
+        (admitted(overhead={"cpu": "1"}), "overhead"),
+        (REJECTED, "rejects it: spec.x: Forbidden"),
+    ],
+)
+def test_a_pod_that_differs_from_the_original_is_not_measured(substituted, reason):
+    with pytest.raises(admission.SubstitutionError, match=reason):
+        check(admitted(), substituted)
+
+
+def test_the_rejection_of_the_original_is_the_answer():
+    assert check(REJECTED, volumes=["malformed"])[0] == REJECTED
+
+
+def test_an_incomplete_substitution_is_not_measured():
+    with pytest.raises(admission.SubstitutionError, match="errors remain: volumes"):
+        check(admitted(), admitted(), volumes=["malformed"])
+
+
+def test_warnings_and_substitutions_are_stored():
+    _, notes = check(admitted(**{"example.com/gpu": "1"}), admitted(), nodeSelector={"a": "b"})
+    assert notes[0] == "web: API server warning: odd"
+    assert notes[-1].startswith("Substituted in web: placement (nodeSelector)")
