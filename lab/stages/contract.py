@@ -103,6 +103,7 @@ class Stage(Generic[ObservationT]):
         inputs |= {f"script/{name}": sha256_text(scripts[name]) for name in names}
         inputs |= {f"param/{name}": value for name, value in self.params(options).items()}
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}
+        inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}
         if program := experiment.program:
             inputs[f"program/{program.name}"] = program.digest()
         return Stamp(inputs=inputs)
