@@ -273,7 +273,7 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
     """Return the lines that describe a plan."""
-    from lab.stages.admission import group_substitutions
+    from lab.stages.admission import format_substitutions
 
     if not plan.cells:
         return ["Nothing is missing."]
@@ -288,7 +288,7 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
         stages = ", ".join(dict.fromkeys(claim.stage for claim in skipped))
         lines.append(f"{len(skipped)} claim{'s' * (len(skipped) > 1)} will not be judged; skipped stages: {stages}")
     pods = {name: lab.experiment.substitute(name) for stage in plan.stages for name in stage.pods(lab.experiment)}
-    return lines + group_substitutions({name: pod.describe() if pod else [] for name, pod in pods.items()})
+    return lines + format_substitutions({name: pod.describe() if pod else [] for name, pod in pods.items()})
 
 
 def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import tempfile
+from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -75,8 +76,12 @@ def try_pod(
         readings, code = _measure(workloads, Path(folder), versions, gate or (), cpu, results, artifacts)
         if gate:
             console.show(f"With {', '.join(gate)}:")
-        codes = [code, *(_show(workload, readings["kernel"]) for workload in workloads)]
-        _show_substitutions(workloads, readings["kernel"])
+        titles = _choose_titles(workloads)
+        codes = [
+            code,
+            *(_show(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads),
+        ]
+        _show_substitutions(titles, readings["kernel"])
         memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) / 1024
         console.show(f"oom_score_adj is for a node with {memory:.1f} GiB; see `lab why --node-memory`.", "dim")
         if cpu:
@@ -140,7 +145,17 @@ def _measure(
     return {stage.name: [reading for reading in valid if reading.stage == stage.name] for stage in plan.stages}, code
 
 
-def _show(workload: Workload, readings: Sequence[Reading]) -> int:
+def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
+    """Return a title by pod name. Workloads with the same kind and name get their location."""
+    counts = Counter(workload.title for workload in workloads)
+    return {
+        make_pod_name(workload): workload.title
+        + (" ({}:{})".format(*workload.location) if counts[workload.title] > 1 else "")
+        for workload in workloads
+    }
+
+
+def _show(workload: Workload, title: str, readings: Sequence[Reading]) -> int:
     """Print a pod's cgroups on each version, or why it did not run. Return an exit code."""
     from lab.explain import tree
     from lab.observe.node import NodeSnapshot
@@ -148,7 +163,7 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
     from lab.stages.admission import read_admissions
     from lab.stages.context import REJECTED
 
-    console.show(f"\n{printable(workload.title)}", "bold")
+    console.show(f"\n{printable(title)}", "bold")
     pod_name = make_pod_name(workload)
     errors = [read_failures(run.raw()).get(pod_name, "") for run in readings]
     messages: dict[tuple[str, str], list[str]] = {}
@@ -177,16 +192,13 @@ def _show(workload: Workload, readings: Sequence[Reading]) -> int:
     return EXIT_UNKNOWN if any(error and not error.startswith(REJECTED) for error in errors) else EXIT_OK
 
 
-def _show_substitutions(workloads: Sequence[Workload], readings: Sequence[Reading]) -> None:
-    from lab.stages.admission import group_substitutions, read_admissions
+def _show_substitutions(titles: dict[str, str], readings: Sequence[Reading]) -> None:
+    from lab.stages.admission import format_substitutions, read_admissions
 
-    titles = {make_pod_name(workload): workload.title for workload in workloads}
-    if len(set(titles.values())) < len(titles):
-        titles = {name: name for name in titles}
     admissions = [entry for run in readings for entry in read_admissions(run.raw()).items()]
     console.show("")
-    for line in group_substitutions({titles[name]: pod.substitutions for name, pod in admissions if pod.qos}):
-        console.show(f"{printable(line)}.", "dim")
+    for line in format_substitutions({titles[name]: pod.substitutions for name, pod in admissions if pod.qos}):
+        console.show(printable(line), "dim")
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:

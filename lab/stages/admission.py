@@ -77,8 +77,8 @@ def _extract_resources(pod: JSON) -> JSON:
 
 def format_rejection(text: str) -> str:
     """Return the reason in kubectl's error output, on one line."""
-    lines = [line.strip().removeprefix("* ") for line in text.splitlines() if not line.startswith(WARNING)]
-    return _SUBJECT.sub("", " ".join(filter(None, lines)))
+    lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING)]
+    return _SUBJECT.sub("", " ".join(filter(None, lines))).removeprefix("* ").replace(" * ", "; ")
 
 
 def list_warnings(text: str) -> list[str]:
@@ -113,16 +113,22 @@ def list_notes(raw: Raw) -> list[str]:
     """List the API server's warnings and the substitutions of an attempt."""
     admissions = read_admissions(raw)
     warnings = [f"{name}: API server warning: {text}" for name, pod in admissions.items() for text in pod.warnings]
-    return warnings + group_substitutions({name: pod.substitutions for name, pod in admissions.items()})
+    groups = _group({name: pod.substitutions for name, pod in admissions.items()})
+    return warnings + [f"{title} {line}" for title, lines in groups.items() for line in lines]
 
 
-def group_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
-    """Return a line per substitution, with the pods that it applies to."""
+def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
+    """Return the substitutions, indented under the pods that they apply to."""
+    return [text for title, lines in _group(by_pod).items() for text in (title, *(f"  {line}" for line in lines))]
+
+
+def _group(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
     pods: dict[str, list[str]] = {}
     for name, lines in by_pod.items():
         for line in lines:
             pods.setdefault(line, []).append(name)
-    return [
-        f"Substituted in {'all pods' if len(names) == len(by_pod) > 1 else ', '.join(names)}: {line}"
-        for line, names in pods.items()
-    ]
+    groups: dict[str, list[str]] = {}
+    for line, names in pods.items():
+        subject = "all pods" if len(names) == len(by_pod) > 1 else ", ".join(names)
+        groups.setdefault(f"Substituted in {subject}:", []).append(line)
+    return groups

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Mapping, Sequence
 
 from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object, summarize_pod
+from lab.rules.quantities import parse_memory_bytes
 
 STARTING = ("", "ContainerCreating", "PodInitializing")
 CONFIRM_S = 3.0
@@ -15,6 +17,8 @@ SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMount")
 """Reasons that are normal while a node, a driver or a namespace is new."""
 HUGE_PAGES = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
+_NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
+"""The runtime's wrappers and IDs in an event message."""
 
 
 class StartWatch:
@@ -61,8 +65,17 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
         for event in reversed(events):
             is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
             if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
-                return f"does not start: {event['reason']}: {event['message']}"
+                return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
     return "failed: no reason given" if status.get("phase") == "Failed" else ""
+
+
+def _hint_units(pod: JSON) -> str:
+    spec = pod.get("spec", {})
+    for owner in (spec, *spec.get("containers", ())):
+        limit = owner.get("resources", {}).get("limits", {}).get("memory")
+        if limit and 0 < parse_memory_bytes(limit) < 1 << 20:
+            return f". The memory limit {limit} is less than 1Mi: check its unit."
+    return ""
 
 
 def _explain_container(status: JSON, *, may_exit: bool) -> str:
