@@ -73,7 +73,9 @@ spec:
   resources: {}
   restartPolicy: Never
   initContainers:
-    - {name: init-permissions, image: registry.gitlab.com/gitlab-org/gitlab-runner/gitlab-runner-helper:x86_64-v18.11.2}
+    - name: init-permissions
+      image: registry.gitlab.com/gitlab-org/gitlab-runner/gitlab-runner-helper:x86_64-v18.11.2
+      resources: {requests: {cpu: 50m, memory: 64Mi}}
   containers:
     - {name: build, image: golang:1.26, resources: {limits: {cpu: "1", memory: 1Gi}, requests: {cpu: 500m, memory: 512Mi}}}
     - {name: helper, image: gitlab-runner-helper, resources: {requests: {cpu: 50m, memory: 64Mi}}}
