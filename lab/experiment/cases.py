@@ -8,6 +8,7 @@ from msgspec.structs import asdict, replace
 from lab.core.model import JSON, UsageError
 from lab.experiment.decode import decode
 from lab.experiment.schema import Load, ManifestCase, TemplateCase
+from lab.manifest.workloads import get_mapping
 
 HELPERS: dict[str, JSON] = {
     "namespace": {"template": "namespace.yaml.j2"},
@@ -62,8 +63,20 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
     loads, first = case.load or {}, case.containers[0]
     if unknown := loads.keys() - case.containers:
         raise UsageError(f"{key}.load.{min(unknown)}: unknown container; allowed keys: {', '.join(case.containers)}")
-    if first not in loads:
+    if first in loads:
+        if conflicts := table.keys() & Load.__struct_fields__:
+            raise UsageError(f"{key}.{min(conflicts)}: conflicts with load.{first}; move it there")
+        case = replace(case, **asdict(loads[first]))
+    if any(load.write_path != "/" and not load.write_mib for load in map(case.get_load, case.containers)):
+        raise UsageError(f"{key}: write_path has no effect without write_mib; add it")
+    return _fill_sparse_files(case)
+
+
+def _fill_sparse_files(case: Case) -> Case:
+    """Write the data of ``file_mib`` in a pod with an ephemeral-storage limit, which a sparse file would evade."""
+    spec = case.spec or {"containers": [{"resources": {"limits": case.limits}}]}
+    resources = [get_mapping(item, "resources") for item in (*spec["containers"], *(spec.get("initContainers") or ()))]
+    if not any("ephemeral-storage" in get_mapping(item, "limits") for item in resources):
         return case
-    if conflicts := table.keys() & Load.__struct_fields__:
-        raise UsageError(f"{key}.{min(conflicts)}: conflicts with load.{first}; move it there")
-    return replace(case, **asdict(loads[first]))
+    loads = {name: replace(load, write_mib=load.write_mib or load.file_mib) for name, load in (case.load or {}).items()}
+    return replace(case, write_mib=case.write_mib or case.file_mib, load=loads or None)

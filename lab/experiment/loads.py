@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import posixpath
+from pathlib import PurePosixPath
+
+from lab.core.model import JSON
 from lab.experiment.schema import Load
 
 FOREVER_S = 100000000
@@ -20,6 +24,12 @@ The script uses only shell builtins: with a CPU limit of 10m, starting a process
 """
 READ_TWICE = "dd of=/file bs=1M seek={mib} count=0; dd if=/file of=/dev/null bs=1M; dd if=/file of=/dev/null bs=1M; "
 """The file is sparse: it fills the page cache without disk writes."""
+WRITE = (
+    "error=$(exec 2>&1; busybox mkdir -p {path} && dd if=/dev/zero bs=64k count={blocks} status=none >>{file}) || "
+    '{{ echo "lab-write ${{error:-failed}}" >>/dev/termination-log; exit 1; }}; '
+    "echo lab-write done >>/dev/termination-log; "
+)
+"""The data is appended, so that containers that share a volume add up. ``lab.observe.inside`` reads the outcome."""
 SPIN = "while :; do :; done & "
 
 
@@ -34,8 +44,15 @@ def build_command(load: Load) -> list[str]:
         last = f"dd if=/dev/zero bs={load.memory_mib << 20} count=1 | {last}"
     elif load.busy and not load.lives_s:
         last = "wait"
-    if load.busy or load.memory_mib or load.file_mib:
-        return ["sh", "-c", SPIN * load.busy + (READ_TWICE.format(mib=load.file_mib) if load.file_mib else "") + last]
+    if load.file_mib:
+        last = READ_TWICE.format(mib=load.file_mib) + last
+    script = SPIN * load.busy + last
+    if load.write_mib:
+        # READ_TWICE sets the size of /file, so the two loads can share it only if they agree.
+        file = posixpath.join(load.write_path, "file" if load.write_mib == load.file_mib else "written")
+        script = WRITE.format(path=load.write_path, file=file, blocks=load.write_mib * 16) + script
+    if load.busy or load.memory_mib or load.file_mib or load.write_mib:
+        return ["sh", "-c", script]
     return last.split()
 
 
@@ -43,3 +60,45 @@ def build_init_command(load: Load, privileged: bool = False) -> list[str]:
     """Return the command of an init container, which first reports its cgroup settings."""
     script = "" if load == Load() else " ".join(build_command(load)).removeprefix("sh -c ")
     return ["sh", "-c", (ENTER_CGROUP_PRIVILEGED if privileged else ENTER_CGROUP) + REPORT_CGROUP + script]
+
+
+def find_write_error(path: str, name: str, original: JSON, spec: JSON) -> str:
+    """Return why a container cannot write to a directory, if that is known. ``spec`` is the substituted pod."""
+    try:
+        return _find_write_error(_normalize(path), _find_container(original, name), _find_container(spec, name), spec)
+    except (AttributeError, KeyError, TypeError):
+        # The API server's rejection names the malformed field.
+        return ""
+
+
+def _find_write_error(path: PurePosixPath, original: JSON, container: JSON, spec: JSON) -> str:
+    if wanted := _find_mount(original, path):
+        mount, name = _find_mount(container, path), wanted["name"]
+        if mount is None or mount["name"] != name:
+            return f"the lab removes volume {name}; replace it with an emptyDir"
+        volume = {volume["name"]: volume for volume in spec["volumes"]}[name]
+        is_read_only = mount.get("readOnly") or volume.keys() - {"name", "emptyDir"}
+        return f"volume {name} is read-only; use a writable emptyDir" if is_read_only else ""
+    if path.is_relative_to("/dev/shm"):
+        return ""
+    advice = "use write_mib with an emptyDir's mountPath as write_path"
+    context = spec.get("securityContext", {}) | container.get("securityContext", {})
+    if any(map(path.is_relative_to, ("/dev", "/proc", "/sys"))):
+        return f"it is a system directory; {advice}"
+    if context.get("readOnlyRootFilesystem"):
+        return f"the root filesystem is read-only; remove readOnlyRootFilesystem, or {advice}"
+    return f"only root can write to the lab's image; run as root, or {advice}" if context.get("runAsUser") else ""
+
+
+def _normalize(path: str) -> PurePosixPath:
+    return PurePosixPath(posixpath.normpath("/" + path.lstrip("/")))
+
+
+def _find_container(spec: JSON, name: str) -> JSON:
+    containers: list[JSON] = [*spec["containers"], *(spec.get("initContainers") or ())]
+    return {container["name"]: container for container in containers}[name]
+
+
+def _find_mount(container: JSON, path: PurePosixPath) -> JSON | None:
+    mounts = {_normalize(mount["mountPath"]): mount for mount in container.get("volumeMounts") or ()}
+    return next((mounts[folder] for folder in (path, *path.parents) if folder in mounts), None)

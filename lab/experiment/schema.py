@@ -43,13 +43,15 @@ def _check_kubelet(config: JSON | None) -> None:
 
 
 class Load(Table, frozen=True):
-    """The busy processes, allocated memory, lifetime and page cache of a container."""
+    """The busy processes, allocated memory, lifetime, page cache and written data of a container."""
 
     busy: Count = 0
     # The memory is filled by a single read(2), which transfers less than 2 GiB.
     memory_mib: Annotated[int, Meta(ge=0, lt=2048, description="an integer from 0 to 2047 per container")] = 0
     lives_s: Count = 0
     file_mib: Count = 0
+    write_mib: Count = 0
+    write_path: Annotated[str, Meta(pattern=r"^/[\w./-]*\Z", description="an absolute path such as /cache")] = "/"
 
 
 class ManifestCase(Load, frozen=True):

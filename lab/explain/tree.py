@@ -16,8 +16,9 @@ if TYPE_CHECKING:
     from lab.observe.node import ObservedPod
 
 WEIGHT, CPU_MAX, MEMORY_MAX, OOM = "cpu.weight", "cpu.max", "memory.max", "oom_score_adj"
-ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM)
-"""Other cgroup files are shown only if they are set."""
+VOLUME, VARIABLE = "memory volume ", "$"
+ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME, VARIABLE)
+"""Prefixes of row names. Other cgroup files are shown only if they are set."""
 UNSET = ("0", "max", None)
 CLASS, SLICE = "QoS class", "slice"
 SLICES = {BURSTABLE: "burstable", BEST_EFFORT: "besteffort"}
@@ -74,14 +75,20 @@ def build_computed(values: PodValues) -> PodTree:
 
 def build_observed(pod: ObservedPod) -> PodTree:
     """Build the tree from values read on a node."""
+    volumes = {
+        f"{VOLUME}{name}": None if sizes["size_mib"] is None else f"{sizes['size_mib']:g} MiB"
+        for name, sizes in pod.inside.view_volumes().items()
+    }
+    branches = []
+    for container in pod.containers:
+        env = {f"{VARIABLE}{name}": value for name, value in pod.inside.view_container(container.name)["env"].items()}
+        files = {**_read_files(container.files), OOM: container.oom_score_adj, **env}
+        branches.append(Branch(container.name, container.kind, files))
     return PodTree(
         qos=pod.status_class,
         parent=None if pod.slice is None else pod.slice.rpartition("kubepods")[2].removeprefix("-"),
-        files=_read_files(pod.files),
-        branches=tuple(
-            Branch(container.name, container.kind, {**_read_files(container.files), OOM: container.oom_score_adj})
-            for container in pod.containers
-        ),
+        files={**_read_files(pod.files), **volumes},
+        branches=tuple(branches),
     )
 
 
@@ -128,4 +135,6 @@ def _read_files(files: ObservedFiles) -> Files:
 
 def _select(levels: Sequence[Files]) -> list[str]:
     names = dict.fromkeys(name for files in levels for name in files)
-    return [name for name in names if name in ALWAYS_SHOWN or any(files.get(name) not in UNSET for files in levels)]
+    return [
+        name for name in names if name.startswith(ALWAYS_SHOWN) or any(files.get(name) not in UNSET for files in levels)
+    ]

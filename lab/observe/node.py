@@ -11,6 +11,7 @@ from typing import Any
 from lab.core.model import Raw
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
+from lab.observe.inside import FILE, Inside, observe_inside, parse_inside
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules import cgroups, qos
@@ -105,6 +106,7 @@ class ObservedPod:
     files: CgroupFiles
     containers: tuple[ObservedContainer, ...]
     expected: PodValues | None
+    inside: Inside = field(default_factory=Inside)
 
     @property
     def status_class(self) -> str | None:
@@ -159,7 +161,8 @@ class ObservedPod:
                 "container": _build_view(computed.containers[0].cgroup),
                 "oom_score_adj": computed.containers[0].oom_score_adj,
             },
-            "containers": {container.name: container.view() for container in self.containers},
+            "containers": {item.name: item.view() | self.inside.view_container(item.name) for item in self.containers},
+            "volumes": self.inside.view_volumes(),
         }
 
 
@@ -167,7 +170,7 @@ POD_NAMES = frozenset(
     ObservedPod(name="", listed=None, path=None, files=CgroupFiles(), containers=(), expected=None).view()
 )
 CONTAINER_NAMES = frozenset(
-    {*CgroupFiles().view(), "kind", "oom_score_adj_all", "oom_score_adj", "oom_score", "expected"}
+    {*CgroupFiles().view(), "kind", "oom_score_adj_all", "oom_score_adj", "oom_score", "expected", "env", "write"}
 )
 """The attributes that claims can use on a container; POD_NAMES lists those of a pod."""
 
@@ -202,11 +205,11 @@ def parse_snapshot(raw: Raw) -> NodeSnapshot:
     behaviour, facts = detect_behaviour(raw), parse_node_facts(raw["node-facts.txt"])
     node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
     all_pods = parse_pod_list(raw["pods.json"])
-    # `lab try` uses a namespace for each set of LimitRanges and quotas.
-    listed = {pod.name: pod for pod in all_pods if pod.namespace == "lab" or pod.namespace.startswith("lab-try-")}
+    listed = {pod.name: pod for pod in all_pods if pod.is_measured}
     parsed = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
     levels, processes = filter_by_kind(parsed, "level"), filter_by_kind(parsed, "process")
     extra = _parse_extra_files(raw.get("files.txt", ""))
+    inside = parse_inside(raw.get(FILE))
 
     def observe_pod(name: str) -> ObservedPod:
         pod, pod_levels = listed.get(name), [record for record in levels if record["pod"] == name]
@@ -225,9 +228,10 @@ def parse_snapshot(raw: Raw) -> NodeSnapshot:
                 _observe_container(container, values, pod_levels, pod_processes, extra) for container, values in pairs
             ),
             expected=computed,
+            inside=observe_inside(pod, inside) if pod else Inside(),
         )
 
-    names = dict.fromkeys([*listed, *(record["pod"] for record in levels if record["pod"])])
+    names = dict.fromkeys([*listed, *(record["pod"] for record in parsed if record.get("pod"))])
     return NodeSnapshot(
         pods={name: observe_pod(name) for name in names},
         parents={
@@ -285,7 +289,7 @@ def _observe_container(
 ) -> ObservedContainer:
     """Collect a container's values. An init container reports them in its termination message."""
     if container.termination_message:
-        reported = dict(line.split(" ", 1) for line in container.termination_message.splitlines())
+        reported = dict(line.split(" ", 1) for line in container.termination_message.splitlines() if " " in line)
         files = CgroupFiles.parse(reported, line=None)
         tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
     else:

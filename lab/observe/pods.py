@@ -23,7 +23,8 @@ class Container:
     """A container's status. ``position`` is its index in the status list.
 
     ``id`` has no runtime prefix and is None until the container is created; ``ids`` includes the previous instance.
-    ``ended`` is the last termination reason, such as ``OOMKilled``. Only init containers have a message.
+    ``ended`` is the last termination reason, such as ``OOMKilled``. ``last_message`` is the message of that
+    termination. ``termination_message`` is set only for an init container that has exited.
     """
 
     name: str
@@ -31,7 +32,9 @@ class Container:
     id: str | None
     ids: tuple[str, ...]
     restarts: int
+    running: bool
     ended: str
+    last_message: str
     termination_message: str
     position: int
 
@@ -53,6 +56,11 @@ class ListedPod:
     containers: tuple[Container, ...]
     lines: PodLines
     position: int
+
+    @property
+    def is_measured(self) -> bool:
+        """Whether the pod is the experiment's. `lab try` uses a namespace for each set of LimitRanges and quotas."""
+        return self.namespace == "lab" or self.namespace.startswith("lab-try-")
 
     @property
     def stored(self) -> str:
@@ -146,6 +154,8 @@ def _parse_containers(spec: Mapping[str, Any], status: Mapping[str, Any]) -> Ite
                 kind=kind,
                 ids=tuple(dict.fromkeys(id.rpartition("//")[2] for id in ids if id)),
                 restarts=current.get("restartCount", 0),
+                running="running" in current.get("state", {}),
+                last_message=next((instance.get("message", "") for instance in terminations if instance), ""),
                 ended=next((instance.get("reason", "") for instance in terminations if instance), ""),
                 id=current.get("containerID", "").rpartition("//")[2] or None,
                 termination_message=current.get("state", {}).get("terminated", {}).get("message", "")

@@ -14,10 +14,12 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
+from lab.core.model import LabError
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import PodResources, Requirements, apply_defaults, parse_resource_list
 from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, CgroupValues, compute_pod_cgroup
 from lab.rules.qos import Behaviour
+from lab.rules.quantities import parse_memory_bytes
 
 NODE_CRITICAL_PRIORITY = CRITICAL_PRIORITY + 1000
 _SYSTEM_PRIORITIES = {"system-cluster-critical": CRITICAL_PRIORITY, NODE_CRITICAL: NODE_CRITICAL_PRIORITY}
@@ -56,7 +58,7 @@ def list_effects(
     after = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
     overhead = parse_resource_list(spec, "overhead")
     actual, correct = compute_pod_cgroup(before, wrong, overhead, 36), compute_pod_cgroup(after, right, overhead, 37)
-    effects = [*_diff(actual, correct, wrong, right, after)]
+    effects = [*_diff(actual, correct, wrong, right, after), *_describe_volumes(spec, actual, correct)]
     if not priority.node_critical:
         effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
     if wrong == BEST_EFFORT:
@@ -132,6 +134,27 @@ def _diff(actual: CgroupValues, correct: CgroupValues, wrong: str, right: str, p
         lifted = exclusive and pod.filled_block is None
         note = " (exclusive CPUs of the static policy go without cpu.max too)" if lifted else ""
         yield f"limits at pod level: {', '.join([*parts, *other])}{note}"
+
+
+def _describe_volumes(spec: Mapping[str, Any], actual: CgroupValues, correct: CgroupValues) -> Iterator[str]:
+    """Follow ``calculateEmptyDirMemorySize`` (``pkg/volume/emptydir``), which uses the limit of the pod's cgroup."""
+    volumes = spec.get("volumes")
+    for volume in volumes if isinstance(volumes, list) else ():
+        source = volume.get("emptyDir") if isinstance(volume, Mapping) else None
+        if not isinstance(source, Mapping) or source.get("medium") != "Memory":
+            continue
+        try:
+            size_limit = parse_memory_bytes(source.get("sizeLimit") or 0)
+        except LabError:
+            continue
+        wrong, right = (_format_volume_size(cgroup.memory_max, size_limit) for cgroup in (actual, correct))
+        if wrong != right:
+            yield f"memory volume: emptyDir {volume.get('name')} is sized to {wrong} instead of {right}"
+
+
+def _format_volume_size(memory_max: str, size_limit: int) -> str:
+    limits = [size for size in (0 if memory_max == "max" else int(memory_max), size_limit) if size > 0]
+    return f"{min(limits) / (1 << 20):g} MiB" if limits else "the node's allocatable memory"
 
 
 def _describe_admission(wrong: str, right: str, priority: Priority) -> Iterator[str]:

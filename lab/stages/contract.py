@@ -87,6 +87,8 @@ class Stage(Generic[ObservationT]):
     seconds: Callable[[Options], float]
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     validate: Callable[[Setup], None] = lambda setup: None
+    extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
+    """The node scripts that only some experiments need."""
     quiet: bool = False
 
     def stamp(
@@ -98,6 +100,7 @@ class Stage(Generic[ObservationT]):
     ) -> Stamp:
         """Return the stamp of the stage's inputs. ``replacements`` maps a script to a distribution's own scripts."""
         names = [name for script in self.scripts for name in (replacements or {}).get(script, (script,))]
+        names += self.extra_scripts(experiment)
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
         inputs |= {f"manifest/{name}": sha256_text(text) for name, text in self.manifests(experiment).items()}
         inputs |= {f"script/{name}": sha256_text(scripts[name]) for name in names}

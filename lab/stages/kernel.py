@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
@@ -14,11 +15,12 @@ from lab.observe.node import (
     FILES,
     CgroupFiles,
     NodeSnapshot,
+    ObservedPod,
     compare_with_expected,
     list_mismatches,
     parse_snapshot,
 )
-from lab.stages import qos_class
+from lab.stages import inside, qos_class
 from lab.stages.context import StageContext
 from lab.stages.contract import FAINT, Columns, Labels, Stage, Value, draw_pods, label_pods
 
@@ -100,6 +102,11 @@ def _convert(file: str, files: CgroupFiles) -> tuple[float | str | None, str]:
     return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
 
 
+def describe_inside(pods: Iterable[ObservedPod]) -> list[str]:
+    """Return a line for every pod with ``resourceFieldRef`` variables, memory-backed volumes or writes."""
+    return [f"{pod.name}: {text}" for pod in pods if (text := pod.inside.describe())]
+
+
 def notes(node: NodeSnapshot) -> list[str]:
     """List the formulas, the slice weights and all unexpected values."""
     unexpected = [
@@ -111,6 +118,7 @@ def notes(node: NodeSnapshot) -> list[str]:
     return [
         f"weight pod/container: pods and slices linear (kubelet), containers {node.container_formula}",
         f"slice weights: {weights}",
+        *describe_inside(node.pods.values()),
         *(f"not explained: {text}" for text in [*list_mismatches(node.pods.values()), *unexpected]),
     ]
 
@@ -136,6 +144,8 @@ def values(node: NodeSnapshot) -> list[Value]:
             for key, value in (("oom_score_adj", container.oom_score_adj), ("oom_score", container.oom_score)):
                 quantity = key if is_only else f"{title} {key}"
                 measurements.append(Value(pod=name, quantity=quantity, value=value, source=container.oom_source))
+        for label, item in pod.inside.items():
+            measurements.append(Value(pod=name, quantity=label, value=item.value, source=item.source))
     for name, files in sorted(node.parents.items()):
         add("", name, files, files.source)
     return measurements
@@ -159,6 +169,7 @@ STAGE = Stage(
     title="Kernel numbers: weights, limits and OOM values",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "node_facts.sh"),
+    extra_scripts=lambda experiment: inside.select_scripts(experiment, pods(experiment)),
     pods=pods,
     manifests=manifests,
     seconds=lambda options: 5.0,

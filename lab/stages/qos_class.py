@@ -8,7 +8,8 @@ from typing import Any
 from lab.experiment import Experiment
 from lab.observe.node import NodeSnapshot, ObservedPod, parse_snapshot
 from lab.rules import cgroups
-from lab.stages.context import StageContext, describe_failures
+from lab.stages import inside
+from lab.stages.context import POD_START_S, StageContext, describe_failures
 from lab.stages.contract import BAD, FAINT, GOOD, PLAIN, Columns, Labels, Stage, Value, draw_pods, label_pods
 
 COLOURS = {cgroups.BEST_EFFORT: BAD, cgroups.BURSTABLE: GOOD, cgroups.GUARANTEED: PLAIN}
@@ -29,7 +30,12 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     ctx.apply_objects(stage)
     ctx.delete_other_pods(names)
     running, failures = ctx.start_pods(names)
-    ctx.save("pods.json", ctx.kubectl.get_text("pods", "-A"))
+    if stage == "kernel":
+        inside.wait_for_writes(ctx, POD_START_S)
+    pod_list = ctx.kubectl.get_text("pods", "-A")
+    ctx.save("pods.json", pod_list)
+    if stage == "kernel":
+        inside.save(ctx, pod_list)
     # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
     args = [f"{name}={running[name].uid if name in running else 'none'}" for name in names]
     ctx.save("cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)

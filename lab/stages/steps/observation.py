@@ -12,12 +12,14 @@ from lab.core.model import Raw
 from lab.experiment import NAMESPACE
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
+from lab.observe import inside
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod
 from lab.stages.kernel import format_file
 
 VICTIM = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
+PER_STEP = ("evictions.log", inside.FILE)
 POD_OVER_TIME = ("uid", "phase", "reason", "message", "restarts", "resize")
 CONTAINER_OVER_TIME = ("restarts", "ended")
 """The additional attributes that claims can use in this stage."""
@@ -152,7 +154,7 @@ def parse(raw: Raw) -> Timeline:
     steps = {}
     for number, step in enumerate(json.loads(raw["plan.json"])["steps"], start=1):
         step_files = {file.partition("-")[2]: text for file, text in raw.items() if file.startswith(f"{number}-")}
-        files = {**{file: text for file, text in files.items() if file != "evictions.log"}, **step_files}
+        files = {**{file: text for file, text in files.items() if file not in PER_STEP}, **step_files}
         answer = json.loads(step_files["answer.json"]) if "answer.json" in step_files else None
         # The kernel log is the last file of a snapshot.
         is_complete = "kernel.log" in step_files

@@ -1,0 +1,140 @@
+"""What containers see: ``resourceFieldRef`` variables, memory-backed volumes and the outcome of a write."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.observe.lines import Record, parse_records
+from lab.observe.pods import Container, ListedPod
+from lab.rules.expected import CONTAINER
+
+FILE = "inside.jsonl"
+WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
+MIB = 1 << 20
+
+
+@dataclass(frozen=True, slots=True)
+class Sourced:
+    """A value, or None if it was not read, and its ``file:line``."""
+
+    value: float | str | None = None
+    source: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Inside:
+    """The values of a pod. ``env`` and ``writes`` are keyed by container."""
+
+    volumes: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
+    env: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
+    writes: Mapping[str, Sourced] = field(default_factory=dict)
+
+    def view_volumes(self) -> dict[str, Any]:
+        """Return the volumes as they are available to claims."""
+        return {name: {key: item.value for key, item in sizes.items()} for name, sizes in self.volumes.items()}
+
+    def view_container(self, name: str) -> dict[str, Any]:
+        """Return the values of a container that are available to claims."""
+        env = {variable: item.value for variable, item in self.env.get(name, {}).items()}
+        return {"env": env, "write": self.writes.get(name, Sourced()).value}
+
+    def items(self) -> Iterator[tuple[str, Sourced]]:
+        """Yield every value with its label."""
+        for kind, owners in (("volume", self.volumes), ("container", self.env)):
+            for name, values in owners.items():
+                yield from ((f"{kind} {name} {key}", item) for key, item in values.items())
+        yield from ((f"container {name} write", item) for name, item in self.writes.items())
+
+    def describe(self) -> str:
+        """Return all values on one line."""
+        return ", ".join(f"{label} {'-' if item.value is None else item.value}" for label, item in self.items())
+
+
+def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
+    """Return the names of the emptyDirs with ``medium: Memory``."""
+    volumes = _list_mappings(spec, "volumes")
+    return [str(volume.get("name")) for volume in volumes if _get(volume.get("emptyDir"), "medium") == "Memory"]
+
+
+def list_variables(spec: Mapping[str, Any]) -> dict[str, list[str]]:
+    """Return the names of the ``resourceFieldRef`` variables by container."""
+    return {
+        container["name"]: [
+            str(variable.get("name"))
+            for variable in _list_mappings(container, "env")
+            if _get(variable.get("valueFrom"), "resourceFieldRef")
+        ]
+        for container in _list_mappings(spec, "containers", "initContainers")
+    }
+
+
+def list_writers(spec: Mapping[str, Any]) -> list[str]:
+    """Return the names of the containers whose load writes."""
+    containers = _list_mappings(spec, "containers", "initContainers")
+    return [container["name"] for container in containers if "lab-write" in str(container.get("command"))]
+
+
+def has_values(spec: Mapping[str, Any]) -> bool:
+    """Return whether a pod has anything to read. The spec need not be valid."""
+    return bool(list_memory_volumes(spec) or any(list_variables(spec).values()) or list_writers(spec))
+
+
+def _get(owner: Any, key: str) -> Any:
+    return owner.get(key) if isinstance(owner, dict) else None
+
+
+def _list_mappings(owner: Mapping[str, Any], *keys: str) -> list[dict[str, Any]]:
+    return [item for key in keys if isinstance(owner.get(key), list) for item in owner[key] if isinstance(item, dict)]
+
+
+def parse_inside(text: str | None) -> list[Record]:
+    """Parse the output of ``pod_inside.py``, which is None if the script did not run."""
+    return [] if text is None else parse_records(text, "pod-inside")
+
+
+def observe_inside(pod: ListedPod, records: Sequence[Record]) -> Inside:
+    """Return an entry for every value that the pod's spec calls for."""
+    own = {(record["kind"], record["name"]): record for record in records if record.get("pod") == pod.name}
+    return Inside(
+        volumes={
+            name: {f"{key}_mib": _read_size(own.get(("volume", name)), key) for key in ("size", "used")}
+            for name in list_memory_volumes(pod.spec)
+        },
+        env={
+            container: {name: _read_variable(own.get(("container", container)), name) for name in names}
+            for container, names in list_variables(pod.spec).items()
+        },
+        writes={
+            container.name: _read_write(pod, container, own.get(("container", container.name)))
+            for container in pod.containers
+            if container.name in list_writers(pod.spec)
+        },
+    )
+
+
+def _read_size(record: Record | None, key: str) -> Sourced:
+    if record is None:
+        return Sourced()
+    size = record[key]
+    return Sourced(round(size / MIB, 3) if size % MIB else size // MIB, f"{FILE}:{record['line']}")
+
+
+def _read_variable(record: Record | None, name: str) -> Sourced:
+    if record is None or (text := record["env"].get(name)) is None:
+        return Sourced()
+    return Sourced(int(text) if text.isdecimal() else text, f"{FILE}:{record['line']}")
+
+
+def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
+    """Return the outcome in the running instance of a container, or in the last one if none runs."""
+    if container.running:
+        match = WRITE_REPORT.search(record["report"] or "") if record else None
+        return Sourced(match[1], f"{FILE}:{record['line']}") if record and match else Sourced()
+    match = WRITE_REPORT.search(container.last_message)
+    if not match and container.ended != "OOMKilled":
+        return Sourced()
+    statuses = "containerStatuses" if container.kind == CONTAINER else "initContainerStatuses"
+    return Sourced(match[1] if match else container.ended, pod.source("status", statuses, container.position))

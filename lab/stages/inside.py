@@ -1,0 +1,77 @@
+"""Collect what containers see. The node script runs, and is part of the stamp, only if a pod needs it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.experiment.loads import find_write_error
+from lab.nodes.host import Deadline, wait_until
+from lab.observe import inside
+from lab.observe.pods import ListedPod, parse_pod_list
+from lab.stages.context import StageContext
+
+SCRIPT = "pod_inside.py"
+
+
+def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ...]:
+    """Return the additional node scripts that these pods need."""
+    return (SCRIPT,) if any(inside.has_values(experiment.render_spec(name)) for name in pods) else ()
+
+
+def validate_writes(experiment: Experiment) -> None:
+    """Raise UsageError for a load that cannot create its file."""
+    for name in experiment.pods:
+        case = experiment.cases[name]
+        for container in case.containers:
+            load = case.get_load(container)
+            for key, path in (("write_mib", load.write_path), ("file_mib", "/")):
+                if not getattr(load, key):
+                    continue
+                spec = experiment.render_spec(name)
+                if error := find_write_error(path, container, case.spec or spec, spec):
+                    raise UsageError(f"cases.{name}: {key}: container {container} cannot write to {path}: {error}")
+
+
+def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
+    """Save the values of the pods in a raw pod list."""
+    if pods := [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]:
+        ctx.save(prefix + inside.FILE, _read(ctx, pods))
+
+
+def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
+    """Wait until every container that writes has finished doing so, or is reported as not running."""
+
+    def probe() -> tuple[bool | None, str]:
+        pods = [pod for pod in parse_pod_list(ctx.kubectl.get_text("pods", "-A")) if inside.list_writers(pod.spec)]
+        records = inside.parse_inside(_read(ctx, pods))
+        pending = [
+            f"{pod.name}/{container.name}"
+            for pod in pods
+            for name, outcome in inside.observe_inside(pod, records).writes.items()
+            for container in pod.containers
+            if container.name == name and container.running and outcome.value != "done"
+        ]
+        return not pending or None, f"still writing: {', '.join(pending)}"
+
+    if any(case.get_load(name).write_mib for case in ctx.experiment.cases.values() for name in case.containers):
+        wait_until("the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
+
+
+def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
+    request = [
+        {
+            "name": pod.name,
+            "uid": pod.uid,
+            "volumes": inside.list_memory_volumes(pod.spec),
+            "containers": [
+                {"name": item.name, "id": item.id, "variables": inside.list_variables(pod.spec)[item.name]}
+                for item in pod.containers
+                if item.running and item.id
+            ],
+        }
+        for pod in pods
+    ]
+    return ctx.script(SCRIPT, json.dumps(request), repeatable=True).stdout
