@@ -11,6 +11,7 @@ ln -sfn "$tls/server-ca.crt" "$credentials/ca.crt"
 # Whoever is root here has the administrator's certificate anyway, and the kubelet takes it.
 ln -sfn "$tls/client-admin.crt" "$credentials/reader.crt"
 ln -sfn "$tls/client-admin.key" "$credentials/reader.key"
+sh /opt/lab/node-scripts/uml_topology.sh
 modprobe -a br_netfilter overlay || true
 # The order of evictions is read from the journal, so that none of its lines may be dropped.
 systemd-run --quiet --unit=k3s --service-type=notify --property=Delegate=yes --property=KillMode=process \

@@ -6,11 +6,13 @@ shift
 unit=lab-kubelet
 image=/run/lab-image
 failed() {
-    journalctl -u "$unit" -u containerd -n 12 -o cat --no-pager >&2
+    journalctl -u "$unit" -o cat --no-pager | grep -E -m 1 -A 11 '^(panic|fatal error): ' >&2 ||
+        journalctl -u "$unit" -u containerd -n 12 -o cat --no-pager >&2
     exit 1
 }
 # In user mode the threads of a process take turns on one CPU anyway: more of them only cost switches.
 [ "$(systemd-detect-virt)" != uml ] || systemctl set-environment GOMAXPROCS=1
+sh /opt/lab/node-scripts/uml_topology.sh || exit
 systemctl start containerd || failed
 if [ ! -e "$image" ]; then
     python3 /opt/lab/node-scripts/oci_image.py >"$image" 2>&1 &

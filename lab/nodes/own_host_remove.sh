@@ -25,6 +25,10 @@ PATH=$PATH:/var/lib/rancher/k3s/data/current/bin:/var/lib/rancher/k3s/data/curre
 ! command -v ipset >/dev/null ||
     timeout -k 5 30 ipset list -name | grep -e KUBE- | xargs -r -n 1 timeout -k 5 30 ipset destroy
 
+# Restore the previous number of huge pages.
+[ ! -e /run/lab-hugepages-undo ] || timeout -k 5 30 sh /run/lab-hugepages-undo
+rm -f /run/lab-hugepages-undo
+
 rm -rf /etc/systemd/system/k3s.service /etc/rancher /var/lib/rancher /var/lib/kubelet /run/k3s /run/flannel /run/lab \
     /var/lib/cni/networks/cbr0 /var/log/pods /var/log/containers /opt/lab
 systemctl daemon-reload

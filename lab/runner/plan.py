@@ -10,6 +10,7 @@ from lab.claims.language import Claim, find_referenced_attributes, find_referenc
 from lab.core.model import UsageError
 from lab.experiment import HELPERS, NODE, POD, Experiment
 from lab.experiment.schema import to_tuple
+from lab.nodes import hugepages
 from lab.observe.node import CONTAINER_NAMES, POD_NAMES
 from lab.results.store import Attempt
 from lab.runner.records import Lab, Plan
@@ -69,6 +70,8 @@ def explain_uncommitted(plan: Plan, lab: Lab) -> str:
 def validate(plan: Plan, lab: Lab) -> None:
     """Raise UsageError for invalid steps and claims, which would otherwise fail only after minutes on a node."""
     node = lab.experiment.node if lab.provider.name == "local" else None
+    if pages := lab.experiment.node.hugepages:
+        hugepages.validate(pages, lab.provider.engine(), node.memory_mib if node else None)
     # Steps are always validated, because they determine which objects the other stages apply.
     for stage in dict.fromkeys((by_name["steps"], *plan.stages)):
         claims = [claim for claim in lab.claims.claims if claim.stage == stage.name]

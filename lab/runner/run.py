@@ -28,6 +28,7 @@ from lab.core.model import (
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
 from lab.kubernetes.contract import Cluster
+from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.reading import Reading, read
 from lab.runner.prebuild import build_missing
@@ -80,6 +81,7 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
     cell, plan = progress.cell, progress.plan
     cluster = None
     try:
+        hugepages.reserve(node.host, lab.experiment.node.hugepages)
         cluster = lab.kubernetes.install(node, cell, lab.experiment.kubelet)
         if lab.experiment.program:
             lab.kubernetes.start_program(lab.experiment.program, cluster)
@@ -137,13 +139,16 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         for name, text in cluster.texts.items():
             attempt.save(name, text)
         try:
+            cluster.check_kubelet()
             stage.collect(context)
         except TransportError:
             lab.log(f"{cell.label}: the incomplete raw output of {stage.name} is in {attempt.path}")
             raise
         except LabError as error:
             lab.log(f"{cell.label}: {stage.name} failed: {error}")
-            attempt.save(PROBLEM, f"{error}\n")
+            context.problems.append(str(error))
+        if context.problems:
+            attempt.save(PROBLEM, "; ".join(context.problems) + "\n")
         return read(attempt.seal(), lab.claims)
 
 

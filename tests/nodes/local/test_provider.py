@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.core.model import UsageError
+from lab.core.model import NodeError, UsageError
+from lab.nodes import hugepages
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Command, Deadline, find_free_ports
 from lab.nodes.local import image, processes
@@ -107,6 +108,13 @@ def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
         local.wait_booted(tmp_path, [child], Deadline.after(600))
         host.connect()
         assert host.run(Command(argv=("systemd-detect-virt",), check=False, timeout_s=60)).stdout == "qemu\n"
+        count = Command(argv=("cat", "/proc/sys/vm/nr_hugepages"))
+        hugepages.reserve(host, {"2Mi": 150})
+        assert host.run(count).stdout == "150\n"
+        host.run(Command(argv=("sh", hugepages.UNDO)))
+        assert host.run(count).stdout == "0\n"
+        with pytest.raises(NodeError, match="only 0 of 1 huge pages of 1Gi"):
+            hugepages.reserve(host, {"1Gi": 1})
     finally:
         host.close()
         processes.kill_all(tmp_path)
