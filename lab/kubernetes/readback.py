@@ -12,7 +12,7 @@ from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.node_facts import NodeFacts, parse_node_facts
 from lab.kubernetes.settings import check_config_applied, check_gates_applied, filter_gate_metrics
 from lab.nodes.contract import Node
-from lab.nodes.host import Command
+from lab.nodes.host import Command, Host
 
 if TYPE_CHECKING:
     from lab.kubernetes.releases import Binaries
@@ -22,6 +22,16 @@ def collect_facts(node: Node, script: str) -> NodeFacts:
     """Run a facts script on the node and parse its output."""
     command = Command(argv=("sh", f"{PROJECT_FOLDER}/node-scripts/{script}"), timeout_s=120, repeatable=True)
     return parse_node_facts(node.host.run(command).stdout)
+
+
+def query_kubelet(host: Host, credentials: str, *paths: str) -> str:
+    """Return the responses of kubelet endpoints, each followed by a newline."""
+    argv = (
+        "curl", "--silent", "--show-error", "--fail", "--write-out", "\\n", "--cacert", f"{credentials}/ca.crt",
+        "--cert", f"{credentials}/reader.crt", "--key", f"{credentials}/reader.key",
+        *(f"{KUBELET_URL}/{path}" for path in paths),
+    )  # fmt: skip
+    return host.run(Command(argv=argv, repeatable=True)).stdout
 
 
 def read_back(
@@ -39,12 +49,7 @@ def read_back(
 
     Raise NodeError if it differs from ``cells`` (by component), the kubelet's ``config`` or ``binaries``.
     """
-    argv = (
-        "curl", "--silent", "--show-error", "--fail", "--write-out", "\\n", "--cacert", f"{credentials}/ca.crt",
-        "--cert", f"{credentials}/reader.crt", "--key", f"{credentials}/reader.key",
-        f"{KUBELET_URL}/configz", f"{KUBELET_URL}/metrics",
-    )  # fmt: skip
-    configz, _, kubelet_metrics = node.host.run(Command(argv=argv, repeatable=True)).stdout.partition("\n")
+    configz, _, kubelet_metrics = query_kubelet(node.host, credentials, "configz", "metrics").partition("\n")
     metrics = {"apiserver": kubectl.raw("/metrics"), "kubelet": kubelet_metrics}
     version = kubectl.raw("/version")
     for component, actual in (("apiserver", parse_object(version)["gitVersion"]), ("kubelet", facts.kubelet)):

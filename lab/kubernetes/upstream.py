@@ -16,7 +16,7 @@ from typing import Any
 
 import requests
 
-from lab.core.model import GATED_COMPONENTS, Cell, NodeError
+from lab.core.model import GATED_COMPONENTS, Cell, NodeError, WaitTimeout
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
@@ -210,7 +210,19 @@ class Installation:
         """See :class:`lab.kubernetes.contract.Cluster`."""
         self._kubelet_flags = flags
         self.start_kubelet()
-        kubectl.wait_ready(self._since, Deadline.after(START_S))
+        self._wait_ready(kubectl)
+
+    def _wait_ready(self, kubectl: Kubectl) -> None:
+        """Wait for the node, and raise NodeError as soon as a component exits."""
+        deadline, watch = Deadline.after(START_S), KubeletWatch(self.node.host, KUBELET_UNIT)
+        while True:
+            try:
+                return kubectl.wait_ready(self._since, Deadline.after(5))
+            except WaitTimeout:
+                self.check_alive()
+                watch.check()
+                if not deadline.remaining_s():
+                    raise
 
     def _build_config(self) -> dict[str, Any]:
         return build_kubelet_config(self.cells["kubelet"], KUBELET, self._settings)
@@ -240,7 +252,7 @@ class Installation:
         with ThreadPoolExecutor() as pool:
             # Collecting facts takes two seconds, so overlap it with the wait.
             future = pool.submit(collect_facts, self.node, "node_facts.sh")
-            kubectl.wait_ready(self._since, Deadline.after(START_S))
+            self._wait_ready(kubectl)
             facts = future.result()
         kubelet = self._releases.get(KUBERNETES, self.cells["kubelet"].version)
         environment, texts = read_back(

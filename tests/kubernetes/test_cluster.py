@@ -10,7 +10,8 @@ import pytest
 from lab.core.model import Cell, Gate, NodeError, UsageError
 from lab.experiment.program import Program
 from lab.kubernetes.contract import KUBELET_URL
-from lab.nodes.host import Command, Deadline
+from lab.kubernetes.kubectl import summarize_pod
+from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
 
 OLD, NEW = "v1.36.5", "v1.37.1"
@@ -33,7 +34,13 @@ def empty_block(name):
 
 def classes(cluster, *names):
     """Class and restarts of running pods."""
-    found = cluster.kubectl.wait_running("lab", names, Deadline.after(300))["items"]
+
+    def probe():
+        pods = [cluster.kubectl.get("pod", name, "-n", "lab") for name in names]
+        states = {summarize_pod(pod) for pod in pods}
+        return (pods if states == {"Running"} else None), str(states)
+
+    found = wait_until("the pods to run", probe, Deadline.after(300))
     return {
         pod["metadata"]["name"]: (pod["status"]["qosClass"], pod["status"]["containerStatuses"][0]["restartCount"])
         for pod in found

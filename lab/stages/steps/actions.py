@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Iterable, Sequence
+import re
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.model import LabError, UsageError
-from lab.experiment import HELPERS, NAMESPACE, Experiment
+from lab.core.model import LabError, UsageError, WaitTimeout
+from lab.experiment import HELPERS, NAMESPACE, NODE, Experiment
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.kubectl import summarize_pod
+from lab.kubernetes.kubectl import require_response, summarize_pod
+from lab.kubernetes.readback import query_kubelet
 from lab.nodes.host import Command, Completed, Deadline, put_texts, wait_until
 from lab.rules.quantities import parse_memory_bytes
+from lab.stages.admission import NAMESPACE_NOT_READY
 from lab.stages.context import POD_STOP_S, StageContext
 from lab.stages.contract import Setup
-from lab.stages.steps.waits import validate_condition
+from lab.stages.steps.waits import poll, validate_condition
 
 HOG_UNIT = "lab-press.service"
-ADMISSION_S = 3.0
-"""``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
+MIRROR_POD_S = 60.0
+UNSUPPORTED = ("no matches for kind", "field not declared in schema")
+"""Responses of an API server that lacks a kind or a field. kubectl prints them without a status reason."""
+REJECTIONS = re.compile(r"^kubelet_admission_rejections_total\{.*\} (\d+)$", re.MULTILINE)
 STATISTICS_TIMEOUT_S = 90.0
 READ_SUMMARY = """\
 import json, sys
@@ -37,6 +41,8 @@ class Answer:
 
     exit: int = 0
     text: str = ""
+    is_partial: bool = False
+    """Whether some objects were rejected and others accepted."""
 
 
 def execute(ctx: StageContext, step: Step) -> tuple[Answer, StageContext]:
@@ -54,10 +60,10 @@ def execute(ctx: StageContext, step: Step) -> tuple[Answer, StageContext]:
         # The hog may already have been OOM-killed.
         ctx.host.run(Command(argv=("systemctl", "stop", HOG_UNIT), timeout_s=60, check=False))
     elif step.kubelet is not None:
-        ctx = replace(ctx, cluster=ctx.cluster.swap("kubelet", "", step.kubelet))
+        ctx = _restart(ctx, "kubelet", "", step)
     elif step.upgrade:
         for component, version in step.upgrade.items():
-            ctx = replace(ctx, cluster=ctx.cluster.swap(component, version, {}))
+            ctx = _restart(ctx, component, version, step)
     return answer, ctx
 
 
@@ -66,44 +72,105 @@ def restarts_component(step: Step) -> bool:
     return step.kubelet is not None or step.upgrade is not None
 
 
+def _restart(ctx: StageContext, component: str, change: str, step: Step) -> StageContext:
+    """Restart a component. A new kubelet admits every pod again, and those it rejects stay Running for a while."""
+    failed = _list_failed(ctx)
+    ctx = replace(ctx, cluster=ctx.cluster.swap(component, change, step.kubelet or {}))
+
+    def probe() -> tuple[bool, str]:
+        metrics = query_kubelet(ctx.host, ctx.cluster.credentials_folder, "metrics")
+        # Housekeeping sets this gauge, and first runs after admission.
+        if "kubelet_desired_pods{" not in metrics:
+            return False, "admission has not finished"
+        rejected, reported = sum(map(int, REJECTIONS.findall(metrics))), len(_list_failed(ctx) - failed)
+        return reported >= rejected, f"{rejected} rejected, {reported} reported as failed"
+
+    if component == "kubelet":
+        poll(ctx, "the kubelet to admit its pods", probe, Deadline.after(step.deadline_s), interval_s=1.0)
+    return ctx
+
+
+def _list_failed(ctx: StageContext) -> set[str]:
+    pods = ctx.kubectl.get("pods", "-A")["items"]
+    return {pod["metadata"]["uid"] for pod in pods if pod["status"].get("phase") == "Failed"}
+
+
 def _to_answer(completed: Sequence[Completed]) -> Answer:
-    """Return the first rejection, or else the first response."""
+    """Return the first rejection, or else the first response. Raise CommandError if kubectl itself failed."""
     if not completed:
         return Answer()
-    first = next((result for result in completed if result.exit_status != 0), completed[0])
-    return Answer(exit=first.exit_status, text=" ".join((first.stdout + first.stderr).split()))
+    for result in completed:
+        if not any(text in result.stderr for text in UNSUPPORTED):
+            require_response(result)
+    rejections = [result for result in completed if result.exit_status != 0]
+    first = (rejections or completed)[0]
+    text = " ".join((first.stdout + first.stderr).split())
+    return Answer(exit=first.exit_status, text=text, is_partial=0 < len(rejections) < len(completed))
 
 
 def _apply(ctx: StageContext, names: Sequence[str]) -> Answer:
     completed = []
     for name in names:
-        text = ctx.experiment.render(name)
         if ctx.experiment.cases[name].static:
-            put_texts(ctx.host, {f"{ctx.experiment.kubelet['staticPodPath']}/{name}.yaml": (text, 0o600)})
+            _start_static_pod(ctx, name)
         elif name in ctx.experiment.pods:
-            completed.append(ctx.kubectl.create(text, check=False))
+            completed.append(_create_pod(ctx, name))
         else:
             args = ("apply", "--server-side", "--force-conflicts", "-f", "-")
-            completed.append(ctx.kubectl.call(*args, stdin=text, check=False))
-    _wait_for_admission(ctx, names)
+            completed.append(ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False))
+            # A later pod of the same step must be subject to the policy.
+            ctx.wait_for_policies([name])
     return _to_answer(completed)
+
+
+def _create_pod(ctx: StageContext, name: str) -> Completed:
+    """Create a pod. Until the controllers have processed a new quota, every pod is rejected."""
+
+    def probe() -> tuple[Completed | None, str]:
+        result = ctx.create_pod(name)
+        return (None if any(text in result.stderr for text in NAMESPACE_NOT_READY) else result), result.stderr
+
+    return wait_until("the namespace to accept pods", probe, Deadline.after(60))
+
+
+def _locate_manifest(ctx: StageContext, name: str) -> str:
+    return f"{ctx.experiment.kubelet['staticPodPath']}/{name}.yaml"
+
+
+def _start_static_pod(ctx: StageContext, name: str) -> None:
+    """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
+    put_texts(ctx.host, {_locate_manifest(ctx, name): (ctx.experiment.render(name), 0o600)})
+
+    def probe() -> tuple[bool, str]:
+        state = summarize_pod(ctx.list_pods().get(f"{name}-{NODE}"))
+        return not state.startswith(("absent", "Pending")), state
+
+    try:
+        poll(ctx, f"the mirror pod of {name}", probe, Deadline.after(MIRROR_POD_S))
+    except WaitTimeout:
+        # If the kubelet computes another QoS class than the API server, the status is never updated.
+        if probe()[1] != "Pending":
+            raise
 
 
 def _delete(ctx: StageContext, names: Sequence[str]) -> Answer:
-    pods = [name for name in names if name in ctx.experiment.pods]
-    ctx.kubectl.delete(NAMESPACE, pods, deadline=Deadline.after(POD_STOP_S))
-    objects = [name for name in names if name not in pods]
+    static = [name for name in names if ctx.experiment.cases[name].static]
+    pods = [name for name in names if name in ctx.experiment.pods and name not in static]
+    for name in static:
+        ctx.host.run(Command(argv=("rm", "-f", _locate_manifest(ctx, name)), repeatable=True))
+    if pods:
+        ctx.kubectl.request_deletion(NAMESPACE, pods)
+
+    def probe() -> tuple[bool, str]:
+        remaining = ctx.list_pods().keys() & {*pods, *(f"{name}-{NODE}" for name in static)}
+        return not remaining, f"remaining: {', '.join(sorted(remaining))}"
+
+    poll(ctx, "pods to be deleted", probe, Deadline.after(POD_STOP_S))
+    objects = [name for name in names if name not in ctx.experiment.pods]
     args = ("delete", "--ignore-not-found", "-f", "-")
     completed = [ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False) for name in objects]
-    _wait_for_admission(ctx, objects)
+    ctx.wait_for_policies(objects)
     return _to_answer(completed)
-
-
-def _wait_for_admission(ctx: StageContext, names: Iterable[str]) -> None:
-    """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
-    documents = [document for name in names for document in ctx.experiment.cases[name].objects]
-    if any("dmission" in document["apiVersion"] for document in documents):
-        time.sleep(ADMISSION_S)
 
 
 def _resize(ctx: StageContext, resize: Resize) -> Answer:
@@ -111,7 +178,9 @@ def _resize(ctx: StageContext, resize: Resize) -> Answer:
     resources = {"requests": resize.requests, "limits": resize.limits}
     patch: dict[str, Any] = {"resources": {key: value for key, value in resources.items() if value is not None}}
     if resize.level == "container":
-        patch = {"containers": [{"name": resize.container or pod["spec"]["containers"][0]["name"], **patch}]}
+        containers = [container["name"] for container in pod["spec"]["containers"]]
+        name = resize.container or containers[0]
+        patch = {"containers" if name in containers else "initContainers": [{"name": name, **patch}]}
     args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
     return _to_answer([ctx.kubectl.call(*args, "--patch", json.dumps({"spec": patch}), check=False)])
 
@@ -137,16 +206,17 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         ctx.cluster.credentials_folder,
     )
 
-    def probe() -> tuple[bool | None, str]:
+    def probe() -> tuple[bool, str]:
         pods, lagging = ctx.list_pods(), {}
         usage = json.loads(ctx.host.run(Command(argv=argv, repeatable=True)).stdout).get("pods", {})
         for name in ctx.experiment.pods:
             reported, expected = (usage.get(f"{NAMESPACE}/{name}") or 0) >> 20, ctx.experiment.cases[name].allocated_mib
             if summarize_pod(pods.get(name)) == "Running" and reported < expected:
                 lagging[name] = f"{reported} of {expected} MiB"
-        return (None if lagging else True), str(lagging)
+        return not lagging, str(lagging)
 
-    wait_until(
+    poll(
+        ctx,
         "the kubelet to report the memory usage of the pods",
         probe,
         Deadline.after(STATISTICS_TIMEOUT_S),
@@ -180,6 +250,8 @@ def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> Non
         containers = cases[name].containers
         if step.resize and step.resize.container not in (None, *containers):
             raise UsageError(f"unknown container {step.resize.container!r}; available: {', '.join(containers)}")
+    if step.resize and step.resize.level == "pod" and step.resize.container:
+        raise UsageError('a resize takes either container or level = "pod", not both')
     if step.press:
         parse_memory_bytes(step.press.available)
     for condition in (step.after, step.wait, step.until):

@@ -9,10 +9,9 @@ from __future__ import annotations
 import json
 from collections.abc import Iterator
 from contextlib import suppress
-from dataclasses import asdict
 from typing import Any
 
-from lab.core.model import CommandError, WaitTimeout
+from lab.core.model import CommandError, NodeError, TransportError
 from lab.experiment import Experiment
 from lab.experiment.schema import Step, to_tuple
 from lab.nodes.host import Command
@@ -21,9 +20,10 @@ from lab.observe.pods import parse_lab_pods
 from lab.stages.context import StageContext
 from lab.stages.contract import BAD, FAINT, GOOD, Columns, Labels, Stage, Value, draw_table
 from lab.stages.kernel import list_extra_files, save_extra_files
-from lab.stages.steps.actions import execute, restarts_component, validate
+from lab.stages.steps.actions import Answer, execute, restarts_component, validate
 from lab.stages.steps.observation import Snapshot, StepResult, Timeline, parse
-from lab.stages.steps.waits import SETTLED, Baseline, is_explained, wait_for
+from lab.stages.steps.settling import PodsStuck
+from lab.stages.steps.waits import SETTLED, Baseline, names_pod, wait_for
 
 AVAILABLE = Command(argv=("grep", "MemAvailable", "/proc/meminfo"), repeatable=True)
 
@@ -43,31 +43,41 @@ def collect(ctx: StageContext) -> None:
 
 
 def _run_step(ctx: StageContext, number: int, step: Step) -> StageContext:
-    """Execute a step and save a snapshot, even after a timeout."""
-    condition = step.wait or step.until
-    before, executed = Baseline.capture(ctx), False
+    """Execute a step and save a snapshot, even after a failure."""
+    before = Baseline.capture(ctx)
     try:
         if step.after:
             wait_for(ctx, step.name, step.after, before, step.deadline_s)
             before = Baseline.capture(ctx)
         answer, ctx = execute(ctx, step)
-        ctx.save(f"{number}-answer.json", json.dumps(asdict(answer)) + "\n")
-        executed = True
-        if answer.exit != 0:
-            ctx.progress(f"rejected: {answer.text}")
-        else:
-            wait_for(ctx, step.name, condition, before, step.deadline_s)
-    except WaitTimeout as error:
-        if executed and condition == SETTLED and is_explained(ctx):
-            ctx.progress(f"stuck: {error}")
-            ctx.save(f"{number}-hangs.txt", f"{error}\n")
-        else:
-            ctx.save(f"{number}-problem.txt", f"{error}\n")
-            with suppress(CommandError):
-                _save_snapshot(ctx, number, step, before.cursor)
-            raise
+        ctx.save(f"{number}-answer.json", json.dumps({"exit": answer.exit, "text": answer.text}) + "\n")
+        _wait_for_effect(ctx, number, step, answer, before)
+        ctx.cluster.check_kubelet(force=True)
+    except TransportError:
+        raise
+    except NodeError as error:
+        ctx.save(f"{number}-problem.txt", f"{error}\n")
+        with suppress(CommandError):
+            _save_snapshot(ctx, number, step, before.cursor)
+        raise
     _save_snapshot(ctx, number, step, before.cursor)
     return ctx
+
+
+def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: Answer, before: Baseline) -> None:
+    condition = step.wait or step.until
+    if answer.exit != 0:
+        ctx.progress(f"rejected: {answer.text}")
+        if not answer.is_partial:
+            return
+        # The pod in the condition may be the rejected one.
+        if names_pod(condition) and condition.split()[1] not in ctx.list_pods():
+            condition = SETTLED
+    try:
+        wait_for(ctx, step.name, condition, before, step.deadline_s)
+    except PodsStuck as error:
+        ctx.progress(f"stuck: {error}")
+        ctx.save(f"{number}-hangs.txt", f"{error}\n")
 
 
 def _save_snapshot(ctx: StageContext, number: int, step: Step, cursor: str) -> None:
@@ -80,6 +90,8 @@ def _save_snapshot(ctx: StageContext, number: int, step: Step, cursor: str) -> N
     ctx.save(f"{number}-cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     lines = ctx.journal(cursor, unit=ctx.cluster.kubelet_unit).splitlines(keepends=True)
+    # The indented frames of a goroutine dump also name the eviction manager.
+    lines = [line for line in lines if "]: \t" not in line]
     ctx.save(f"{number}-evictions.log", "".join(line for line in lines if any(mark in line for mark in MARKS)))
     ctx.save(f"{number}-kernel.log", ctx.journal(cursor, unit=None))
     if restarts_component(step):

@@ -8,14 +8,14 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from lab.core.model import UsageError
+from lab.core.model import UsageError, WaitTimeout
 from lab.experiment import NODE, Experiment
 from lab.kubernetes.kubectl import summarize_pod
 from lab.nodes.host import Deadline, wait_until
 from lab.stages.context import StageContext
+from lab.stages.steps.settling import SettleWatch, list_statuses
 
 SETTLED = "settled"
-STATUSES = ("initContainerStatuses", "containerStatuses")
 ENDED = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
 """Matches an OOM kill of a whole container. With ``singleProcessOOMKill``, the container keeps running."""
 
@@ -49,15 +49,6 @@ class Wait:
     names_pod: bool = False
 
 
-def _probe_settled(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    pending = {
-        name: f"{state}: {explain_delay(pod)}"
-        for name, pod in ctx.list_pods().items()
-        if (state := get_transient_state(pod))
-    }
-    return not pending, "; ".join(f"{name} {state}".removesuffix(": ") for name, state in pending.items())
-
-
 def _probe_node(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
     conditions = {entry["type"]: entry["status"] for entry in ctx.kubectl.get("node", NODE)["status"]["conditions"]}
     return conditions.get(args[0]) == (args[1] or "True"), str(conditions)
@@ -74,10 +65,10 @@ def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tu
     state = summarize_pod(pod)
     # A pod can be Running while a sidecar is waiting.
     waiting = [
-        entry["state"]["waiting"].get("reason", "") for entry in _list_statuses(pod) if "waiting" in entry["state"]
+        entry["state"]["waiting"].get("reason", "") for entry in list_statuses(pod) if "waiting" in entry["state"]
     ]
     # The state is Running only if all containers are ready.
-    return args[1].replace("Ready", "Running") in [*state.split(), *waiting], f"{args[0]} is {state}"
+    return args[1].replace("Ready", "Running") in [*re.split(r"[ ()]", state), *waiting], f"{args[0]} is {state}"
 
 
 def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
@@ -94,7 +85,7 @@ def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> 
 
 
 def _list_running_ids(pod: Mapping[str, Any]) -> set[str]:
-    return {entry["containerID"].rpartition("//")[2] for entry in _list_statuses(pod) if "running" in entry["state"]}
+    return {entry["containerID"].rpartition("//")[2] for entry in list_statuses(pod) if "running" in entry["state"]}
 
 
 def _probe_evictions(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
@@ -103,7 +94,6 @@ def _probe_evictions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 
 
 WAITS = (
-    Wait(syntax=SETTLED, pattern=r"settled", probe=_probe_settled),
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
     Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart, names_pod=True),
     Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod, names_pod=True),
@@ -117,12 +107,14 @@ def _parse(condition: str) -> tuple[Wait, tuple[str, ...]]:
     for wait in WAITS:
         if match := re.fullmatch(wait.pattern, condition):
             return wait, match.groups()
-    raise UsageError(f"cannot wait for {condition!r}; use {', '.join(wait.syntax for wait in WAITS)}, or 60 s")
+    raise UsageError(
+        f"cannot wait for {condition!r}; use {SETTLED}, {', '.join(wait.syntax for wait in WAITS)}, or 60 s"
+    )
 
 
 def validate_condition(condition: str, experiment: Experiment) -> None:
     """Raise UsageError if a condition is malformed or names an unknown pod."""
-    if SECONDS.fullmatch(condition):
+    if condition == SETTLED or SECONDS.fullmatch(condition):
         return
     wait, args = _parse(condition)
     # The name of a mirror pod ends with the node name.
@@ -131,48 +123,46 @@ def validate_condition(condition: str, experiment: Experiment) -> None:
         raise UsageError(f"cannot wait for {condition!r}: unknown pod {args[0]}; available: {', '.join(pods)}")
 
 
+def names_pod(condition: str) -> bool:
+    """Return whether a condition is about a single pod."""
+    return any(wait.names_pod and re.fullmatch(wait.pattern, condition) for wait in WAITS)
+
+
 def wait_for(ctx: StageContext, step: str, condition: str, before: Baseline, deadline_s: float) -> None:
     """Wait until a condition holds, or raise WaitTimeout with the last state."""
-    if seconds := SECONDS.fullmatch(condition):
-        time.sleep(float(seconds[1]))
-        return
-    wait, args = _parse(condition)
+    seconds = SECONDS.fullmatch(condition)
+    description, deadline = f"step {step}: {condition}", Deadline.after(float(seconds[1]) if seconds else deadline_s)
+    if seconds:
+        while deadline.remaining_s():
+            ctx.cluster.check_kubelet()
+            time.sleep(min(1.0, deadline.remaining_s()))
+    elif condition == SETTLED:
+        watch = SettleWatch(ctx)
+        try:
+            poll(ctx, description, lambda: watch.probe(is_last=False), deadline)
+        except WaitTimeout:
+            if deadline.remaining_s() or not watch.probe(is_last=True)[0]:
+                raise
+    else:
+        wait, args = _parse(condition)
+        poll(ctx, description, lambda: wait.probe(ctx, args, before), deadline)
 
-    def probe() -> tuple[bool | None, str]:
-        holds, state = wait.probe(ctx, args, before)
+
+def poll(
+    ctx: StageContext,
+    description: str,
+    probe: Callable[[], tuple[bool, str]],
+    deadline: Deadline,
+    interval_s: float = 0.5,
+) -> None:
+    """Wait until ``probe`` returns True. Raise NodeError as soon as the kubelet exits."""
+
+    def checked_probe() -> tuple[bool | None, str]:
+        ctx.cluster.check_kubelet()
+        holds, state = probe()
         return holds or None, state
 
-    wait_until(f"step {step}: {condition}", probe, Deadline.after(deadline_s))
-
-
-def get_transient_state(pod: Mapping[str, Any]) -> str:
-    """Return the transient state of a pod; empty if it is running, terminated or blocked indefinitely."""
-    if "kubernetes.io/config.mirror" in pod["metadata"].get("annotations", {}):
-        # The QoS class is immutable, so after a kubelet upgrade a mirror pod's status may be rejected forever.
-        return ""
-    conditions = {entry["type"]: entry for entry in pod["status"].get("conditions", [])}
-    if "PodResizeInProgress" in conditions:
-        return "is being resized"
-    if "PodResizePending" in conditions or conditions.get("PodScheduled", {}).get("reason") == "Unschedulable":
-        return ""
-    requested = {entry["name"]: entry.get("resources", {}) for entry in pod["spec"]["containers"]}
-    actual = {entry["name"]: entry.get("resources", {}) for entry in pod["status"].get("containerStatuses", [])}
-    state = summarize_pod(dict(pod))
-    if state == "Running" and any(actual.get(name, {}) != resources for name, resources in requested.items()):
-        return "has other resources than its spec"
-    return "" if state.startswith(("Running", "Failed", "Succeeded")) else state
-
-
-def explain_delay(pod: Mapping[str, Any]) -> str:
-    """Return the kubelet's reasons for an unfinished resize and for waiting containers."""
-    states = [entry for entry in pod["status"].get("conditions", []) if entry["type"] == "PodResizeInProgress"]
-    states += [status.get("state", {}).get("waiting", {}) for status in _list_statuses(pod)]
-    return "; ".join(f"{state['reason']}: {state['message']}" for state in states if state.get("message"))
-
-
-def is_explained(ctx: StageContext) -> bool:
-    """Return whether the kubelet gives a reason for every unsettled pod, which rules out a merely slow node."""
-    return all(explain_delay(pod) for pod in ctx.list_pods().values() if get_transient_state(pod))
+    wait_until(description, checked_probe, deadline, interval_s=interval_s)
 
 
 def _is_evicted(pod: Mapping[str, Any]) -> bool:
@@ -180,8 +170,4 @@ def _is_evicted(pod: Mapping[str, Any]) -> bool:
 
 
 def _count_restarts(pod: Mapping[str, Any]) -> int:
-    return sum(entry["restartCount"] for entry in _list_statuses(pod))
-
-
-def _list_statuses(pod: Mapping[str, Any] | None) -> list[Mapping[str, Any]]:
-    return [entry for key in STATUSES for entry in pod["status"].get(key, [])] if pod else []
+    return sum(entry["restartCount"] for entry in list_statuses(pod))

@@ -6,12 +6,15 @@ from unittest.mock import MagicMock
 
 import pytest
 
+from lab.core.model import CommandError, WaitTimeout
 from lab.experiment import Experiment
-from lab.experiment.schema import Press, Step
+from lab.experiment.schema import Press, Resize, Step
+from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.context import StageContext
 from lab.stages.steps.actions import execute
 
+ADMITTED = 'kubelet_desired_pods{static=""} 1\n'
 CASES = """
 [cases.web]
 [[steps]]
@@ -29,7 +32,7 @@ deadline_s = 1
     ("action", "expected"),
     [
         ({"apply": "web"}, "kubectl.create("),
-        ({"delete": ["web"]}, "kubectl.delete('lab', ['web']"),
+        ({"delete": ["web"]}, "kubectl.request_deletion('lab', ['web']"),
         ({"press": Press("1Gi")}, "target_mib=1024"),
         ({"release": True}, "'systemctl', 'stop'"),
         ({"kubelet": {}}, "swap('kubelet', '', {})"),
@@ -40,7 +43,9 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "cases.toml").write_text(CASES)
     cluster = MagicMock()
+    cluster.kubectl.create.return_value = respond()
     cluster.node.host.run.return_value.stdout = "{}"
+    cluster.swap.return_value.node.host.run.return_value.stdout = ADMITTED
     ctx = StageContext(
         cluster=cluster, experiment=Experiment.load(tmp_path), save=print, params={}, seed=0, progress=print
     )
@@ -74,3 +79,46 @@ def test_a_step_sees_what_its_own_action_caused(tmp_path):
 
     assert patches == [{"spec": {"containers": [{"name": "main", "resources": {"limits": {"memory": "64Mi"}}}]}}]
     ctx.save.assert_any_call("1-answer.json", '{"exit": 0, "text": "patched"}\n')
+
+
+def respond(stderr=""):
+    return Completed(exit_status=int(bool(stderr)), stdout="", stderr=stderr, seconds=0)
+
+
+def resize_sidecar(stderr=""):
+    ctx = MagicMock()
+    ctx.kubectl.get.return_value = {"spec": {"containers": [{"name": "app"}]}}
+    ctx.kubectl.call.return_value = respond(stderr)
+    return execute(ctx, Step(name="a", resize=Resize(pod="web", container="proxy", limits={"cpu": "1"})))
+
+
+def test_a_sidecar_is_resized_under_init_containers():
+    patch = json.loads(resize_sidecar()[1].kubectl.call.call_args.args[-1])
+    assert patch == {"spec": {"initContainers": [{"name": "proxy", "resources": {"limits": {"cpu": "1"}}}]}}
+
+
+def test_a_restart_waits_for_the_status_of_rejected_pods():
+    cluster = MagicMock()
+    cluster.swap.return_value = cluster
+    cluster.node.host.run.return_value.stdout = ADMITTED + 'kubelet_admission_rejections_total{reason="Other"} 1\n'
+    ctx = StageContext(cluster=cluster, experiment=None, save=print, params={}, seed=0, progress=print)
+    with pytest.raises(WaitTimeout, match="1 rejected, 0 reported"):
+        execute(ctx, Step(name="a", kubelet={}, deadline_s=0))
+
+
+def test_only_the_api_server_can_refuse():
+    assert resize_sidecar('The Pod "web" is invalid: spec')[0].exit == 1
+    with pytest.raises(CommandError, match="Unable to connect"):
+        resize_sidecar("Unable to connect to the server: EOF")
+
+
+def test_accepted_pods_are_waited_for_when_another_is_rejected(tmp_path):
+    (tmp_path / "manifests").mkdir()
+    cases = '[cases.a]\n[cases.b]\n[[steps]]\nname = "start"\napply = ["a", "b"]\ndeadline_s = 0\n'
+    (tmp_path / "manifests" / "cases.toml").write_text(cases)
+    ctx = MagicMock(experiment=Experiment.load(tmp_path))
+    ctx.create_pod.side_effect = [respond('The Pod "a" is invalid'), respond()]
+    ctx.list_pods.return_value = {"b": {"metadata": {}, "status": {"phase": "Pending"}}}
+    ctx.kubectl.get_text.return_value = ctx.kubectl.raw.return_value = '{"items": []}'
+    with pytest.raises(WaitTimeout, match="b Pending"):
+        by_name["steps"].collect(ctx)

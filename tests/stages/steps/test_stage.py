@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from unittest.mock import MagicMock
 
 import pytest
 
@@ -27,6 +28,7 @@ RESIZE = Experiment.load(ROOT / "experiments" / "resize")
         ({"resize": {"pod": "burstable"}}, "no earlier step applies burstable"),
         ({"delete": "burstable"}, "no earlier step applies burstable"),
         ({"resize": {"pod": "guaranteed", "container": "app"}}, "available: main"),
+        ({"resize": {"pod": "guaranteed", "container": "main", "level": "pod"}}, "not both"),
         ({"press": {"available": "much"}}, "quantity"),
         ({"apply": "burstable", "until": "pod guarantee Running"}, "unknown pod guarantee"),
         ({"kubelet": {}}, "use --distro upstream"),
@@ -179,6 +181,7 @@ class Cluster:
 
     def __init__(self, statuses="containerStatuses") -> None:
         self.statuses = statuses
+        self.cluster = MagicMock()
         self.restarts = 3
         self.log = ""
 

@@ -1,0 +1,136 @@
+"""Decide whether pods have settled: their last change has been applied, or is blocked for a lasting reason."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from lab.core.model import JSON, NodeError
+from lab.experiment import NODE
+from lab.kubernetes.kubectl import summarize_pod
+from lab.rules.quantities import parse_quantity
+from lab.stages.context import StageContext
+from lab.stages.startup import CONFIRM_S, StartWatch
+
+RETRY_S = 15.0
+"""The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""
+NODE_FAULTS = ("ErrImage", "ImagePull", "DeadlineExceeded", "deadline exceeded", "timed out", "code = Unavailable")
+"""Reasons that describe the lab's image or a slow node rather than the pod."""
+START_ERRORS = ("StartError", "RunContainerError", "CreateContainer")
+UNSCHEDULABLE, RESIZE_PENDING, RESIZING = "is unschedulable", "has a pending resize", "is being resized"
+ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
+"""The resizable resources, with the granularity of their cgroup limits."""
+NOT_READY = "node.kubernetes.io/not-ready"
+
+
+class PodsStuck(NodeError):
+    """Every unsettled pod has a reason from the kubelet. Unlike a timeout, this is a result."""
+
+
+class SettleWatch:
+    """Follows the pods during one wait."""
+
+    def __init__(self, ctx: StageContext) -> None:
+        self._ctx, self._starts = ctx, StartWatch(ctx.kubectl)
+        self._since: dict[tuple[str, str], float] = {}
+
+    def probe(self, *, is_last: bool) -> tuple[bool, str]:
+        """Return whether all pods have settled, and the states of the others. Raise PodsStuck if they will not."""
+        pods, now = self._ctx.list_pods(), time.monotonic()
+        states = {name: state for name, pod in pods.items() if (state := get_transient_state(pod))}
+        blocked = {name: state for name, state in states.items() if state in (UNSCHEDULABLE, RESIZE_PENDING)}
+        failing = self._find_failing({name: pods[name] for name in states if name not in blocked})
+        if blocked and self._is_node_starting():
+            blocked = {}
+        for name, reason in failing.items():
+            if (name, "") not in self._since:
+                self._ctx.progress(f"{name}: {reason}")
+        self._since = {key: self._since.get(key, now) for key in (blocked | dict.fromkeys(failing, "")).items()}
+        ages = {name: now - since for (name, _), since in self._since.items()}
+        reasons = {
+            name: failing.get(name) or _explain_delay(pods[name])
+            for name in states
+            if name not in blocked or ages[name] < CONFIRM_S
+        }
+        text = "; ".join(f"{name} {states[name]}: {reason}".removesuffix(": ") for name, reason in reasons.items())
+        is_lasting = is_last or all(ages.get(name, 0) >= RETRY_S for name in reasons)
+        if reasons and is_lasting and all(reasons.values()) and not any(fault in text for fault in NODE_FAULTS):
+            raise PodsStuck(text)
+        return not reasons, text
+
+    def _find_failing(self, pods: dict[str, JSON]) -> dict[str, str]:
+        """Return why pods cannot start. A container that ran and is about to restart does not count."""
+        return {
+            name: reason
+            for name, reason in self._starts.find_stuck(pods).items()
+            if pods[name]["status"]["phase"] == "Pending" or any(error in reason for error in START_ERRORS)
+        }
+
+    def _is_node_starting(self) -> bool:
+        return any(taint["key"] == NOT_READY for taint in self._ctx.kubectl.get("node", NODE)["spec"].get("taints", ()))
+
+
+def list_statuses(pod: Mapping[str, Any] | None) -> list[JSON]:
+    """Return the statuses of the init containers and containers."""
+    keys = ("initContainerStatuses", "containerStatuses")
+    return [entry for key in keys for entry in pod["status"].get(key, [])] if pod else []
+
+
+def get_transient_state(pod: JSON) -> str:
+    """Return the state of a pod, or an empty string if it has terminated or runs as its spec says."""
+    metadata, status, state = pod["metadata"], pod["status"], summarize_pod(pod)
+    # The QoS class is immutable, so after a kubelet upgrade a mirror pod's status may be rejected forever.
+    if "kubernetes.io/config.mirror" in metadata.get("annotations", {}) or state.startswith(("Failed", "Succeeded")):
+        return ""
+    if "deletionTimestamp" in metadata:
+        return "is terminating"
+    conditions = {entry["type"]: entry for entry in status.get("conditions", [])}
+    if conditions.get("PodScheduled", {}).get("reason") == "Unschedulable":
+        return "is preempting other pods" if status.get("nominatedNodeName") else UNSCHEDULABLE
+    # A status or condition of an older generation describes the previous resize.
+    generation, pending = metadata.get("generation", 0), conditions.get("PodResizePending")
+    if "PodResizeInProgress" in conditions or (pending or status).get("observedGeneration", generation) < generation:
+        return RESIZING
+    if pending:
+        return RESIZE_PENDING
+    return _compare_with_spec(pod) if state == "Running" else state
+
+
+def _compare_with_spec(pod: JSON) -> str:
+    spec, statuses = pod["spec"], {entry["name"]: entry for entry in list_statuses(pod)}
+    sidecars = [entry for entry in spec.get("initContainers", ()) if entry.get("restartPolicy") == "Always"]
+    if any("running" not in statuses.get(entry["name"], {}).get("state", {}) for entry in sidecars):
+        return "has a sidecar that is not running"
+    if pod["metadata"].get("generation") == 1:
+        return ""
+    applied = all(_has_resources(entry, statuses[entry["name"]]) for entry in (*sidecars, *spec["containers"]))
+    return "" if applied and _has_pod_limits(pod) else RESIZING
+
+
+def _has_resources(container: JSON, status: JSON) -> bool:
+    """Compare what can be resized. The status may also list limits that are inherited from the pod."""
+    for kind in ("requests", "limits"):
+        desired, actual = (owner.get("resources", {}).get(kind, {}) for owner in (container, status))
+        for name in desired.keys() & ROUNDING.keys():
+            if name not in actual or parse_quantity(actual[name]) != parse_quantity(desired[name]):
+                return False
+    return True
+
+
+def _has_pod_limits(pod: JSON) -> bool:
+    """Compare pod-level limits. The status has those of the cgroup, which are rounded and include the overhead."""
+    desired, actual = (pod[part].get("resources", {}).get("limits", {}) for part in ("spec", "status"))
+    overhead = pod["spec"].get("overhead", {})
+    return all(
+        abs(parse_quantity(actual[name]) - parse_quantity(desired[name]) - parse_quantity(overhead.get(name, 0))) < unit
+        for name, unit in ROUNDING.items()
+        if name in desired and name in actual
+    )
+
+
+def _explain_delay(pod: JSON) -> str:
+    """Return the kubelet's reasons for an unfinished resize and for waiting containers."""
+    states = [entry for entry in pod["status"].get("conditions", []) if entry["type"] == "PodResizeInProgress"]
+    states += [status.get("state", {}).get("waiting", {}) for status in list_statuses(pod)]
+    return "; ".join(f"{state['reason']}: {state['message']}" for state in states if state.get("message"))
