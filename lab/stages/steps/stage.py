@@ -17,9 +17,10 @@ from lab.experiment.schema import Step, to_tuple
 from lab.nodes.host import Command
 from lab.observe.kubelet_log import MARKS
 from lab.observe.pods import parse_lab_pods
+from lab.stages import inside
 from lab.stages.context import StageContext
 from lab.stages.contract import BAD, FAINT, GOOD, Columns, Labels, Stage, Value, draw_table
-from lab.stages.kernel import list_extra_files, save_extra_files
+from lab.stages.kernel import describe_inside, list_extra_files, save_extra_files
 from lab.stages.steps.actions import Answer, execute, restarts_component, validate
 from lab.stages.steps.observation import Snapshot, StepResult, Timeline, parse
 from lab.stages.steps.settling import PodsStuck
@@ -78,6 +79,8 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: Answer,
     except PodsStuck as error:
         ctx.progress(f"stuck: {error}")
         ctx.save(f"{number}-hangs.txt", f"{error}\n")
+    if condition == SETTLED:
+        inside.wait_for_writes(ctx, step.deadline_s)
 
 
 def _save_snapshot(ctx: StageContext, number: int, step: Step, cursor: str) -> None:
@@ -88,6 +91,7 @@ def _save_snapshot(ctx: StageContext, number: int, step: Step, cursor: str) -> N
     ctx.save(f"{number}-node.json", ctx.get_node_json())
     args = [f"{name}={pod.uid}" for name, pod in parse_lab_pods(text).items()]
     ctx.save(f"{number}-cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
+    inside.save(ctx, text, f"{number}-")
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     lines = ctx.journal(cursor, unit=ctx.cluster.kubelet_unit).splitlines(keepends=True)
     # The indented frames of a goroutine dump also name the eviction manager.
@@ -125,12 +129,14 @@ def _list_victims(snapshot: Snapshot, labels: Labels) -> list[str]:
 
 
 def notes(timeline: Timeline) -> list[str]:
-    """List rejections, timeouts and evictions."""
+    """List rejections, timeouts, evictions and what the containers see."""
     lines = []
     for name, step in timeline.steps.items():
         reasons = [step.problem, step.hangs, step.message if step.answer == "refused" else ""]
         evictions = (step.snapshot.evictions if step.snapshot else None) or ()
         reasons += [f"{eviction.pod} evicted: {eviction.message.strip()}" for eviction in evictions]
+        if step.snapshot:
+            reasons += describe_inside(pod.observed for pod in step.snapshot.pods.values())
         lines += [f"{name}: {reason}" for reason in reasons if reason]
     return lines
 
@@ -144,7 +150,7 @@ def values(timeline: Timeline) -> list[Value]:
     ]
 
 
-def _iter_values(step: StepResult) -> Iterator[tuple[str, str, int | str | None, str]]:
+def _iter_values(step: StepResult) -> Iterator[tuple[str, str, float | str | None, str]]:
     yield "", "answer", step.answer, f"{step.number}-answer.json:1"
     if step.snapshot is None or step.problem:
         return
@@ -157,6 +163,7 @@ def _iter_values(step: StepResult) -> Iterator[tuple[str, str, int | str | None,
         yield name, "oom_score_adj", first.oom_score_adj if first else None, locate(first.oom_source if first else "")
         yield name, "phase", listed.phase, locate(listed.source("status", "phase"))
         yield name, "restarts", listed.restarts, locate(listed.source("status", "containerStatuses"))
+        yield from ((name, label, item.value, locate(item.source)) for label, item in pod.observed.inside.items())
     for number, eviction in enumerate(step.snapshot.evictions or (), start=1):
         yield eviction.pod, "evicted as number", number, eviction.source
 
@@ -202,6 +209,7 @@ STAGE = Stage(
     title="Steps: what happens to the pods over time",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "hog.py", "oci_image.py", "node_facts.sh"),
+    extra_scripts=lambda experiment: inside.select_scripts(experiment, pods(experiment)),
     pods=pods,
     manifests=manifests,
     seconds=lambda options: 120.0,
