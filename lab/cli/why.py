@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from itertools import groupby
 from typing import Annotated
 
@@ -16,14 +18,14 @@ from lab.core.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError
 from lab.core.texts import printable
 from lab.explain import why as rules
 from lab.explain.tree import Key, PodTree, build_rows, format_value
-from lab.explain.why import Answer
+from lab.explain.why import Answer, Explanation
 from lab.manifest.load import load_workloads
-from lab.manifest.quantities import find_invalid_quantity
-from lab.manifest.read import format_path
-from lab.manifest.workloads import Workload, get_mapping
+from lab.manifest.workloads import Workload
+from lab.rules.advice import Change
+from lab.rules.cgroups import BURSTABLE
 from lab.rules.formulas import format_legend
+from lab.rules.notation import get_name
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.reasons import Change
 
 ManifestArgument = Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")]
 SHOWN_PARTS = 3
@@ -33,59 +35,59 @@ SHOWN_PARTS = 3
 def why(
     manifest: ManifestArgument,
     versions: Annotated[str, typer.Option("--versions", help="1.36,1.37 (default: all known versions).")] = "",
-    node_memory: Annotated[str, typer.Option("--node-memory", help="Memory of the node, for oom_score_adj.")] = "4Gi",
+    node_memory: Annotated[
+        str | None, typer.Option("--node-memory", help="For oom_score_adj (default: 4Gi, or more to fit the pod).")
+    ] = None,
     details: Annotated[bool, typer.Option("--details", help="Show how each value is computed.")] = False,
     as_json: console.JsonOption = False,
 ) -> int:
     """Explain the QoS class of your pods and compute their cgroup settings, without a node.
 
-    LimitRanges in the input are applied. Exit code: 0 success, 2 a pod cannot be read.
+    LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 a pod cannot be read.
     """
     problems: list[str] = []
     workloads = load_workloads(manifest, problems)
     minors = rules.parse_minors(versions) if versions else rules.list_known_minors()
+    memory = None if node_memory is None else _parse_node_memory(node_memory)
+    results = [(workload, rules.explain_workload(workload, minors, memory)) for workload in workloads]
+    if as_json:
+        pods = [{"pod": workload.title, **result.as_json()} for workload, result in results]
+        console.show_json({"node_memory": memory or rules.DEFAULT_NODE_MEMORY, "pods": pods})
+    else:
+        for number, (workload, result) in enumerate(results):
+            if number:
+                console.show("")
+            _show(workload, result, details=details)
+        if details:
+            console.show(f"\n{format_legend(rules.assume_node(minors[-1], rules.DEFAULT_NODE_MEMORY))}", "dim")
+    for problem in problems:
+        console.print_error(problem)
+    return EXIT_USAGE if problems or any(result.error for _, result in results) else EXIT_OK
+
+
+def _parse_node_memory(text: str) -> int:
     try:
-        memory = parse_memory_bytes(node_memory)
+        memory = parse_memory_bytes(text)
     except ParseError:
         memory = 0
     if memory <= 0:
-        raise UsageError(f"--node-memory {node_memory}: expected a quantity such as 4Gi")
-    results = [(workload, *_try_explain(workload, minors, memory)) for workload in workloads]
-    if as_json:
-        pods = [
-            {
-                "pod": workload.title,
-                **({"error": error} if error else {"answers": [answer.as_json() for answer in answers]}),
-            }
-            for workload, answers, error in results
-        ]
-        console.show_json({"node_memory": memory, "pods": pods})
-    else:
-        for number, (workload, answers, error) in enumerate(results):
-            if number:
-                console.show("")
-            console.show(printable(workload.title), "bold")
-            if error:
-                console.show(printable(error), "red")
-            _show(workload, answers, details=details)
-        if details:
-            console.show(f"\n{format_legend(rules.assume_node(minors[-1], memory))}", "dim")
-    for problem in problems:
-        console.print_error(problem)
-    return EXIT_USAGE if problems or any(error for _, _, error in results) else EXIT_OK
+        raise UsageError(f"--node-memory {text}: expected a quantity such as 4Gi")
+    return memory
 
 
-def _try_explain(workload: Workload, minors: Sequence[int], memory: int) -> tuple[list[Answer], str]:
-    try:
-        return rules.explain_versions(workload, minors, memory), ""
-    except ParseError as error:
-        if invalid := find_invalid_quantity(dict(workload.spec)):
-            return [], f"{format_path(invalid[0])} is no Kubernetes quantity: {invalid[1]!r}"
-        return [], str(error)
+def _show(workload: Workload, result: Explanation, *, details: bool) -> None:
+    console.show(printable(workload.title), "bold")
+    if result.error:
+        console.show(printable(result.error), "red")
+        return
+    for warning in result.warnings:
+        console.show(f"Warning: {printable(warning)}.", "yellow")
+    answers = result.answers
 
+    def summarize(answer: Answer) -> object:
+        return answer.refused or (answer.reason if details else replace(answer.reason, budget=None))
 
-def _show(workload: Workload, answers: Sequence[Answer], *, details: bool) -> None:
-    groups = [list(group) for _, group in groupby(answers, key=lambda answer: (answer.refused, answer.reason))]
+    groups = [list(group) for _, group in groupby(answers, key=summarize)]
     for group in groups:
         answer = group[0]
         minors = [minor for member in group for minor in member.minors]
@@ -98,14 +100,17 @@ def _show(workload: Workload, answers: Sequence[Answer], *, details: bool) -> No
             parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
         console.show(f"{answer.reason.qos}{where}, because {printable(_join(parts))}.")
         for line in _format_advice(answer, details=details):
-            console.show(printable(line))
-    names = [str(get_mapping(obj, "metadata").get("name")) for obj in workload.get_context("LimitRange")]
+            console.show_line(printable(line))
+    names = [get_name(obj) for obj in workload.get_context("LimitRange")]
     if names and rules.has_limit_range_defaults(workload):
         console.show(f"Defaults from LimitRange {printable(', '.join(names))}.", "dim")
     admitted = [answer for answer in answers if not answer.refused]
     if admitted:
         formulas = (lambda key: _join_formulas(admitted, key)) if details else None
         show_tree([answer.versions for answer in admitted], [answer.tree for answer in admitted], note=formulas)
+    if any(answer.reason.qos == BURSTABLE for answer in admitted):
+        size = rules.format_memory(result.node_memory)
+        console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
 
 
 def _join(parts: Sequence[str]) -> str:
@@ -114,7 +119,7 @@ def _join(parts: Sequence[str]) -> str:
 
 def _format_advice(answer: Answer, *, details: bool) -> Iterator[str]:
     reason = answer.reason
-    written = [change for change in reason.changes if change.written()]
+    written = [change for change in reason.changes if change.whole]
     steps = ["remove the empty `resources` next to `containers`"] if len(written) < len(reason.changes) else []
     if reason.changes:
         yield f"  To be {reason.higher}, {' and '.join([*steps, *(['write:'] if written else [])])}"
@@ -126,12 +131,18 @@ def _format_advice(answer: Answer, *, details: bool) -> Iterator[str]:
 
 def _format_resources(change: Change) -> str:
     kinds = [
-        f"{kind}: {{{', '.join(f'{name}: {quantity}' for name, quantity in value.items())}}}"
+        f"{kind}: {{{', '.join(f'{name}: {_format_scalar(quantity)}' for name, quantity in value.items())}}}"
         if isinstance(value, dict)
         else f"{kind}: {json.dumps(value)}"
         for kind, value in change.whole.items()
     ]
     return f"resources: {{{', '.join(kinds)}}}{'  # for example' * change.is_example}"
+
+
+def _format_scalar(quantity: object) -> str:
+    """Quote a quantity that YAML would read as an octal number."""
+    text = str(quantity).strip()
+    return json.dumps(text) if re.fullmatch(r"\+?0\d+", text) else text
 
 
 def _join_formulas(answers: Sequence[Answer], key: Key) -> str:

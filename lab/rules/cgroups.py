@@ -16,7 +16,7 @@ from lab.core.model import ParseError
 MIN_SHARES = 2
 MAX_SHARES = 262144
 QUOTA_PERIOD_US = 100_000
-MIN_QUOTA_US = 1_000
+QUOTA_STEP_MILLI = 10
 PAGE_BYTES = 4096
 
 GUARANTEED = "Guaranteed"
@@ -78,12 +78,13 @@ def select_weight_formula(runc_version: str) -> WeightFormula:
 def compute_cpu_max(limit_milli: int) -> str:
     """Return ``cpu.max`` for a limit in millicores (0 for no limit): ``50000 100000`` or ``max 100000``.
 
-    Follows ``MilliCPUToQuota`` (``pkg/kubelet/cm/helpers_linux.go``) with the default period. With the systemd cgroup
-    driver, the runtime may round the limit up to a multiple of 10m.
+    Follows ``MilliCPUToQuota`` (``pkg/kubelet/cm/helpers_linux.go``) with the default period. The systemd cgroup
+    driver then rounds up to a whole percent of a CPU (``addCPUQuota``, ``opencontainers/cgroups``).
     """
     if limit_milli == 0:
         return f"max {QUOTA_PERIOD_US}"
-    return f"{max(limit_milli * QUOTA_PERIOD_US // 1000, MIN_QUOTA_US)} {QUOTA_PERIOD_US}"
+    rounded = limit_milli + -limit_milli % QUOTA_STEP_MILLI
+    return f"{rounded * QUOTA_PERIOD_US // 1000} {QUOTA_PERIOD_US}"
 
 
 def compute_memory_max(limit_bytes: int) -> str:

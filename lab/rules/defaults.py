@@ -118,14 +118,21 @@ def read_pod(spec: Mapping[str, Any]) -> PodResources:
 def parse_resource_list(resources: Mapping[str, Any], key: str) -> dict[str, Fraction]:
     """Parse ``resources[key]``, which may be absent or null. Raise ParseError for an invalid quantity.
 
-    As in ``Quantity.UnmarshalJSON``, a null quantity is zero and surrounding whitespace is ignored.
+    A null quantity is omitted, as by ``kubectl apply``. Surrounding whitespace is ignored, as by the API server.
     """
-    return {str(name): _parse_json_quantity(value) for name, value in _get_mapping(resources, key).items()}
+    items = require_mapping(resources, key).items()
+    return {str(name): parse_quantity(str(value).strip()) for name, value in items if value is not None}
 
 
 def is_pod_level_resource(name: str) -> bool:
     """Return whether ``spec.resources`` supports the resource (``IsSupportedPodLevelResource``, 1.33 to 1.37)."""
     return name in COMPUTE or name.startswith(HUGE_PAGES)
+
+
+def list_limit_range_items(limit_range: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the items of a LimitRange that concern pods. Raise ParseError if it is malformed."""
+    items = _get_list(require_mapping(limit_range, "spec"), "limits")
+    return [item for item in items if item.get("type") in ("Container", "Pod")]
 
 
 def read_limit_range_defaults(limit_range: Mapping[str, Any]) -> Requirements:
@@ -136,7 +143,7 @@ def read_limit_range_defaults(limit_range: Mapping[str, Any]) -> Requirements:
     """
     requests: dict[str, Fraction] = {}
     limits: dict[str, Fraction] = {}
-    for item in _get_list(_get_mapping(limit_range, "spec"), "limits"):
+    for item in list_limit_range_items(limit_range):
         if item.get("type") != "Container":
             continue
         default = {**parse_resource_list(item, "max"), **parse_resource_list(item, "default")}
@@ -231,7 +238,7 @@ def aggregate(pod: PodResources, kind: Literal["requests", "limits"]) -> dict[st
 
 def _add(total: dict[str, Fraction], resources: ResourceList) -> None:
     for name, quantity in resources.items():
-        total[name] = total.get(name, Fraction(0)) + quantity
+        total[name] = total[name] + quantity if name in total else quantity
 
 
 def _raise_to(total: dict[str, Fraction], floor: ResourceList) -> None:
@@ -263,12 +270,6 @@ def _parse_requirements(resources: Any) -> Requirements:
     )
 
 
-def _parse_json_quantity(value: Any) -> Fraction:
-    if value is None:
-        return Fraction(0)
-    return parse_quantity(value.strip() if isinstance(value, str) else value)
-
-
 def _get_list(parent: Mapping[str, Any], key: str) -> Sequence[Mapping[str, Any]]:
     items = parent.get(key)
     if items is None:
@@ -278,7 +279,8 @@ def _get_list(parent: Mapping[str, Any], key: str) -> Sequence[Mapping[str, Any]
     return items
 
 
-def _get_mapping(parent: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+def require_mapping(parent: Mapping[str, Any], key: str) -> Mapping[str, Any]:
+    """Return ``parent[key]``, which may be absent or null. Raise ParseError if it is not a mapping."""
     value = parent.get(key)
     if value is None:
         return {}

@@ -26,6 +26,11 @@ class NodeRules:
     memory_bytes: int
     pod_level: bool = True
 
+    @property
+    def protects_sidecars(self) -> bool:
+        """Whether a sidecar's ``oom_score_adj`` is capped at that of the containers (kubernetes#128029)."""
+        return self.kubelet_minor >= 32
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerValues:
@@ -64,7 +69,7 @@ def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str,
                     qos,
                     node.memory_bytes,
                     priority_class=spec.get("priorityClassName") or "",
-                    sidecar=kind == SIDECAR,
+                    sidecar=kind == SIDECAR and node.protects_sidecars,
                 ),
             )
             for name, kind, container in iter_containers(spec, resources)

@@ -7,9 +7,10 @@ from collections.abc import Mapping
 from fractions import Fraction
 from typing import Any
 
-from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, milli_cpu_to_shares
+from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, LINEAR, LOG_QUADRATIC, QUOTA_STEP_MILLI, milli_cpu_to_shares
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.expected import SIDECAR, NodeRules, iter_containers
+from lab.rules.notation import format_quantity
 from lab.rules.pods import (
     NODE_CRITICAL,
     are_all_containers_limited,
@@ -18,7 +19,6 @@ from lab.rules.pods import (
     compute_pod_limits,
     compute_pod_request,
 )
-from lab.rules.reasons import format_quantity
 
 WEIGHTS = {
     LINEAR.name: "1 + (shares - 2) x 9999 / 262142",
@@ -42,12 +42,15 @@ def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, nod
         if name in limits:
             block = pod.filled_block
             origin = "the pod-level limit" if block and block.limits.get(name) else "sum of container limits"
-            formulas[file] = f"{origin}: {format_quantity(name, limits[name])}"
+            formulas[file] = f"{origin}: {_format_limit(name, limits[name])}"
         elif not are_all_containers_limited(pod, name, node.kubelet_minor):
             unlimited = next(
                 (title for title, _, container in iter_containers(spec, pod) if not container.limits.get(name)), ""
             )
             formulas[file] = f"unlimited, because `{unlimited}` has no limit"
+    for name, file in (("cpu", "cpu.weight"), *((name, _FILES[name]) for name in limits)):
+        if overhead.get(name):
+            formulas[file] += f"; includes {format_quantity(name, overhead[name])} of overhead"
     return formulas
 
 
@@ -64,8 +67,9 @@ def explain_container_values(
         texts = {"cpu.weight": f"{_format_shares(request)}{from_limit}, converted by runc"}
         for name, file in _FILES.items():
             origin = "its limit" if container.limits.get(name) else "the pod-level limit"
-            texts[file] = f"{origin}: {format_quantity(name, limits[name])}" if limits[name] else "no limit"
-        texts["oom_score_adj"] = _explain_oom_score_adj(spec, pod, container, qos, node, sidecar=kind == SIDECAR)
+            texts[file] = f"{origin}: {_format_limit(name, limits[name])}" if limits[name] else "no limit"
+        sidecar = kind == SIDECAR and node.protects_sidecars
+        texts["oom_score_adj"] = _explain_oom_score_adj(spec, pod, container, qos, node, sidecar=sidecar)
         formulas[title] = texts
     return formulas
 
@@ -76,6 +80,13 @@ def format_legend(node: NodeRules) -> str:
         f"One CPU is 1024 shares. The kubelet converts a pod's shares to a weight with {WEIGHTS[LINEAR.name]}, "
         f"runc a container's with {WEIGHTS[node.formula.name]}, so the same request gives two weights."
     )
+
+
+def _format_limit(name: str, limit: Fraction) -> str:
+    if name != "cpu":
+        return _format_bytes(math.ceil(limit))
+    is_rounded = limit * 1000 % QUOTA_STEP_MILLI != 0
+    return format_quantity(name, limit) + f", rounded up to a multiple of {QUOTA_STEP_MILLI}m for systemd" * is_rounded
 
 
 def _format_shares(request: Fraction) -> str:

@@ -87,7 +87,11 @@ def resolve_class_gates(minor: int, configured: Mapping[str, bool]) -> dict[str,
 
 def classify(spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()) -> str:
     """Return the class that the API server assigns, without validating the pod. Raise ParseError if it is malformed."""
-    pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
+    return classify_defaulted(apply_defaults(spec, behaviour.defaults, limit_ranges), behaviour)
+
+
+def classify_defaulted(pod: PodResources, behaviour: Behaviour) -> str:
+    """Return the class of a pod whose defaults are already applied."""
     block = get_deciding_block(pod, behaviour)
     parts = pod.all_containers if block is None else (block,)
     # With PodLevelResources disabled, 1.37 uses its own algorithm, which gives the same class for every valid pod.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
@@ -59,8 +60,8 @@ def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
     for field in owner:
         if field in (*_FIELDS, *_RESOURCES):
             yield f"`{field}` belongs below `resources`"
-        elif field != "resources" and get_close_matches(str(field), ["resources"], 1, 0.8):
-            yield f"there is no field `{field}`, but `resources`"
+        elif correct := _correct_spelling(str(field)):
+            yield f"there is no field `{field}`, but `{correct}`"
     resources = owner.get("resources")
     for field, value in resources.items() if isinstance(resources, dict) else ():
         if field not in _FIELDS:
@@ -69,3 +70,10 @@ def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
             if not is_resource_name(str(name)):
                 lowercase = str(name).lower()
                 yield f"there is no resource `{name}`" + (f", but `{lowercase}`" if lowercase in _RESOURCES else "")
+
+
+@functools.lru_cache(maxsize=1024)
+def _correct_spelling(field: str) -> str:
+    """Return the field that was probably meant, or an empty string."""
+    matches = get_close_matches(field, ["resources", *_LISTS], 1, 0.8)
+    return "" if not matches or matches[0] in (field, "containers") else matches[0]

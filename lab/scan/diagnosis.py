@@ -19,6 +19,7 @@ from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod
 from lab.rules.qos import Behaviour, classify, select_behaviour
+from lab.rules.rejections import is_windows
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority
@@ -264,6 +265,8 @@ def diagnose(
     if facts.rejected:
         names = ", ".join(map(printable, facts.rejected))
         note = f"an API server 1.34 or later refuses this block: {names} may not stand at pod level"
+    elif is_windows(workload.spec) and workload.spec.get("resources") is not None:
+        note = "an API server 1.34 or later rejects a Windows pod with this block"
     elif situation is Situation.WRONG_CLASS and not _is_built_in(item, workload):
         note = "what makes the pod of it may change it"
     if owners is None:

@@ -47,8 +47,8 @@ class Scan:
         self._versions: dict[tuple[str, str | None], str] = {}
         """GitLab Runner versions by file and namespace, taken from pod images."""
         self._limit_ranges: list[Object] = []
-        self._unaffected: list[tuple[int, Workload]] = []
-        """Unaffected diagnoses, by index, that a LimitRange later in the input can change."""
+        self._provisional: list[tuple[int, Workload]] = []
+        """Diagnoses, by index, that a LimitRange later in the input can change."""
         self._visited: set[Any] = set()
         """The device and inode of each file already read; None for standard input."""
 
@@ -118,7 +118,7 @@ class Scan:
 
     def finish(self) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
-        for index, workload in self._unaffected if self._limit_ranges else ():
+        for index, workload in self._provisional if self._limit_ranges else ():
             item, context = workload.item, select_context(self._limit_ranges, workload.namespace)
             try:
                 updated = diagnose(replace(workload, context=context), minor=self.report.minor, cured=self.report.cured)
@@ -218,8 +218,10 @@ class Scan:
         self.report.pods += is_pod
         self.report.specs += not is_pod
         if diagnosis is not None:
-            if diagnosis.affected is False and workload.spec.get("resources") is not None and not options:
-                self._unaffected.append((len(self.report.diagnoses), workload))
+            # An exported pod already has its defaults, and keeping those of a whole cluster costs memory.
+            may_change = diagnosis.affected is False or not workload.status
+            if may_change and workload.spec.get("resources") is not None and not options:
+                self._provisional.append((len(self.report.diagnoses), workload))
             self.report.diagnoses.append(diagnosis)
 
     def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:

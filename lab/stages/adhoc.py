@@ -6,7 +6,7 @@ import json
 import math
 import os
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from fractions import Fraction
@@ -19,6 +19,7 @@ from lab.experiment.cases import Case
 from lab.manifest.pods import build_pod, make_pod_name, select_metadata
 from lab.manifest.workloads import Object, Workload, drop_nulls, get_mapping
 from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.overhead import apply_overhead
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
@@ -38,10 +39,9 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least_cpus: 
     for workload in workloads:
         # Any version will do: defaulting differs, but the total request does not.
         try:
-            pod = apply_defaults(
-                drop_nulls(workload.spec), Behaviour.FIXED.defaults, workload.get_context("LimitRange")
-            )
-            overhead = _find_overhead(workload)
+            pod = apply_defaults(workload.spec, Behaviour.FIXED.defaults, workload.get_context("LimitRange"))
+            spec = apply_overhead(workload.spec, workload.get_context("RuntimeClass"))
+            overhead = parse_resource_list(spec, "overhead")
         except LabError:
             # The API server rejects this pod, so it needs no room.
             continue
@@ -59,19 +59,12 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least_cpus: 
     return vcpus, memory_mib
 
 
-def _find_overhead(workload: Workload) -> Mapping[str, Fraction]:
-    for runtime in workload.get_context("RuntimeClass"):
-        if get_mapping(runtime, "metadata").get("name") == workload.spec.get("runtimeClassName"):
-            return parse_resource_list(get_mapping(runtime, "overhead"), "podFixed")
-    return parse_resource_list(workload.spec, "overhead")
-
-
 def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:
     """Return the number of huge pages that the workloads need, by the page sizes of x86-64."""
     pages = Counter[str]()
     for workload, size in product(workloads, ("2Mi", "1Gi")):
         with suppress(LabError):
-            pod = apply_defaults(drop_nulls(workload.spec), Behaviour.FIXED.defaults, ())
+            pod = apply_defaults(workload.spec, Behaviour.FIXED.defaults, ())
             pages[size] += math.ceil(compute_pod_request(pod, f"hugepages-{size}", {}) / parse_memory_bytes(size))
     return dict(+pages)
 

@@ -3,6 +3,7 @@
 import json
 
 import pytest
+import yaml
 
 from lab.cli.main import main
 
@@ -22,3 +23,99 @@ def test_limit_range_and_node_memory_decide_the_settings(tmp_path, capsys, node_
     assert main(["why", str(tmp_path), "--json", "--node-memory", node_memory]) == 0
     [container] = json.loads(capsys.readouterr().out)["pods"][0]["answers"][0]["containers"]
     assert (container["memory.max"], container["oom_score_adj"]) == (str(2 << 30), oom_score_adj)
+
+
+def make(kind, name="web", **fields):
+    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, **fields}
+
+
+def pod(*resources, **fields):
+    containers = [{"name": f"c{index}", "resources": entry} for index, entry in enumerate(resources)]
+    return make("Pod", spec={"containers": containers, **fields})
+
+
+def limit_range(scope, **fields):
+    return make("LimitRange", "bounds", spec={"limits": [{"type": scope, **fields}]})
+
+
+@pytest.fixture
+def run(tmp_path, capsys):
+    """Run a command on objects. Return its output, or the pods of ``--json``."""
+
+    def run_command(*objects, command="why --json", code=0):
+        (tmp_path / "all.yaml").write_text(yaml.safe_dump_all(objects))
+        assert main([*command.split(), str(tmp_path)]) == code
+        output = capsys.readouterr().out
+        return json.loads(output)["pods"] if "--json" in command else output
+
+    return run_command
+
+
+def test_overhead_is_added_or_reported_as_unknown(run):
+    kata = make("RuntimeClass", "kata", overhead={"podFixed": {"cpu": "250m", "memory": "160Mi"}})
+    web = pod({"limits": {"cpu": "500m", "memory": "256Mi"}}, runtimeClassName="kata")
+    [known], [unknown] = run(web, kata), run(web)
+    assert known["answers"][0]["pod"] == {"cpu.weight": 30, "cpu.max": "75000 100000", "memory.max": str(416 << 20)}
+    assert not known["warnings"]
+    assert "RuntimeClass kata is unknown" in unknown["warnings"][0]
+
+
+def test_blank_quantities_leave_an_empty_block(run):
+    web = pod({"requests": {"cpu": 1}, "limits": {"cpu": None}}, resources={"limits": {"cpu": None}})
+    [result] = run(web)
+    assert [answer["class"] for answer in result["answers"]] == ["BestEffort", "Burstable"]
+    assert "limits.cpu" in result["warnings"][0]
+    assert "BestEffort" in run(web, command="scan", code=1)
+
+
+def test_scan_and_why_agree_next_to_a_limit_range(run):
+    objects = pod({"limits": {"memory": "1Gi"}}, resources={}), limit_range("Container", default={"cpu": 1})
+    assert run(*objects)[0]["answers"][-1]["class"] == "Guaranteed"
+    assert "should be Guaranteed" in run(*objects, command="scan", code=1)
+
+
+def test_the_assumed_node_fits_the_pod(run):
+    web = pod({"requests": {"memory": "8Gi"}, "limits": {"memory": "20Gi"}})
+    [result] = run(web)
+    assert (result["node_memory"], result["answers"][0]["containers"][0]["oom_score_adj"]) == (32 << 30, 750)
+    assert "a node with 32Gi" in run(web, command="why")
+    assert "does not fit" in run(web, command="why --node-memory 8Gi")
+
+
+@pytest.mark.parametrize(
+    ("memory", "is_mistake"), [("512m", True), (512, True), ("512Ki", False), ("1288490188800m", False), (0, False)]
+)
+def test_a_wrong_unit_gets_a_warning_instead_of_advice(run, memory, is_mistake):
+    output = run(pod({"requests": {"memory": memory}}), command="why")
+    assert ("Warning" in output, "To be" not in output) == (is_mistake, is_mistake)
+
+
+def test_an_invalid_quantity_is_located_and_costs_only_its_own_answer(run):
+    objects = pod({"limits": {"memory": "512MB"}}), pod({}), limit_range("Container", default={"cpu": 1})
+    output = run(*objects, command="why", code=2)
+    assert "limits.memory is no Kubernetes quantity" in output
+    assert "Burstable" in output
+    assert "LimitRange bounds" in run(pod({}), limit_range("Pod", max={"memory": "1GB"}), code=2)[0]["error"]
+
+
+def test_advice_is_one_line_in_the_users_units(run):
+    limits = {"cpu": "010", "memory": "1.2Gi", "ephemeral-storage": "500M"}
+    output = run(pod({"requests": {"cpu": 0.5, "memory": "500M"}, "limits": limits}), command="why")
+    [line] = [line.partition("`c0`: ")[2] for line in output.splitlines() if "resources:" in line]
+    assert yaml.safe_load(line) == {"resources": {"requests": {"cpu": "010", "memory": "1.2Gi"}, "limits": limits}}
+
+
+def test_advice_stays_within_the_maximum_per_pod(run):
+    [result] = run(pod({"limits": {"cpu": 1, "memory": "1Gi"}}, {}), limit_range("Pod", max={"memory": "1Gi"}))
+    [change] = result["answers"][0]["higher"]["write"]
+    assert (change["path"], change["resources"]["limits"]["memory"]) == ("spec.resources", "1Gi")
+
+
+def test_versions_before_pod_level_resources(run):
+    proxy = {"name": "proxy", "restartPolicy": "Always", "resources": {"requests": {"memory": "32Mi"}}}
+    objects = pod({"requests": {"memory": "512Mi"}}, initContainers=[proxy]), pod({}, resources={"limits": {"cpu": 1}})
+    sidecar, pod_level = run(*objects, command="why --json --versions 1.31,1.32,1.33")
+    scores = [(answer["versions"], answer["containers"][1]["oom_score_adj"]) for answer in sidecar["answers"]]
+    assert scores == [(["1.31"], 993), (["1.32", "1.33"], 875)]
+    assert [answer.get("class") for answer in pod_level["answers"]] == [None, "BestEffort"]
+    assert "1.32 to 1.33 the API server drops" in pod_level["warnings"][0]

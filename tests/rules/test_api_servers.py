@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
+from random import Random
 from types import SimpleNamespace
 from typing import Any
 
@@ -22,20 +23,28 @@ from lab.core.model import Cell, Gate
 from lab.experiment.cases import Case
 from lab.experiment.plain import render_pod
 from lab.experiment.substitution import substitute
+from lab.explain.why import DEFAULT_NODE_MEMORY, assume_node, explain
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.settings import resolve_gates
 from lab.kubernetes.upstream import Installation
+from lab.manifest.load import parse_workloads
+from lab.manifest.workloads import drop_nulls
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
 from lab.rules import qos
-from lab.rules.reasons import find_resource_errors
+from lab.rules.advice import apply_changes
+from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.overhead import apply_overhead
+from lab.rules.rejections import find_resource_errors
 from lab.rules.validation import find_validation_errors
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
+from tests.pod_samples import CONSTRAINTS, RUNTIME_CLASSES, sample_spec
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 
 SHARE, ALL = 200, 500
 """Pods that are sent to each server."""
+ALL_SEEDS = 1500
 LEAST_ADMITTED = 0.6
 
 CELLS = (
@@ -113,7 +122,7 @@ def manifest(spec: dict[str, Any]) -> dict[str, Any]:
         "apiVersion": "v1",
         "kind": "Pod",
         "metadata": {"name": "generated"},
-        "spec": {**spec, "automountServiceAccountToken": False},
+        "spec": {**drop_nulls(spec), "automountServiceAccountToken": False},
     }
 
 
@@ -167,12 +176,12 @@ def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) 
     pod = manifest(drawn.spec)
     status, answer = server.dry_run(drawn.ranges, pod)
     quota_status, quota_answer = server.dry_run(f"{drawn.ranges}-quota", pod)
-    refused = find_resource_errors(drawn.spec, server.behaviour.defaults, limit_ranges)
+    defaulted = apply_defaults(drawn.spec, server.behaviour.defaults, limit_ranges)
+    refused = list(find_resource_errors(drawn.spec, defaulted, limit_ranges))
     if status != 201:
         assert status in (403, 422), answer
         assert quota_status == status, quota_answer
-        # A LimitRange refuses by bounds of its own (403), which the rules leave to it.
-        assert refused or status == 403, answer
+        assert refused, answer
         counted["refused", drawn.shape] += 1
         return
     assert not refused, f"{refused}; spec as stored: {answer['spec']}"
@@ -206,6 +215,44 @@ def test_class_and_quota_answer_are_the_api_servers(server):
         ("class", name) for name in ("BestEffort", "Burstable", "Guaranteed")
     ]
     assert [key for key in covered if not counted[key]] == []
+
+
+def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_accepted(server):
+    for runtime_class in RUNTIME_CLASSES:
+        server.make("/apis/node.k8s.io/v1/runtimeclasses", runtime_class)
+    for namespace, items in CONSTRAINTS.items():
+        server.make_namespace(namespace)
+        server.make(f"/api/v1/namespaces/{namespace}/limitranges", limit_range(items))
+    minor, counts, differences = server.cell.minor, Counter(), []
+
+    def check(namespace, spec, expected, kind):
+        status, response = server.dry_run(namespace, manifest(spec))
+        actual = response["status"]["qosClass"] if status == 201 else "rejected"
+        counts[kind] += 1
+        if actual != expected:
+            differences.append(f"{kind}, got {response.get('message', actual)}: {namespace}: {drop_nulls(spec)}")
+        elif status == 201:
+            computed = parse_resource_list(apply_overhead(spec, RUNTIME_CLASSES), "overhead")
+            assert computed == parse_resource_list(response["spec"], "overhead")
+
+    for seed in range(SHARE if server.pods == SHARE else ALL_SEEDS):
+        random = Random(seed)
+        namespace, spec = random.choice(list(CONSTRAINTS)), sample_spec(random)
+        items = [{**manifest({}), "spec": spec}, limit_range(CONSTRAINTS[namespace]), *RUNTIME_CLASSES]
+        [workload] = parse_workloads(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), "pod.json")
+        answer = explain(workload, minor, server.behaviour, assume_node(minor, DEFAULT_NODE_MEMORY))
+        reason = answer.reason
+        expected = "rejected" if answer.refused else reason.qos
+        check(namespace, spec, expected, expected)
+        if not answer.refused and reason.changes:
+            check(namespace, apply_changes(spec, reason.changes), reason.higher, "advice")
+        if not answer.refused and reason.budget:
+            check(namespace, apply_changes(spec, [reason.budget]), "Guaranteed", "advice")
+
+    print(server.cell.label, dict(counts))
+    assert not differences, "\n".join([f"{len(differences)} differences", *sorted(differences, key=len)[:10]])
+    assert set(counts) == {"rejected", "BestEffort", "Burstable", "Guaranteed", "advice"}
+    assert counts["advice"] > counts["Burstable"] * 0.8
 
 
 def by_hand(label: str) -> dict[str, str]:
@@ -272,7 +319,13 @@ def test_what_is_miswritten_is_judged_as_by_the_api_server(server):
         spec = with_images({"containers": containers})
 
         assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), containers
-    for field in ({"resources": {"cpu": 1}}, {"limits": {"cpu": 1}}, {"resource": {}}, {"resources": {}}):
+    for field in (
+        {"resources": {"cpu": 1}},
+        {"limits": {"cpu": 1}},
+        {"resource": {}},
+        {"initcontainers": []},
+        {"resources": {}},
+    ):
         spec = with_images({"containers": [{"name": "a"}], **field})
 
         assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), field
@@ -295,6 +348,7 @@ def test_every_field_of_the_schema_is_kept_or_reported_as_substituted(server):
         return {"string": "text", "integer": 7, "boolean": True}[schema["type"]]
 
     spec = sample(schemas["io.k8s.api.core.v1.PodSpec"])
+    spec["initContainers"][0]["name"] = "init"
     result = substitute(Case(name="web", spec=spec), ["sleep"], {}, False)
     rendered = list(yaml.safe_load_all(render_pod(result)))[-1]["spec"]
 

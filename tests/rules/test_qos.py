@@ -182,7 +182,7 @@ def test_real_pod_level_blocks(block, expected, behaviour):
         (resources("1/1Gi", "1/2Gi"), "Burstable"),
         (resources("1/1Gi", "2/1Gi"), "Burstable"),
         (resources("0/1Gi", "1/1Gi"), "Burstable"),
-        ({"requests": {"cpu": None}, "limits": {"cpu": 1, "memory": "1Gi"}}, "Burstable"),
+        ({"requests": {"cpu": None}, "limits": {"cpu": 1, "memory": "1Gi"}}, "Guaranteed"),
         (
             {"requests": {"cpu": 0.5, "memory": 1048576}, "limits": {"cpu": "500m", "memory": "1Mi"}},
             "Guaranteed",

@@ -218,7 +218,7 @@ def test_first_limit_range_wins():
 def test_reading():
     init = [{"resources": {}}, {"restartPolicy": "Always"}, {"restartPolicy": "Never"}]
     found = read_pod(pod({"requests": {"cpu": None, "memory": " 1Ki "}}, init=init, ephemeralContainers=[{}]))
-    assert found.containers == (req({"cpu": 0, "memory": 1024}),)
+    assert found.containers == (req({"memory": 1024}),)
     assert found.init_containers == (req(),) * 3
     assert found.sidecars == {1}
     assert found.all_containers == (req(),) * 3 + found.containers

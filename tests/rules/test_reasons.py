@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 from hypothesis import given
 
+from lab.rules.advice import apply_changes
+from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
-from lab.rules.reasons import CLASSES, apply_changes, explain_class, find_resource_errors
+from lab.rules.reasons import CLASSES, explain_class
+from lab.rules.rejections import find_resource_errors
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods
 
 SHADOWS, FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
@@ -25,8 +28,8 @@ FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m"
         (
             {"containers": [{"name": "web", "resources": {**FULL, "requests": {"cpu": "0.1", "memory": "256Mi"}}}]},
             FIXED,
-            ("container `web`", "CPU 100m < 200m"),
-            {"requests": {"cpu": "200m"}},
+            ("container `web`", "CPU 0.1 < 200m"),
+            FULL,
         ),
         (
             {"resources": {}, "containers": [{"name": "web", "resources": FULL}]},
@@ -38,7 +41,7 @@ FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m"
             {"resources": {"limits": {"cpu": "1", "memory": "1Gi"}}, "containers": [{"name": "a", "resources": FULL}]},
             SHADOWS,
             ("pod-level", "higher limits than its containers request", "CPU 200m < 1"),
-            {"requests": {"cpu": "1", "memory": "1Gi"}},
+            {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "1", "memory": "1Gi"}},
         ),
     ],
 )
@@ -46,7 +49,7 @@ def test_the_reason_names_who_and_what_decides(spec, behaviour, parts, written):
     found = explain_class(spec, behaviour)
 
     assert all(part in "; ".join(found.because) for part in parts), found.because
-    assert found.changes[0].written() == written
+    assert found.changes[0].whole == written
 
 
 def test_what_is_to_be_written_keeps_what_the_pod_has():
@@ -64,6 +67,7 @@ def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
         found = explain_class(drawn.spec, behaviour, ranges)
         assert found.qos == classify(drawn.spec, behaviour, ranges)
         assert found.because
-        if found.higher and not find_resource_errors(drawn.spec, behaviour.defaults, ranges):
+        pod = apply_defaults(drawn.spec, behaviour.defaults, ranges)
+        if found.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
             after = classify(apply_changes(drawn.spec, found.changes), behaviour, ranges)
             assert CLASSES.index(found.higher) == CLASSES.index(after) > CLASSES.index(found.qos), found

@@ -1,0 +1,78 @@
+"""Format quantities and container names for messages and advice."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Iterator, Mapping, Sequence
+from fractions import Fraction
+from typing import Any
+
+from lab.rules.defaults import HUGE_PAGES, PodResources, Requirements, list_limit_range_items, parse_resource_list
+from lab.rules.expected import CONTAINER, INIT, SIDECAR, iter_containers
+
+POD_LEVEL = "the pod-level block `resources`"
+KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
+_BYTE_UNITS = ("Gi", 1 << 30), ("G", 10**9), ("Mi", 1 << 20), ("M", 10**6), ("Ki", 1 << 10)
+
+
+class Notation:
+    """Formats quantities as a pod spec or its LimitRanges spell them, so that ``1.2Gi`` stays ``1.2Gi``."""
+
+    def __init__(self, spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]] = ()) -> None:
+        self._spec = spec
+        self._limit_ranges = limit_ranges
+
+    def format(self, name: str, quantity: Fraction) -> str:
+        """Return the user's spelling of a quantity, or the usual one for a computed quantity."""
+        return self._spellings.get((name, quantity)) or format_quantity(name, quantity)
+
+    @functools.cached_property
+    def _spellings(self) -> dict[tuple[str, Fraction], str]:
+        items = [item for limit_range in self._limit_ranges for item in list_limit_range_items(limit_range)]
+        lists = [(item, key) for item in items for key in ("min", "max", "defaultRequest", "default")]
+        lists += [(resources, key) for resources in iter_written(self._spec) for key in ("requests", "limits")]
+        return {
+            (name, quantity): str(parent[key].get(name, "")).strip()
+            for parent, key in lists
+            for name, quantity in parse_resource_list(parent, key).items()
+        }
+
+
+def iter_written(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """Yield the unparsed ``resources`` of a well-formed pod spec and of its containers."""
+    for owner in (spec, *(spec.get("initContainers") or ()), *spec["containers"]):
+        yield owner.get("resources") or {}
+
+
+def iter_titled(spec: Mapping[str, Any], pod: PodResources) -> Iterator[tuple[str, Requirements]]:
+    """Yield the title and resources of every container, then those of the pod-level block."""
+    for name, kind, resources in iter_containers(spec, pod):
+        yield f"{KINDS[kind]} `{name}`", resources
+    if pod.block is not None:
+        yield POD_LEVEL, pod.block
+
+
+def is_in_bytes(name: str) -> bool:
+    """Return whether a resource is measured in bytes."""
+    return name in ("memory", "ephemeral-storage") or name.startswith(HUGE_PAGES)
+
+
+def format_quantity(name: str, quantity: Fraction) -> str:
+    """Format a quantity in manifest notation: ``500m``, ``2``, ``256Mi``."""
+    if quantity.denominator != 1:
+        return f"{quantity * 1000}m" if 1000 % quantity.denominator == 0 else f"{quantity * 10**9}n"
+    for suffix, size in _BYTE_UNITS if quantity and is_in_bytes(name) else ():
+        if quantity.numerator % size == 0:
+            return f"{quantity.numerator // size}{suffix}"
+    return str(quantity)
+
+
+def format_resource(name: str) -> str:
+    """Return the name of a resource for use in a sentence."""
+    return "CPU" if name == "cpu" else name
+
+
+def get_name(obj: Mapping[str, Any]) -> str:
+    """Return an object's name, or ``(unnamed)``."""
+    metadata = obj.get("metadata")
+    return str((metadata.get("name") if isinstance(metadata, Mapping) else None) or "(unnamed)")

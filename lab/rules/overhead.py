@@ -1,0 +1,34 @@
+"""Apply and validate pod overhead, following ``plugin/pkg/admission/runtimeclass/admission.go``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from lab.rules.defaults import parse_resource_list, require_mapping
+from lab.rules.notation import get_name
+
+Object = Mapping[str, Any]
+
+
+def find_runtime_class(spec: Object, runtime_classes: Sequence[Object]) -> Object | None:
+    """Return the pod's RuntimeClass, if it is among ``runtime_classes``."""
+    return next((obj for obj in runtime_classes if get_name(obj) == spec.get("runtimeClassName")), None)
+
+
+def apply_overhead(spec: Object, runtime_classes: Sequence[Object]) -> Object:
+    """Return the spec with the ``overhead`` of its RuntimeClass; unchanged if that RuntimeClass is unknown."""
+    runtime_class = find_runtime_class(spec, runtime_classes)
+    if runtime_class is None:
+        return spec
+    return {**spec, "overhead": require_mapping(runtime_class, "overhead").get("podFixed")}
+
+
+def find_overhead_errors(spec: Object, runtime_classes: Sequence[Object]) -> Iterator[str]:
+    """Yield an error if the pod sets an ``overhead`` that does not come from its RuntimeClass."""
+    if not (written := parse_resource_list(spec, "overhead")):
+        return
+    if not (name := spec.get("runtimeClassName")):
+        yield "`overhead` is set without a RuntimeClass: remove it, or set `runtimeClassName`"
+    elif written != parse_resource_list(apply_overhead(spec, runtime_classes), "overhead"):
+        yield f"`overhead` differs from that of RuntimeClass {name}: remove it"
