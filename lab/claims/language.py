@@ -20,6 +20,8 @@ from typing import Any
 import simpleeval
 import yaml
 
+from lab.claims import operands
+from lab.claims.operands import OperandError, abbreviate
 from lab.core.model import GATED_COMPONENTS, Cell, Missing, Outcome, UsageError, Verdict, sha256_json
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
@@ -271,12 +273,23 @@ def _compile(expression: str) -> ast.expr:
         raise _ExpressionError(str(error)) from error
     for node in ast.walk(tree):
         _check_node(node)
+        # The library tests these with bool(), for which 'False' is true. `not not` applies is_true() instead.
+        if isinstance(node, ast.IfExp):
+            node.test = _negate_twice(node.test)
+        elif isinstance(node, ast.comprehension):
+            node.ifs = [_negate_twice(test) for test in node.ifs]
     return tree
+
+
+def _negate_twice(node: ast.expr) -> ast.expr:
+    return ast.UnaryOp(ast.Not(), ast.UnaryOp(ast.Not(), node))
 
 
 def _check_node(node: ast.AST) -> None:
     if not isinstance(node, _ALLOWED_NODES):
         raise _ExpressionError(f"{type(node).__name__} is not allowed")
+    if isinstance(node, ast.Constant) and node.value is None:
+        raise _ExpressionError("None is not allowed, because a missing value is UNKNOWN; for no limit, write 'max'")
     if isinstance(node, ast.Constant) and type(node.value) not in (bool, int, float, str):
         raise _ExpressionError(f"{node.value!r} is not allowed")
     if isinstance(node, ast.comprehension) and (node.is_async or not isinstance(node.target, ast.Name)):
@@ -297,16 +310,18 @@ class _Result:
 
     def format_reads(self) -> str:
         """Format the accessed values for a verdict: ``; found pods.emp.adj=1000``."""
-        pairs = [f"{path}={_abbreviate(value)}" for path, value in list(self.reads.items())[:_MAX_READS]]
+        pairs = [f"{path}={abbreviate(value)}" for path, value in list(self.reads.items())[:_MAX_READS]]
         more = ", …" if len(self.reads) > _MAX_READS else ""
         return f"; found {', '.join(pairs)}{more}" if pairs else ""
 
 
 def _evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> _Result:
     result = _evaluate_expression(expression, cell, view)
-    if result.reason or isinstance(result.value, bool):
+    if result.reason:
         return result
-    return _Result(value=None, reason=f"{expression} is neither true nor false", reads=result.reads)
+    if (value := operands.parse_boolean(result.value)) is not None:
+        return _Result(value=value, reads=result.reads)
+    return _Result(value=None, reason=f"{expression} is neither true nor false; write a comparison", reads=result.reads)
 
 
 def _evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) -> _Result:
@@ -317,6 +332,8 @@ def _evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) -
         value = _build_evaluator(names, gate).eval(expression, previously_parsed=_compile(expression))
     except Missing as error:
         return _Result(value=None, reason=str(error), reads=reads)
+    except OperandError as error:
+        return _Result(value=None, reason=f"{error} (in {expression})", reads=reads)
     except (simpleeval.InvalidExpression, _ExpressionError, *_PYTHON_ERRORS) as error:
         return _Result(value=None, reason=f"{expression}: {type(error).__name__}: {error}", reads=reads)
     return _Result(value=value, reads=reads)
@@ -329,12 +346,20 @@ def _build_evaluator(names: _Record, gate: Callable[..., bool]) -> Any:
     evaluator.nodes = {kind: run for kind, run in evaluator.nodes.items() if kind in _ALLOWED_NODES}
     # The library would try Python attributes first: pods.values would be a method, not the key of that name.
     evaluator.nodes[ast.Attribute] = lambda node: _get_attribute(evaluator._eval(node.value), node.attr)
+    evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluator._eval)
     return evaluator
+
+
+def _evaluate_and_or(evaluate: Callable[[ast.expr], Any], node: ast.BoolOp) -> Any:
+    for operand in node.values[:-1]:
+        if operands.is_true(value := evaluate(operand)) == isinstance(node.op, ast.Or):
+            return value
+    return evaluate(node.values[-1])
 
 
 def _get_attribute(value: Any, name: str) -> Any:
     if not isinstance(value, _Record):
-        raise TypeError(f"cannot read .{name}: {_abbreviate(value)} is not a record")
+        raise TypeError(f"cannot read .{name}: {abbreviate(value)} is not a record")
     return value[name]
 
 
@@ -346,6 +371,9 @@ class _Record:
     def __init__(self, path: str, raw: Any, reads: dict[str, Any]) -> None:
         self._path, self._raw, self._reads = path, raw, reads
         self.is_mapping = isinstance(raw, Mapping)
+
+    def __repr__(self) -> str:
+        return self._path
 
     def _format_path(self, key: Any) -> str:
         if isinstance(key, str) and key.isidentifier():
@@ -397,11 +425,6 @@ def _unwrap(value: Any) -> Any:
     return [_unwrap(item) for item in value] if isinstance(value, (list, tuple)) else value
 
 
-def _abbreviate(value: Any) -> str:
-    text = f"{value:.6g}" if isinstance(value, float) else repr(value)
-    return text if len(text) <= 60 else text[:59] + "…"
-
-
 def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, component: str | None = None) -> bool:
     parts = GATED_COMPONENTS if component is None else (component,)
     if not isinstance(default, bool) or component not in (None, *GATED_COMPONENTS):
@@ -413,30 +436,36 @@ def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, comp
     return values[0]
 
 
-def _require_number(value: Any) -> Any:
-    if isinstance(value, bool) or not isinstance(value, (int, float)):
-        raise TypeError(f"{_abbreviate(value)} is not a number")
-    return value
+def _wrap_arithmetic(function: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda *terms: function(*map(operands.to_term, terms))
 
 
-def _restrict_to_numbers(function: Callable[..., Any]) -> Callable[..., Any]:
-    return lambda *operands: function(*map(_require_number, operands))
+def _wrap_ordering(function: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda *sides: function(*operands.to_numbers(sides))
+
+
+def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
+    def call(*arguments: Any) -> Any:
+        items = operands.to_list(arguments[0] if len(arguments) == 1 else arguments)
+        return function(items, key=operands.choose_sort_key(items))
+
+    return call
 
 
 def _equal(left: Any, right: Any) -> bool:
-    return bool(_unwrap(left) == _unwrap(right))
+    return operands.equal(_unwrap(left), _unwrap(right))
 
 
 def _contains(item: Any, container: Any) -> bool:
     # A key that is absent from a mapping was not measured, so the lookup raises instead of returning False.
     if isinstance(container, _Record) and container.is_mapping:
         return container[item] is not None
-    return _unwrap(item) in _unwrap(container)
+    return operands.contains(_unwrap(item), _unwrap(container))
 
 
 def _any(values: Any) -> bool:
-    truths = list(values)
-    if not all(isinstance(truth, bool) for truth in truths):
+    truths = [operands.parse_boolean(value) for value in values]
+    if None in truths:
         raise TypeError("all() and any() require boolean values")
     return any(truths)
 
@@ -444,40 +473,43 @@ def _any(values: Any) -> bool:
 def _all(values: Any) -> bool:
     if not (truths := list(values)):
         raise Missing("all() was given an empty list, which proves nothing")
-    return _any(truths) and all(truths)
+    return _any(truths) and all(map(operands.is_true, truths))
 
 
 def _median(values: Any) -> float:
-    return float(statistics.median([_require_number(value) for value in values]))
+    return float(statistics.median(map(operands.to_term, operands.to_list(values))))
 
 
 def _within(value: Any, low: Any, high: Any) -> bool:
-    if _require_number(low) > _require_number(high):
+    value, low, high = operands.to_numbers((value, low, high))
+    if low > high:
         raise ValueError(f"within(): lower bound {low} exceeds upper bound {high}")
-    return bool(low <= _require_number(value) <= high)
+    return bool(low <= value <= high)
 
 
 def _percent(value: Any) -> str:
-    return f"{_require_number(value):.0%}"
+    return f"{operands.to_term(value):.0%}"
 
 
 def _mib(text: Any) -> float:
-    """Convert the content of a file such as ``memory.max`` to MiB; ``max`` is infinite."""
+    """Convert a quantity, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
     if not isinstance(text, str):
-        raise TypeError(f"mib() requires the content of a cgroup file, got {_abbreviate(text)}")
-    return math.inf if text == "max" else int(text) / (1 << 20)
+        raise OperandError(f"mib() requires a string, got {abbreviate(text)}; divide a number of bytes by 1048576")
+    return operands.to_numbers([text])[0] / (1 << 20)
 
 
 _FUNCTIONS: Mapping[str, Callable[..., Any]] = {
-    "all": _all, "any": _any, "abs": abs, "min": min, "max": max, "len": len, "round": round,
-    "sorted": sorted, "list": list, "median": _median, "within": _within, "same": _equal,
-    "percent": _percent, "mib": _mib,
+    "all": _all, "any": _any, "abs": _wrap_arithmetic(abs), "round": _wrap_arithmetic(round), "len": len,
+    "min": _wrap_sorting(min), "max": _wrap_sorting(max), "sorted": _wrap_sorting(sorted), "list": list,
+    "median": _median, "within": _within, "same": _equal, "percent": _percent, "mib": _mib,
 }  # fmt: skip
 _OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
-    **{kind: _restrict_to_numbers(getattr(operator, name)) for kind, name in {
+    **{kind: _wrap_arithmetic(getattr(operator, name)) for kind, name in {
         ast.Add: "add", ast.Sub: "sub", ast.Mult: "mul", ast.Div: "truediv", ast.FloorDiv: "floordiv",
-        ast.Mod: "mod", ast.Lt: "lt", ast.LtE: "le", ast.Gt: "gt", ast.GtE: "ge", ast.USub: "neg",
-        ast.UAdd: "pos"}.items()},
-    ast.Not: operator.not_, ast.Eq: _equal, ast.NotEq: lambda left, right: not _equal(left, right),
+        ast.Mod: "mod", ast.USub: "neg", ast.UAdd: "pos"}.items()},
+    ast.Lt: _wrap_ordering(operator.lt), ast.LtE: _wrap_ordering(operator.le),
+    ast.Gt: _wrap_ordering(operator.gt), ast.GtE: _wrap_ordering(operator.ge),
+    ast.Not: lambda value: not operands.is_true(value),
+    ast.Eq: _equal, ast.NotEq: lambda left, right: not _equal(left, right),
     ast.In: _contains, ast.NotIn: lambda item, container: not _contains(item, container),
 }  # fmt: skip

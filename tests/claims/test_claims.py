@@ -279,9 +279,8 @@ def test_what_an_expression_gives(expression, expected):
         ("pods.emp.adj", "neither true nor false"),
         ("pods", "neither true nor false"),
         ("pods.emp.adj / 0 == 1", "ZeroDivisionError"),
-        ("limit > 3", "'max' is not a number"),
         ("order > 3", "is not a number"),
-        ("limit * 3 == 'x'", "is not a number"),
+        ("limit * 3 == 'x'", "cannot calculate with 'max'"),
         ("True + True == 2", "is not a number"),
         ("all([])", "proves nothing"),
         ("all(pods)", "TypeError"),
@@ -290,7 +289,7 @@ def test_what_an_expression_gives(expression, expected):
         ("median(order) == 0", "is not a number"),
         ("within(1, 3, 2)", "exceeds upper bound"),
         ("min([]) == 0", "ValueError"),
-        ("max(reps) == 0", "TypeError"),
+        ("max(reps) == 0", "reps[0] is not a number"),
         ("pods[[1]] == 0", "TypeError"),
         ("within(1)", "TypeError"),
         ("'%99999999d' % 1 == 'x'", "is not a number"),
@@ -314,7 +313,7 @@ def test_what_cannot_be_decided_is_unknown_with_the_reason(expression, part):
         "a.list[1] != 1",
         "a.list != [1]",
         "[1] != a.list",
-        "not same(a.list, 1)",
+        "not same(a.list, [])",
         "a.list[0:1] != [5]",
         "5 not in a.list",
         "len(a.list) == 2",
@@ -326,10 +325,10 @@ def test_what_cannot_be_decided_is_unknown_with_the_reason(expression, part):
         "sorted(a.list) != []",
         "list(a.list) != []",
         "median(a.list) >= 0",
-        "a != 1",
-        "[a] != 1",
-        "[a.list, 1] != 2",
-        "deep != 1",
+        "a == a",
+        "[a] != []",
+        "[a.list, 1] != []",
+        "deep != []",
         "'b' in a",
         "not a.b",
         "(1 if a.b else 0) == 0",
@@ -443,7 +442,7 @@ def test_no_view_with_a_hole_holds_a_claim_that_reads_the_hole(view, data):
         return
     path = data.draw(st.sampled_from(paths))
     top = path.split("[")[0]
-    whole = data.draw(st.sampled_from([f"{path} == {path}", f"same({top}, {top})", f"{top} != 'zz'"]))
+    whole = data.draw(st.sampled_from([f"{path} == {path}", f"same({top}, {top})", f"[{top}] != []"]))
     assert outcome(whole, "1 == 2", view) is Outcome.HELD
     holed = copy.deepcopy(view)
     dig(holed, path, replace=None)

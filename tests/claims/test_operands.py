@@ -1,0 +1,112 @@
+"""Claims compare by value, and a comparison without meaning never gives a verdict."""
+
+from __future__ import annotations
+
+import operator
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from lab.claims import language
+from lab.core.model import Cell, Outcome
+
+CELL = Cell(distro="upstream", version="v1.37.1")
+VIEW = {
+    "pids": "65535", "memory": "134217728", "unlimited": "max", "cpu": "max 100000", "pressure": "False",
+    "ready": "Unknown", "size_mib": 128, "phase": "Running", "killed": ["web"], "evicted": [], "hangs": "",
+}  # fmt: skip
+COMPARISONS = {
+    "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
+}  # fmt: skip
+
+
+def evaluate(expression, view=VIEW):
+    """Return True for HELD, False for FALSIFIED, or the reason for any other verdict."""
+    claim = language.Claim(
+        id="c", stage="s", title="t", when="True", predict=expression, falsify=f"not ({expression})", line=1
+    )
+    verdict = language.judge(claim, CELL, view)
+    return {Outcome.HELD: True, Outcome.FALSIFIED: False}.get(verdict.outcome, verdict.reason)
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "pids == 65535 and pids == '65535' and pids != 'max'",
+        "pressure == False and pressure == 'False' and pressure == 'false' and pressure != True",
+        "unlimited == 'max' and unlimited != 5 and unlimited > memory > '99' > 9",
+        "memory == '128Mi' and memory != '128M' and within(memory, '64Mi', '1Gi')",
+        "size_mib == mib('128Mi') and '0.1' == 0.1",
+        "pids in [65535, 'max'] and pids not in [1, 'max']",
+        "pids + 1 == 65536 and pids + pids == 131070 and abs(pids) == round(pids) == median([pids])",
+        "max('9', '10') == 10 and min(['max', 9]) == 9 and sorted(['10', '9']) == [9, 10]",
+        "sorted(['web', 'max', 'app']) == ['app', 'max', 'web']",
+        "'True'",
+        "not pressure and not (pressure and True) and (pressure or 5) == 5",
+        "(1 if pressure else 2) == 2 and [1 for x in [pressure] if x] == []",
+        "not any([pressure]) and not all([True, pressure])",
+        "killed and not evicted and not hangs and (hangs or 'none') == 'none'",
+        "ready != 'True' and '2' != '2-3' and cpu != '50000 100000' and 'max' in cpu",
+    ],
+)
+def test_true_expressions(expression):
+    assert evaluate(expression) is True
+
+
+@pytest.mark.parametrize(
+    ("expression", "advice"),
+    [
+        ("size_mib == '128Mi'", "write 134217728, or mib('128Mi')"),
+        ("mib(memory) < '1Gi'", "mib('1Gi')"),
+        ("size_mib == '64Mi' * 2", "mib('64Mi')"),
+        ("memory == '128MiB'", "such as '128Mi'"),
+        ("cpu != 'max'", "== 'max 100000'"),
+        ("cpu == 0.5", "== 'max 100000'"),
+        ("max(cpu, '9 10') == cpu", "== 'max 100000'"),
+        ("unlimited / 2 > 1", "!= 'max'"),
+        ("mib(unlimited) - mib(unlimited) == 0", "nan is not a number"),
+        ("pressure == 0", "True or False"),
+        ("size_mib == True", "VALUE > 0"),
+        ("ready == False", "== 'Unknown'"),
+        ("not ready", "== 'Unknown'"),
+        ("pids and True", "== '65535'"),
+        ("phase < 'Z'", "== 'Running'"),
+        ("killed == 'web'", "ITEM in LIST"),
+        ("evicted == 0", "len(LIST)"),
+        ("6 in pids", "VALUE in [A, B]"),
+        ("median(pids) == 5", "write [A, B]"),
+    ],
+)
+def test_an_error_says_what_to_write(expression, advice):
+    assert advice in evaluate(expression)
+
+
+@given(st.integers(-(2**64), 2**64), st.integers(-1, 1) | st.integers(), st.data())
+def test_numbers_compare_alike_as_text_and_as_numbers(left, difference, data):
+    right = left + difference
+    a, b = (data.draw(st.sampled_from([number, str(number)])) for number in (left, right))
+    view = {"a": a, "b": b, "x": {"k": [a]}, "y": {"k": [b]}}
+    for symbol, compare in COMPARISONS.items():
+        assert evaluate(f"a {symbol} b", view) is compare(left, right)
+    for expression in ("a in [b]", "[a] == [b]", "x == y", "a <= b <= a"):
+        assert evaluate(expression, view) is (left == right)
+
+
+TYPES = [
+    st.integers() | st.floats(),
+    st.booleans(),
+    st.text("abc "),
+    st.lists(st.integers(), max_size=2),
+    st.dictionaries(st.just("k"), st.integers()),
+    st.none(),
+]
+
+
+@given(st.permutations(TYPES).flatmap(lambda types: st.tuples(*types[:2])))
+def test_values_of_different_types_never_give_a_verdict(pair):
+    a, b = pair
+    view = {"a": a, "b": b, "x": {"j": 1, "k": a}, "y": {"j": 2, "k": b}}
+    nested = ("a in [a, b]", "a not in [b]", "[1, a] != [2, b, 3]", "x == y", "a == a == b", "max(a, b) == a")
+    for expression in (*(f"a {symbol} b" for symbol in COMPARISONS), *nested):
+        assert "undecided" in evaluate(expression, view)
