@@ -15,7 +15,7 @@ from lab.observe.node import CONTAINER_NAMES, POD_NAMES
 from lab.results.store import Attempt
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import count_nodes, estimate_duration, estimate_phases, find_reusable_attempt
-from lab.stages import by_name
+from lab.stages import by_name, inside
 from lab.stages.contract import Setup
 from lab.stages.steps.observation import CONTAINER_OVER_TIME, POD_OVER_TIME
 
@@ -72,6 +72,7 @@ def validate(plan: Plan, lab: Lab) -> None:
     node = lab.experiment.node if lab.provider.name == "local" else None
     if pages := lab.experiment.node.hugepages:
         hugepages.validate(pages, lab.provider.engine(), node.memory_mib if node else None)
+    inside.validate_writes(lab.experiment)
     # Steps are always validated, because they determine which objects the other stages apply.
     for stage in dict.fromkeys((by_name["steps"], *plan.stages)):
         claims = [claim for claim in lab.claims.claims if claim.stage == stage.name]
