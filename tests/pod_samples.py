@@ -46,9 +46,10 @@ _RARE_FIELDS = (
 def sample_spec(random: Random) -> dict[str, Any]:
     """Return a pod spec."""
     spec: dict[str, Any] = {}
+    compute = _CONTAINER if random.random() < 0.85 else {}
     for key, counts in (("containers", (1, 1, 2, 3)), ("initContainers", (0, 0, 1, 2))):
         spec[key] = [
-            {"name": f"{key[0]}{index}", "image": "none", "resources": _sample_resources(random, _CONTAINER)}
+            {"name": f"{key[0]}{index}", "image": "none", "resources": _sample_resources(random, compute)}
             for index in range(random.choice(counts))
         ]
     for container in spec["initContainers"]:

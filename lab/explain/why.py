@@ -164,7 +164,7 @@ def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRule
         refused=(
             *find_validation_errors(spec),
             *find_version_errors(spec, minor),
-            *find_overhead_errors(workload.spec, runtime_classes),
+            *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
             *find_resource_errors(spec, pod, limit_ranges),
         ),
         reason=why,

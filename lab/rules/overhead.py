@@ -24,11 +24,15 @@ def apply_overhead(spec: Object, runtime_classes: Sequence[Object]) -> Object:
     return {**spec, "overhead": require_mapping(runtime_class, "overhead").get("podFixed")}
 
 
-def find_overhead_errors(spec: Object, runtime_classes: Sequence[Object]) -> Iterator[str]:
+def find_overhead_errors(spec: Object, runtime_classes: Sequence[Object], *, is_template: bool) -> Iterator[str]:
     """Yield an error if the pod sets an ``overhead`` that does not come from its RuntimeClass."""
-    if not (written := parse_resource_list(spec, "overhead")):
+    written = parse_resource_list(spec, "overhead")
+    # A template loses an empty mapping when it is stored.
+    if spec.get("overhead") is None or (is_template and not written):
         return
     if not (name := spec.get("runtimeClassName")):
         yield "`overhead` is set without a RuntimeClass: remove it, or set `runtimeClassName`"
-    elif written != parse_resource_list(apply_overhead(spec, runtime_classes), "overhead"):
-        yield f"`overhead` differs from that of RuntimeClass {name}: remove it"
+    elif find_runtime_class(spec, runtime_classes):
+        defined = parse_resource_list(apply_overhead(spec, runtime_classes), "overhead")
+        if not defined or written not in ({}, defined):
+            yield f"`overhead` is not that of RuntimeClass {name}: remove it"

@@ -120,6 +120,8 @@ class Scan:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         for index, workload in self._provisional if self._limit_ranges else ():
             item, context = workload.item, select_context(self._limit_ranges, workload.namespace)
+            if not context:
+                continue
             try:
                 updated = diagnose(replace(workload, context=context), minor=self.report.minor, cured=self.report.cured)
             except ParseError as error:
