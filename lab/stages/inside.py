@@ -27,7 +27,7 @@ def validate_writes(experiment: Experiment) -> None:
         case = experiment.cases[name]
         for container in case.containers:
             load = case.get_load(container)
-            for key, path in (("write_mib", load.write_path), ("file_mib", "/")):
+            for key, path in (("file_mib", "/"), ("write_mib", load.write_path)):
                 if not getattr(load, key):
                     continue
                 spec = experiment.render_spec(name)
@@ -54,10 +54,17 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
             for container in pod.containers
             if container.name == name and container.running and outcome.value != "done"
         ]
+        pending += [pod.name for pod in pods if _has_stale_phase(pod)]
         return not pending or None, f"still writing: {', '.join(pending)}"
 
     if any(case.get_load(name).write_mib for case in ctx.experiment.cases.values() for name in case.containers):
         wait_until("the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
+
+
+def _has_stale_phase(pod: ListedPod) -> bool:
+    """After the last container has exited, the phase remains Running until the sandbox has stopped."""
+    has_ended = all(container.ended and not container.running for container in pod.containers)
+    return has_ended and pod.phase == "Running" and pod.spec.get("restartPolicy") == "Never"
 
 
 def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:

@@ -183,3 +183,21 @@ def test_a_class_that_is_none_loses_nothing(wrong):
 
 def test_standing_survives_any_spec():
     assert read_priority({"tolerations": {"a": 1}, "priority": "9", "priorityClassName": 3}).preempted_by
+
+
+@pytest.mark.parametrize(
+    ("source", "container", "size"),
+    [
+        ({"medium": "Memory"}, WHOLE, "the node's allocatable memory"),
+        ({"medium": "Memory", "sizeLimit": "2Gi"}, WHOLE, "2048 MiB"),
+        ({"medium": "Memory", "sizeLimit": "1Gi"}, WHOLE, None),
+        ({"medium": "Memory", "sizeLimit": "large"}, WHOLE, None),
+        ({"medium": "Memory", "sizeLimit": [1]}, WHOLE, None),
+        ({"medium": "Memory"}, SMALL, None),
+        ({}, WHOLE, None),
+    ],
+)
+def test_the_size_of_a_memory_volume(source, container, size):
+    effects = told({"resources": {}, "containers": [container], "volumes": [{"name": "shm", "emptyDir": source}]})
+
+    assert effects.get("memory volume") == (size and f"emptyDir shm is sized to {size} instead of 1024 MiB")
