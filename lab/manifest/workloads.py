@@ -58,6 +58,13 @@ class Workload:
         return get_mapping(self.owner, "status") if self.is_pod else {}
 
     @property
+    def is_stored(self) -> bool:
+        """Whether this Pod was read from a cluster. A manifest with only a copied ``status.qosClass`` was not."""
+        status, metadata = self.status, self.metadata
+        has_server_fields = metadata.get("uid") or metadata.get("resourceVersion") or status.get("containerStatuses")
+        return bool(status.get("qosClass") and has_server_fields)
+
+    @property
     def is_complete(self) -> bool:
         """Whether the spec has containers, which a patch may omit."""
         return bool(self.spec.get("containers"))
