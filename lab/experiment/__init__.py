@@ -163,16 +163,17 @@ class Experiment:
         case = structs.replace(self.cases[name], **changes)
         if not case.spec:
             return None
-        return substitute(case, _choose_command(case, changes), self.index_objects(), self.program is not None)
+        objects = self.index_objects(self.cases[name].namespace)
+        return substitute(case, _choose_command(case, changes), objects, self.program is not None)
 
-    def index_objects(self) -> dict[tuple[str, str], JSON]:
-        """Return the experiment's objects other than pods, by kind and name."""
+    def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
+        """Return the objects other than pods by kind and name, without the ResourceQuotas of other namespaces."""
         return {
             (str(obj.get("kind")), obj.get("metadata", {}).get("name")): obj
             for name, case in self.cases.items()
             if case.template != POD and name not in HELPERS
             for obj in case.objects or [yaml.safe_load(self.render(name))]
-            if isinstance(obj, dict)
+            if isinstance(obj, dict) and (obj.get("kind") != "ResourceQuota" or case.namespace == namespace)
         }
 
     def render_spec(self, name: str) -> JSON:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import posixpath
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -13,7 +13,7 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.cases import Case
 from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.schema import Load
-from lab.manifest.workloads import drop_nulls
+from lab.manifest.workloads import drop_nulls, get_mapping
 
 NODE = "node"
 IMAGE = "lab.local/busybox:1"
@@ -32,12 +32,12 @@ _REFERENCES = {
 
 @dataclass(frozen=True, kw_only=True)
 class Draft:
-    """A pod that is being edited. ``objects`` holds the kind and name of all other objects of the input."""
+    """A pod that is being edited. ``objects`` holds the other objects of the input by kind and name."""
 
     case: Case
     command: list[str]
     """The command of the first container."""
-    objects: Container[tuple[str, str]]
+    objects: Mapping[tuple[str, str], JSON]
     has_driver: bool
     metadata: JSON
     spec: JSON
@@ -52,6 +52,11 @@ class Draft:
     def exists(self, kind: str, name: str) -> bool:
         """Return whether the cluster will have this object."""
         return (kind, name) in BUILT_IN or (kind, name) in self.objects
+
+    def has_quota(self, resource: str) -> bool:
+        """Return whether a ResourceQuota limits the requests for a resource."""
+        quotas = (get_mapping(obj, "spec") for (kind, _), obj in self.objects.items() if kind == "ResourceQuota")
+        return any(f"requests.{resource}" in get_mapping(quota, "hard") for quota in quotas)
 
     def resolves(self, source: JSON) -> bool:
         """Return whether the ConfigMaps and Secrets of a variable or volume exist or are optional."""
@@ -193,8 +198,11 @@ def _edit_volumes(draft: Draft) -> None:
         _retain(container, "volumeMounts", is_mountable)
 
 
-def _edit_network(draft: Draft) -> None:
+def _edit_sysctls(draft: Draft) -> None:
     _retain(draft.spec.get("securityContext", {}), "sysctls", lambda sysctl: not sysctl["name"].startswith("net"))
+
+
+def _edit_network(draft: Draft) -> None:
     if draft.spec.get("hostUsers") is False:
         del draft.spec["hostUsers"]
         for container in draft.containers:
@@ -231,7 +239,14 @@ def _edit_devices(draft: Draft) -> None:
             # Stored stamps have this key last.
             resources["claims"] = resources.pop("claims")
         for key in ("requests", "limits"):
-            _retain(resources, key, lambda name: draft.has_driver or "/" not in name)
+            _retain(resources, key, lambda name: draft.has_driver or "/" not in name or draft.has_quota(name))
+
+
+def _edit_device_quota(draft: Draft) -> None:
+    """Unlike the scheduler, the kubelet ignores extended resources that the node does not have."""
+    limits = (name for container in draft.containers for name in container.get("resources", {}).get("limits", ()))
+    if draft.case.scheduled and not draft.has_driver and any("/" in name for name in limits):
+        draft.spec["nodeName"] = NODE
 
 
 def _fields(owner: str, names: str) -> tuple[str, ...]:
@@ -319,10 +334,16 @@ AFTER_DRY_RUN = (
     ),
     Substitution(
         name="network",
-        reason="ports, network sysctls and user namespaces are removed, because pods share the node's network",
+        reason="ports and user namespaces are removed, because pods share the node's network",
         removes=("container.ports", "spec.hostnameOverride"),
-        edits=("spec.hostUsers", "spec.securityContext", "container.securityContext"),
+        edits=("spec.hostUsers", "container.securityContext"),
         edit=_edit_network,
+    ),
+    Substitution(
+        name="network sysctls",
+        reason="removed; your kubelet rejects the pod if one is unsafe and not in its allowedUnsafeSysctls",
+        edits=("spec.securityContext",),
+        edit=_edit_sysctls,
     ),
     Substitution(
         name="user",
@@ -345,9 +366,15 @@ AFTER_DRY_RUN = (
     ),
     Substitution(
         name="devices",
-        reason="extended resources and undefined resource claims are removed, so they use up no quota",
+        reason="undefined resource claims and extended resources without a quota are removed",
         edits=("spec.resourceClaims", "container.resources"),
         edit=_edit_devices,
+    ),
+    Substitution(
+        name="device quota",
+        reason="the devices count against the quota; the node lacks them, so the pod bypasses the scheduler",
+        edits=("spec.nodeName",),
+        edit=_edit_device_quota,
     ),
 )
 TABLE = (*BEFORE_DRY_RUN, *AFTER_DRY_RUN)

@@ -30,7 +30,35 @@ def test_only_what_cannot_run_is_removed(tmp_path):
     assert list(container["resources"]["limits"]) == ["cpu", "memory", "ephemeral-storage"]
     assert [(obj["kind"], obj["value"]) for obj in result.required] == [("PriorityClass", 1000)]
     unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes}
-    assert unused == {"missing image", "RuntimeClass", "restart policy"}
+    assert unused == {"missing image", "RuntimeClass", "restart policy", "device quota"}
+
+
+def test_devices_count_against_the_quota_of_their_namespace(tmp_path):
+    template = """---
+{apiVersion: v1, kind: ResourceQuota, metadata: {name: gpus, namespace: KEY}, spec: {hard: {KEY.a.io/gpu: 1}}}
+---
+apiVersion: v1
+kind: Pod
+metadata: {name: KEY, namespace: KEY}
+spec: {containers: [{name: a, resources: {limits: {a.io/gpu: 1, a.io/nic: 1}}}]}
+"""
+    (tmp_path / "pods.yaml").write_text("".join(template.replace("KEY", key) for key in ("requests", "limits")))
+    experiment = build_experiment(load_workloads(str(tmp_path / "pods.yaml")), tmp_path, {})
+
+    def read(name, **changes):
+        spec = experiment.substitute(name, **changes).pod["spec"]
+        return list(spec["containers"][0]["resources"]["limits"]), spec.get("nodeName")
+
+    assert read("requests-1") == (["a.io/gpu"], "node")
+    assert read("requests-1", namespace="lab-quota", scheduled=False) == (["a.io/gpu"], None)
+    assert read("limits-2") == ([], None)
+
+
+def test_a_removed_sysctl_warns_of_the_kubelets_rejection():
+    sysctls = [{"name": name, "value": "1"} for name in ("kernel.msgmax", "net.core.somaxconn")]
+    result = apply(securityContext={"sysctls": sysctls})
+    assert result.pod["spec"]["securityContext"]["sysctls"] == sysctls[:1]
+    assert "allowedUnsafeSysctls" in result.describe()[-1]
 
 
 def test_an_unknown_field_is_kept():
