@@ -100,6 +100,8 @@ def equal(left: Any, right: Any) -> bool:
 def contains(item: Any, container: Any) -> bool:
     """Return whether a list has an equal item, or a string has a substring."""
     if isinstance(container, list):
+        if isinstance(item, str) and all(isinstance(member, str) for member in container) and item in container:
+            return True
         return sum(equal(item, member) for member in container) > 0
     if isinstance(item, str) and isinstance(container, str):
         return item in container

@@ -9,6 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.claims import language
+from lab.claims.operands import contains
 from lab.core.model import Cell, Outcome
 
 CELL = Cell(distro="upstream", version="v1.37.1")
@@ -110,3 +111,7 @@ def test_values_of_different_types_never_give_a_verdict(pair):
     nested = ("a in [a, b]", "a not in [b]", "[1, a] != [2, b, 3]", "x == y", "a == a == b", "max(a, b) == a")
     for expression in (*(f"a {symbol} b" for symbol in COMPARISONS), *nested):
         assert "undecided" in evaluate(expression, view)
+
+
+def test_a_string_matches_one_of_several_spellings():
+    assert contains("max 100000", ["max", "max 100000"])
