@@ -45,7 +45,8 @@ def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, att
             continue  # Since format 2 nothing that was computed is stored.
         stored = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
         found = {verdict.claim: verdict.outcome.value for verdict in read(attempt, claims).verdicts}
-        if found != {entry["claim"]: entry["outcome"] for entry in stored}:
+        # A claim that was written after the attempt is UNKNOWN for it.
+        if found != dict.fromkeys(found, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
             problems.append((attempt.place, found))
     assert problems == []
 
