@@ -19,7 +19,8 @@ if TYPE_CHECKING:
 PROJECT_FOLDER = "/opt/lab"
 EVICTION_THRESHOLD = "2Gi"
 PRESSURE_TRANSITION_S = 30
-KUBELET_URL = "https://127.0.0.1:10250"
+KUBELET_PORT = 10250
+KUBELET_URL = f"https://127.0.0.1:{KUBELET_PORT}"
 """Reachable from the node, with the reader credentials."""
 KUBELET_VERBOSITY = 3
 """The lowest level at which the eviction manager logs its observations of available memory."""
@@ -107,8 +108,12 @@ class Distro(ABC):
         """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
 
     @abstractmethod
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
-        """Install a cell and wait until pods can be created. ``kubelet`` overrides the kubelet configuration."""
+    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
+        """Install a cell and wait until pods can be created. ``kubelet`` overrides the kubelet configuration.
+
+        ``user_access`` prepares the cluster for clients other than the lab: the API server enforces RBAC and can reach
+        the kubelet, which rejects the tokens of pods. k3s ignores it and keeps its own access control.
+        """
 
 
 def place_scripts(scripts: Mapping[str, str]) -> dict[str, tuple[str, int]]:

@@ -70,7 +70,7 @@ class K3s(Distro):
         binaries = self._releases.get(RELEASE, cell.version)
         return {f"{BIN}/k3s": binaries["k3s"], f"{BIN}/busybox": self._releases.busybox()}
 
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
+    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
         host = node.host
         config = build_kubelet_config(cell, {"address": "127.0.0.1"}, kubelet)

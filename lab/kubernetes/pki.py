@@ -15,7 +15,7 @@ SUBJECTS: Mapping[str, tuple[str, str]] = {
     "apiserver": ("kube-apiserver", "system:masters"),
     "admin": ("lab-admin", "system:masters"),
     "scheduler": ("system:kube-scheduler", "lab"),
-    "controller-manager": ("system:kube-controller-manager", "lab"),
+    "controller-manager": ("system:kube-controller-manager", "system:masters"),
     "kubelet": ("system:node:node", "system:nodes"),
 }
 """Common name and organization of each certificate, which Kubernetes uses as user and group."""

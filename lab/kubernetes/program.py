@@ -17,6 +17,14 @@ from lab.nodes.host import Command
 ON_NODE = f"{PROJECT_FOLDER}/program"
 UNIT = "lab-program"
 READY_S = 120
+BINDING = f"""\
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {{name: {UNIT}}}
+roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: cluster-admin}}
+subjects: [{{apiGroup: rbac.authorization.k8s.io, kind: User, name: "system:node:{NODE}"}}]
+"""
+"""Gives the program, which uses the kubelet's credentials, the same permissions with and without RBAC."""
 
 
 def ensure_executable(program: Program, cache: Path, progress: Callable[[str], None]) -> Path:
@@ -48,6 +56,7 @@ def ensure_executable(program: Program, cache: Path, progress: Callable[[str], N
 def start(program: Program, cluster: Cluster) -> None:
     """Start the program and wait for its readiness notification. On failure, raise NodeError with the log tail."""
     env = {"KUBECONFIG": f"{cluster.credentials_folder}/kubelet.kubeconfig", "NODE_NAME": NODE}
+    cluster.kubectl.apply(BINDING)
     host = cluster.node.host
     argv = (
         "systemd-run", "--quiet", f"--unit={UNIT}", "--service-type=notify",

@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
@@ -17,6 +18,7 @@ from typing import Any
 import requests
 
 from lab.core.model import GATED_COMPONENTS, Cell, NodeError, WaitTimeout
+from lab.kubernetes import tunnel
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
@@ -46,7 +48,12 @@ version = 3
 CNI = json.dumps({"cniVersion": "1.0.0", "name": "lab", "plugins": [{"type": "loopback"}]})
 
 KUBELET: Mapping[str, Any] = {
-    "authentication": {"anonymous": {"enabled": False}, "x509": {"clientCAFile": f"{CREDENTIALS}/ca.crt"}},
+    # Every authenticated client is authorized, so only the lab's certificates may authenticate, and no tokens.
+    "authentication": {
+        "anonymous": {"enabled": False},
+        "webhook": {"enabled": False},
+        "x509": {"clientCAFile": f"{CREDENTIALS}/ca.crt"},
+    },
     "authorization": {"mode": "AlwaysAllow"},
     "tlsCertFile": f"{CREDENTIALS}/reader.crt",
     "tlsPrivateKeyFile": f"{CREDENTIALS}/reader.key",
@@ -82,10 +89,12 @@ class Upstream(Distro):
                 )
         return {locate_kubelet(cell): binaries["kubelet"].resolve()}
 
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any]) -> Cluster:
+    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        installation = Installation(node, self._releases, cell, kubelet)
+        installation = Installation(node, self._releases, cell, kubelet, user_access=user_access)
         installation.start_etcd()
+        if user_access:
+            installation.start_tunnel()
         installation.start_apiserver()
         # Set up the node while the API server starts.
         installation.start_kubelet({**place_scripts(self._scripts), **installation.render_node_files()})
@@ -101,12 +110,15 @@ def locate_kubelet(cell: Cell) -> str:
 class Installation:
     """A control plane and its node. ``cells`` tracks the current configuration of API server and kubelet."""
 
-    def __init__(self, node: Node, releases: Releases, cell: Cell, kubelet: Mapping[str, Any]) -> None:
+    def __init__(
+        self, node: Node, releases: Releases, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False
+    ) -> None:
         self.node = node
         self.cell = cell
         self.cells = dict.fromkeys(GATED_COMPONENTS, cell)
         self._releases = releases
         self._settings = kubelet
+        self._user_access = user_access
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._folder = node.folder / "control-plane"
         self._folder.mkdir(mode=0o700)
@@ -144,6 +156,12 @@ class Installation:
             "--initial-advertise-peer-urls=http://localhost:2", "--initial-cluster=lab=http://localhost:2",
         )  # fmt: skip
 
+    def start_tunnel(self) -> None:
+        """Start the API server's route to the kubelet."""
+        (self._folder / "egress.yaml").write_text(tunnel.EGRESS_CONFIG)
+        argv, env = [sys.executable, "-m", tunnel.__name__], {"PYTHONPATH": str(Path(__file__).parents[2])}
+        processes.start(argv, folder=self.node.folder, log=self._folder / "tunnel.log", env=env)
+
     def start_apiserver(self) -> None:
         """Stop the control plane, except etcd, and start the API server."""
         for name in [name for name in self._processes if name != "etcd"]:
@@ -151,6 +169,13 @@ class Installation:
             process.kill()
             process.wait()
         folder = self._folder
+        access = ["--authorization-mode=AlwaysAllow"]
+        if self._user_access:
+            access = [
+                "--authorization-mode=Node,RBAC",
+                "--kubelet-preferred-address-types=InternalIP",
+                f"--egress-selector-config-file={folder}/egress.yaml",
+            ]
         self._start(
             "apiserver", self._binaries["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={self._port}",
             "--etcd-servers=unix://etcd:0", f"--client-ca-file={folder}/ca.crt",
@@ -158,7 +183,7 @@ class Installation:
             f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
             f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
-            "--allow-privileged", "--anonymous-auth=false", "--authorization-mode=AlwaysAllow", "--profiling=false",
+            "--allow-privileged", "--anonymous-auth=false", *access, "--profiling=false",
             *format_gate_flags(self.cells["apiserver"], "apiserver"),
         )  # fmt: skip
 
@@ -184,9 +209,11 @@ class Installation:
             "scheduler", self._binaries["kube-scheduler"], f"--kubeconfig={folder}/scheduler.kubeconfig",
             "--leader-elect=false", "--secure-port=0",
         )  # fmt: skip
+        # The roles view, edit and admin are empty without aggregation.
+        controllers = [*CONTROLLERS, *["clusterrole-aggregation-controller"] * self._user_access]
         self._start(
             "controller-manager", self._binaries["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
-            f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(CONTROLLERS)}",
+            f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(controllers)}",
             f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
         )  # fmt: skip
 

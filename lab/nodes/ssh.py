@@ -217,7 +217,7 @@ class SshHost:
 
         argv = [*self._sudo, "timeout", "-k", "5", str(math.ceil(command.timeout_s) + 5)]
         deadline = Deadline.after(command.timeout_s)
-        channel = self._open_channel()
+        channel = self.open_channel()
         timer = threading.Timer(command.timeout_s, self._get_transport().close)
         timer.start()
         try:
@@ -234,16 +234,17 @@ class SshHost:
             raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
         raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
 
-    def _open_channel(self) -> paramiko.Channel:
-        """Open a channel, reconnecting if necessary. This is safe because the command has not been sent yet."""
+    def open_channel(self, port: int | None = None) -> paramiko.Channel:
+        """Open a session, or a connection to a loopback ``port``. Reconnecting is safe: nothing has been sent yet."""
         import paramiko
 
+        kind, address = ("session", None) if port is None else ("direct-tcpip", ("127.0.0.1", port))
         if self._client is not None:
             with contextlib.suppress(paramiko.SSHException, OSError, EOFError):
-                return self._get_transport().open_session(timeout=CONNECT_S)
+                return self._get_transport().open_channel(kind, address, address, timeout=CONNECT_S)
         self.connect()
         try:
-            return self._get_transport().open_session(timeout=CONNECT_S)
+            return self._get_transport().open_channel(kind, address, address, timeout=CONNECT_S)
         except (paramiko.SSHException, OSError, EOFError) as error:
             raise TransportError(f"{self.name}: cannot open an SSH channel: {error}") from error
 
