@@ -229,19 +229,19 @@ def _dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
     from lab.explain.why import explain_stored
     from lab.kubernetes.kubectl import REJECTION
-    from lab.nodes.host import NOT_FOUND, Command, LocalHost
+    from lab.nodes.host import Command, LocalHost
+    from lab.scan.kubeconfig import require_cluster
     from lab.stages.admission import format_rejection, list_warnings
 
+    require_cluster(flags, NodeError)
     rows = []
     for workload in workloads:
-        argv = ("kubectl", *flags, "--request-timeout=30s", "create", "--dry-run=server", "-o", "json", "-f", "-")
+        argv = ("kubectl", *flags, "create", "--dry-run=server", "-o", "json", "-f", "-")
         manifest = build_pod(workload)
         if any(flag.startswith("--namespace") for flag in flags):
             # kubectl rejects an object whose namespace differs from the flag.
             manifest["metadata"].pop("namespace", None)
         result = LocalHost().run(Command(argv=argv, stdin=json.dumps(manifest), timeout_s=60, check=False))
-        if result.exit_status == NOT_FOUND:
-            raise UsageError("--live requires kubectl, which is not on PATH")
         for warning in list_warnings(result.stderr):
             console.show(printable(f"{workload.title}: API server warning: {warning}"), "yellow")
         if result.exit_status == 0:

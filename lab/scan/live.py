@@ -3,19 +3,25 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Any
+from urllib.parse import quote, urlencode
 
-from lab.core.model import UsageError
+from lab.core.model import ParseError, UsageError
+from lab.core.version import parse_minor
 from lab.manifest.read import Item, Problem
 from lab.manifest.workloads import get_mapping, get_namespace
+from lab.rules.quantities import parse_memory_bytes, parse_quantity
 from lab.scan.cure import POLICY
 from lab.scan.diagnosis import get_controller
+from lab.scan.kubeconfig import require_cluster, view_config
 
 PAGE = 500
+TIMEOUT_S = 120
+"""Applies to the process, because --request-timeout disables the in-cluster configuration (kubernetes#93474)."""
 # Owners come before their dependents.
 RESOURCES = (
     ("apis/apps/v1", "deployments", "Deployment"),
@@ -34,19 +40,72 @@ class KubectlError(Exception):
     """A kubectl request failed."""
 
 
-class ClusterReader:
-    """Read-only access to a cluster."""
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeInfo:
+    """A node's capacity, kubelet version and container runtime."""
 
-    def __init__(self, context: str | None, kubeconfig: str | None, namespace: str | None = None) -> None:
-        if shutil.which("kubectl") is None:
-            raise UsageError("--live reads the cluster through kubectl, which is not on PATH")
+    name: str
+    memory_bytes: int
+    cpus: float
+    version: str
+    minor: int
+    runtime: str
+
+
+class ClusterReader:
+    """Read-only access to a cluster. ``flags`` are additional kubectl flags, as ``--key=value``."""
+
+    def __init__(
+        self, context: str | None, kubeconfig: str | None, namespace: str | None = None, flags: Sequence[str] = ()
+    ) -> None:
         self.flags = [f"--{key}={value}" for key, value in (("context", context), ("kubeconfig", kubeconfig)) if value]
+        self.flags += flags
+        require_cluster(self.flags)
         self._namespace = namespace
+        self._nodes: dict[str, NodeInfo] = {}
         self._owners: dict[str, tuple[str, str | None]] = {}
 
     def get_version(self) -> str:
         """Return the API server's version, such as ``v1.36.3``, or raise KubectlError."""
         return str(self._get("version").get("gitVersion"))
+
+    def get_default_namespace(self) -> str:
+        """Return the namespace of the kubeconfig context."""
+        return view_config(self.flags, ".contexts[0].context.namespace").stdout.strip() or "default"
+
+    def get_pod(self, name: str) -> dict[str, Any]:
+        """Return a pod of the reader's namespace, or else of the default one. Raise KubectlError on failure."""
+        namespace = self._namespace or self.get_default_namespace()
+        return self._get(f"api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(name, safe='')}")
+
+    def list_pods(self, selector: str = "", node: str = "") -> Iterator[dict[str, Any]]:
+        """Yield the unfinished pods that match a label selector and a node name, or raise KubectlError."""
+        for pod in self._list("api/v1", "pods", labelSelector=selector, fieldSelector=node and f"spec.nodeName={node}"):
+            if get_mapping(pod, "status").get("phase") not in ("Succeeded", "Failed"):
+                yield {"apiVersion": "v1", "kind": "Pod", **pod}
+
+    def get_node(self, name: str) -> NodeInfo:
+        """Return a node's size and version, or raise KubectlError."""
+        if name not in self._nodes:
+            status = get_mapping(self._get(f"api/v1/nodes/{name}"), "status")
+            capacity, info = get_mapping(status, "capacity"), get_mapping(status, "nodeInfo")
+            with suppress(KeyError, ParseError, UsageError):
+                if memory := parse_memory_bytes(capacity["memory"]):
+                    self._nodes[name] = NodeInfo(
+                        name=name,
+                        memory_bytes=memory,
+                        cpus=float(parse_quantity(capacity["cpu"])),
+                        version=info["kubeletVersion"],
+                        minor=parse_minor(info["kubeletVersion"]),
+                        runtime=info.get("containerRuntimeVersion", ""),
+                    )
+        if name not in self._nodes:
+            raise KubectlError(f"node {name} does not report its capacity and version")
+        return self._nodes[name]
+
+    def query_kubelet(self, node: str, path: str) -> str:
+        """Get a kubelet endpoint, which requires ``get nodes/proxy``. Raise KubectlError on failure."""
+        return self._request(f"api/v1/nodes/{node}/proxy/{path}").decode(errors="replace")
 
     def has_policy(self, minor: int) -> bool:
         """Return whether the policy of ``lab cure`` is installed; False if access is denied."""
@@ -96,11 +155,12 @@ class ClusterReader:
             chain += [entry[0]] if entry else []
         return tuple(chain)
 
-    def _list(self, api: str, resource: str) -> Iterator[dict[str, Any]]:
+    def _list(self, api: str, resource: str, **selectors: str) -> Iterator[dict[str, Any]]:
         where = f"namespaces/{self._namespace}/{resource}" if self._namespace else resource
+        query = urlencode({"limit": PAGE, **{key: value for key, value in selectors.items() if value}})
         token = ""
         while True:
-            page = self._get(f"{api}/{where}?limit={PAGE}{token}")
+            page = self._get(f"{api}/{where}?{query}{token}")
             yield from page.get("items") or []
             more = get_mapping(page, "metadata").get("continue")
             if not more:
@@ -108,9 +168,17 @@ class ClusterReader:
             token = f"&continue={more}"
 
     def _get(self, path: str) -> dict[str, Any]:
-        command = ["kubectl", *self.flags, "--request-timeout=60s", "get", "--raw", f"/{path}"]
-        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, check=False)
+        with suppress(ValueError):
+            if isinstance(response := json.loads(self._request(path)), dict):
+                return response
+        raise KubectlError(f"the response to /{path} is not a JSON object")
+
+    def _request(self, path: str) -> bytes:
+        argv = ["kubectl", *self.flags, "get", "--raw", f"/{path}"]
+        try:
+            result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            raise KubectlError(f"no response to /{path} within {TIMEOUT_S} s") from None
         if result.returncode != 0:
             raise KubectlError(result.stderr.decode(errors="replace").strip().rpartition("\n")[2])
-        response: dict[str, Any] = json.loads(result.stdout)
-        return response
+        return result.stdout

@@ -1,0 +1,85 @@
+"""`lab why --live POD`: print what a pod has on its node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from lab.cli import console
+from lab.core.texts import printable
+from lab.explain.live import Comparison, LiveReport, inspect_pod
+from lab.explain.live_eviction import Candidate
+from lab.explain.tree import format_value
+from lab.manifest.workloads import Workload
+from lab.rules.cgroups import LINEAR
+from lab.scan.live import ClusterReader
+
+SHOWN_CANDIDATES = 10
+
+
+def explain_live_pod(workload: Workload, kubectl_flags: Sequence[str], as_json: bool) -> dict[str, Any]:
+    """Return the report on a stored pod as JSON data, and print it unless ``as_json``."""
+    report = inspect_pod(workload.owner, ClusterReader(None, None, flags=kubectl_flags))
+    if not as_json:
+        _show(report, workload)
+    return asdict(report)
+
+
+def _show(report: LiveReport, workload: Workload) -> None:
+    console.show("")
+    if node := report.node:
+        size = f"{node.cpus:g} CPU{'s' * (node.cpus != 1)}, {node.memory_bytes / (1 << 30):.1f} GiB"
+        console.show(printable(f"Node {node.name}: {size}, kubelet {node.version}, {node.runtime}"), "bold")
+    if kill := report.last_oom_kill:
+        when = kill.time or "an unknown time"
+        console.show(
+            printable(f"Last OOM kill: container {kill.container} at {when} (restarts: {kill.restarts})."), "red"
+        )
+    else:
+        console.show("No OOM kill in the pod's status, which keeps only each container's last termination.")
+    if report.cgroups:
+        console.show_table(
+            ["", "computed", "actual", ""], [row for entry in report.cgroups for row in _format_rows(entry)]
+        )
+    if report.weight_formula == LINEAR.name:
+        console.show("This node's runtime uses the linear formula for container weights, as runc before 1.3.2.", "dim")
+    if report.is_critical:
+        console.show("The kubelet does not evict this pod: it is static or has a system-critical priority.")
+    elif report.eviction_order and report.eviction_position:
+        place = f"{report.eviction_position} of {len(report.eviction_order)}"
+        console.show(f"\nEviction order under memory pressure, at current usage: {place}", "bold")
+        _show_order(report.eviction_order, workload)
+    for gap in report.missing:
+        reason = f"Requires permission to {gap.permission}" if gap.permission else f"Reason: {gap.reason}"
+        console.show(printable(f"Not shown: {gap.what}. {reason}."), "yellow")
+
+
+def _format_rows(entry: Comparison) -> Iterator[list[str]]:
+    yield [f"container {entry.container}" if entry.container else "pod"]
+    for file, computed in entry.computed.items():
+        actual = entry.actual[file]
+        mark = "" if actual in (None, computed) else "≠"
+        yield [f"  {file}", format_value(("", file), computed), format_value(("", file), actual), mark]
+    if throttling := entry.throttling:
+        share = throttling.throttled_periods / throttling.periods
+        yield ["  CPU throttled", "", f"{share:.1%} of {throttling.periods} periods"]
+    yield ["  working set", "", _format_size(entry.working_set_bytes)]
+
+
+def _show_order(order: Sequence[Candidate], workload: Workload) -> None:
+    rows = []
+    for index, pod in enumerate(order):
+        mark = "this pod" if (pod.namespace, pod.name) == (workload.namespace, workload.name) else ""
+        if mark or index < SHOWN_CANDIDATES:
+            sizes = map(_format_size, (pod.working_set_bytes, pod.request_bytes))
+            rows.append([str(pod.position), f"{pod.namespace}/{pod.name}", str(pod.priority), *sizes, mark])
+    console.show_table(["", "pod", "priority", "working set", "request", ""], rows)
+    if len(rows) < len(order):
+        console.show(f"{len(order) - len(rows)} more (--json).", "dim")
+    if any(pod.working_set_bytes is None for pod in order):
+        console.show("The kubelet ranks pods without statistics first.", "dim")
+
+
+def _format_size(size: int | None) -> str:
+    return "-" if size is None else f"{size / (1 << 20):.1f} MiB"

@@ -1,0 +1,156 @@
+"""Read what a pod has on its node. Each request that fails removes only its own part of the report."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import TypeVar
+
+from lab.core.model import ParseError
+from lab.core.version import parse_minor
+from lab.explain.live_eviction import (
+    Candidate,
+    build_allocated_spec,
+    get_node_uid,
+    index_statuses,
+    is_critical,
+    predict_order,
+)
+from lab.explain.live_stats import Cgroup, Throttling, find_cgroup, parse_cgroups, parse_working_sets
+from lab.explain.tree import OOM, WEIGHT, Files, build_computed
+from lab.manifest.workloads import Object, get_mapping
+from lab.rules.cgroups import LINEAR, LOG_QUADRATIC, WeightFormula
+from lab.rules.defaults import read_pod
+from lab.rules.expected import NodeRules, compute_expected
+from lab.scan.live import ClusterReader, KubectlError, NodeInfo
+
+T = TypeVar("T")
+PROXY = "get nodes/proxy"
+KUBELET_PARTS = "actual weights and limits, CPU throttling, working set and eviction order"
+
+
+@dataclass(frozen=True, slots=True)
+class OomKill:
+    """An OOM kill in a container's status."""
+
+    container: str
+    time: str | None
+    restarts: int
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """A missing part of the report. ``permission`` is set if the request was forbidden."""
+
+    what: str
+    reason: str
+    permission: str | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Comparison:
+    """The cgroup of a running container, or of the pod if ``container`` is None."""
+
+    container: str | None
+    computed: Files
+    actual: Files
+    throttling: Throttling | None
+    working_set_bytes: int | None
+
+
+@dataclass(slots=True, kw_only=True)
+class LiveReport:
+    """A pod on its node. The field names are the JSON keys."""
+
+    node: NodeInfo | None = None
+    last_oom_kill: OomKill | None
+    cgroups: list[Comparison] = field(default_factory=list)
+    weight_formula: str | None = None
+    is_critical: bool
+    eviction_position: int | None = None
+    eviction_order: list[Candidate] | None = None
+    missing: list[Gap] = field(default_factory=list)
+
+
+def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
+    """Report on a stored pod. ``reader`` must cover all namespaces."""
+    report = LiveReport(last_oom_kill=find_last_oom_kill(pod), is_critical=is_critical(pod))
+
+    def fetch(what: str, permission: str, request: Callable[[], T]) -> T | None:
+        try:
+            return request()
+        except (KubectlError, ParseError) as error:
+            report.missing.append(Gap(what, str(error), permission if "(Forbidden)" in str(error) else None))
+            return None
+
+    node = pod["spec"].get("nodeName")
+    if node:
+        report.node = fetch("the node's size and version", "get nodes", lambda: reader.get_node(node))
+    if not node or pod["status"].get("phase") in ("Succeeded", "Failed"):
+        report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated" if node else "the pod is not scheduled"))
+        return report
+    usage = fetch(KUBELET_PARTS, PROXY, lambda: parse_working_sets(reader.query_kubelet(node, "stats/summary")))
+    if usage is None:
+        return report
+
+    what = "actual weights and limits, and CPU throttling"
+    cgroups = fetch(what, PROXY, lambda: parse_cgroups(reader.query_kubelet(node, "metrics/cadvisor")))
+    version = report.node.version if report.node else fetch("cgroups", "get /version", reader.get_version)
+    if version:
+        by_formula = {
+            formula.name: list(
+                _compare(pod, parse_minor(version), formula, cgroups or {}, usage.get(get_node_uid(pod), {}))
+            )
+            for formula in (LOG_QUADRATIC, LINEAR)
+        }
+        matches = {
+            name: sum(row.actual[WEIGHT] == row.computed[WEIGHT] for row in rows) for name, rows in by_formula.items()
+        }
+        best = max(matches, key=lambda name: matches[name])
+        report.cgroups = by_formula[best]
+        report.weight_formula = best if len(set(matches.values())) > 1 else None
+    if cgroups is not None and any(None in row.actual.values() for row in report.cgroups):
+        reason = "cAdvisor does not report them, as for a new or sandboxed container, or weights with cgroup v1"
+        report.missing.append(Gap("some actual values", reason))
+
+    report.eviction_order = fetch(
+        "eviction order", "list pods in all namespaces", lambda: predict_order(reader.list_pods(node=node), usage)
+    )
+    positions = {(entry.namespace, entry.name): entry.position for entry in report.eviction_order or ()}
+    report.eviction_position = positions.get((pod["metadata"]["namespace"], pod["metadata"]["name"]))
+    return report
+
+
+def find_last_oom_kill(pod: Object) -> OomKill | None:
+    """Return the latest OOM kill among the current and previous states of the containers."""
+    kills = [
+        OomKill(name, end.get("finishedAt"), status.get("restartCount", 0))
+        for name, status in index_statuses(pod).items()
+        for state in ("state", "lastState")
+        if (end := get_mapping(get_mapping(status, state), "terminated")).get("reason") == "OOMKilled"
+    ]
+    return max(kills, key=lambda kill: kill.time or "", default=None)
+
+
+def _compare(
+    pod: Object, minor: int, formula: WeightFormula, cgroups: Mapping[str, Cgroup], usage: Mapping[str, int]
+) -> Iterator[Comparison]:
+    # The node's memory affects only oom_score_adj, which the kubelet does not report.
+    rules = NodeRules(kubelet_minor=minor, formula=formula, memory_bytes=1, pod_level=minor >= 34)
+    spec, statuses = build_allocated_spec(pod), index_statuses(pod)
+    tree = build_computed(compute_expected(spec, read_pod(spec), pod["status"]["qosClass"], rules))
+    levels = [("", get_node_uid(pod), tree.files)]
+    for branch in tree.branches:
+        status = statuses.get(branch.name, {})
+        if "running" in get_mapping(status, "state"):
+            levels.append((branch.name, status.get("containerID", "").rpartition("/")[2], branch.files))
+    for name, identifier, files in levels:
+        computed = {file: value for file, value in files.items() if file != OOM}
+        cgroup = find_cgroup(cgroups, identifier) or Cgroup(dict.fromkeys(computed), None)
+        yield Comparison(
+            container=name or None,
+            computed=computed,
+            actual=cgroup.files,
+            throttling=cgroup.throttling,
+            working_set_bytes=usage.get(name),
+        )

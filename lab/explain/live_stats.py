@@ -1,0 +1,96 @@
+"""Parse the kubelet's ``/stats/summary`` and ``/metrics/cadvisor``."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+
+from lab.core.model import ParseError
+from lab.explain.tree import CPU_MAX, MEMORY_MAX, WEIGHT, Files
+from lab.rules.cgroups import MAX_SHARES, MIN_SHARES
+
+_SAMPLE = re.compile(r"^container_((?:spec|cpu_cfs)_\w+)\{(.*)\} (\S+)(?: -?\d+)?$", re.MULTILINE)
+_LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
+_SHARES = "spec_cpu_shares"
+
+
+@dataclass(frozen=True, slots=True)
+class Throttling:
+    """CPU throttling since a cgroup was created. ``periods`` counts those in which it ran."""
+
+    periods: int
+    throttled_periods: int
+    throttled_seconds: float | None
+
+
+@dataclass(frozen=True, slots=True)
+class Cgroup:
+    """A cgroup as cAdvisor reports it."""
+
+    files: Files
+    throttling: Throttling | None
+
+
+def parse_working_sets(text: str) -> dict[str, dict[str, int]]:
+    """Return bytes by pod UID and container name, which is empty for the pod itself. Raise ParseError if malformed."""
+    try:
+        return {
+            pod["podRef"]["uid"]: {
+                entry.get("name", ""): int(size)
+                for entry in (pod, *(pod.get("containers") or ()))
+                if (size := (entry.get("memory") or {}).get("workingSetBytes")) is not None
+            }
+            for pod in json.loads(text)["pods"] or ()
+        }
+    except (ValueError, LookupError, TypeError, AttributeError, OverflowError):
+        raise ParseError("unexpected response from /stats/summary", text) from None
+
+
+def parse_cgroups(text: str) -> dict[str, Cgroup]:
+    """Return the cgroups by path. Samples that are not finite numbers are left out."""
+    samples: dict[str, dict[str, float]] = {}
+    for metric, labels, value in _SAMPLE.findall(text):
+        with suppress(ValueError, KeyError):
+            if math.isfinite(number := float(value)):
+                samples.setdefault(dict(_LABEL.findall(labels))["id"], {})[metric] = number
+    shares = {int(values[_SHARES]) for values in samples.values() if values.get(_SHARES)}
+    weights = {value: recover_weight(value) for value in shares}
+    # With cgroup v1 the shares are real, and only by chance do some of them look like converted weights.
+    if None in weights.values():
+        weights = {}
+    return {path: _build_cgroup(values, weights) for path, values in samples.items()}
+
+
+def recover_weight(shares: int) -> int | None:
+    """Invert cAdvisor's ``convertCPUWeightToCPULimit``. Return None if no ``cpu.weight`` gives these shares."""
+    span = MAX_SHARES - MIN_SHARES
+    steps = -((MIN_SHARES - shares) * 9999 // span)
+    return steps + 1 if 0 <= steps <= 9999 and MIN_SHARES + steps * span // 9999 == shares else None
+
+
+def find_cgroup(cgroups: Mapping[str, Cgroup], identifier: str) -> Cgroup | None:
+    """Return the cgroup of a pod UID or container ID. Names are ambiguous after a restart."""
+    for path, cgroup in cgroups.items():
+        name = path.rpartition("/")[2].replace("_", "-")
+        if identifier and identifier in name and "conmon" not in name:
+            return cgroup
+    return None
+
+
+def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]) -> Cgroup:
+    counts = {metric: int(value) for metric, value in values.items()}
+    # cAdvisor omits an unlimited quota, and reports unlimited memory as 0.
+    period, memory = counts.get("spec_cpu_period"), counts.get("spec_memory_limit_bytes")
+    files = {
+        WEIGHT: weights.get(counts.get(_SHARES, 0)),
+        CPU_MAX: f"{counts.get('spec_cpu_quota') or 'max'} {period}" if period else None,
+        MEMORY_MAX: None if memory is None else str(memory or "max"),
+    }
+    periods, throttled = counts.get("cpu_cfs_periods_total"), counts.get("cpu_cfs_throttled_periods_total")
+    if not periods or throttled is None:
+        return Cgroup(files, None)
+    return Cgroup(files, Throttling(periods, throttled, values.get("cpu_cfs_throttled_seconds_total")))
