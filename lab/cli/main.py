@@ -126,6 +126,9 @@ def main(argv: list[str] | None = None) -> int:
     except OSError as error:
         console.print_error(f"system error: {error}")
         return NodeError.exit_code
+    except MemoryError:
+        console.print_error("out of memory: split the input into smaller files, or allow the process more memory")
+        return EXIT_USAGE
     except SystemExit as error:
         # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
         return 128 + signal.SIGPIPE if error.code else EXIT_OK

@@ -18,6 +18,9 @@ RUNNER_FIXES = (
     f"or {RUNNER_UPGRADE}",
 )
 RUNNER_FIXES_WITHOUT_PATCH = (RUNNER_UPGRADE, "or, on Kubernetes 1.36, apply the admission policy of `lab cure`")
+RUNNER_POD_VALUES = (
+    f"set all of {', '.join(POD_KEYS)} in the runner's configuration; a job fails if its containers need more"
+)
 
 _MANAGERS_NOTE = (
     "the static CPU and memory managers ignore every pod with pod-level values (gate PodLevelResourceManagers, off by "
@@ -39,6 +42,8 @@ class Case:
     right: str
     posted: bool
     live: bool
+    exported: bool
+    """Whether it is a stored pod without an owner, read from a file."""
     static: bool
     recreate: bool
     minor: int | None
@@ -53,13 +58,18 @@ def list_fixes(case: Case) -> tuple[str, ...]:
             "remove `resources` next to `containers` from the static pod's file on its node",
             "or upgrade that kubelet to 1.37 or later",
         )
+    is_job = case.producer is not None and case.producer.name == RUNNER
+    if case.recreate and is_job:
+        return ("let these jobs finish: new job pods get the right class",)
+    # API servers up to 1.36 would store the class in the exported status again.
+    export = " (without `status`, if you apply this export)" * (case.exported and (case.minor or 0) < 37)
     if case.recreate:
-        return (RECREATE,)
+        return (RECREATE + export,)
     if case.rejected:
         return ("remove `resources` next to `containers`, or all in it but cpu, memory and huge pages",)
-    if case.producer is not None and case.producer.name == RUNNER:
+    if is_job:
         if case.defaulted:
-            return (f"set all of {', '.join(POD_KEYS)} in the runner's configuration",)
+            return (RUNNER_POD_VALUES,)
         if case.empty:
             return RUNNER_FIXES
     fixes = []
@@ -76,7 +86,7 @@ def list_fixes(case: Case) -> tuple[str, ...]:
     if case.posted:
         # API servers up to 1.36 store the posted class unchecked.
         fixes = [" and ".join(["delete `status` from the manifest", *fixes[:1]])]
-    suffix = ", then recreate the pod" if case.live else ""
+    suffix = f", then recreate the pod{export}" if case.live else ""
     if fixes and not (case.owners and case.owners[-1].partition("/")[0] in ROLLOUT_KINDS):
         fixes[0] += suffix
     if case.empty and not case.posted and case.minor in (None, 36):
@@ -86,11 +96,11 @@ def list_fixes(case: Case) -> tuple[str, ...]:
     return tuple(fixes)
 
 
-def advise_runner(cure_risk: str, *alternatives: str) -> tuple[str, ...]:
+def advise_runner(cure_risk: str) -> tuple[str, ...]:
     """Return the fixes for a runner's configuration. ``cure_risk`` is the harm that the patch would do there."""
     if not cure_risk:
-        return (*RUNNER_FIXES, *alternatives)
-    return (*RUNNER_FIXES_WITHOUT_PATCH, *alternatives, f"do not use `lab cure --for runner`: it would {cure_risk}")
+        return RUNNER_FIXES
+    return (*RUNNER_FIXES_WITHOUT_PATCH, f"do not use `lab cure --for runner`: it would {cure_risk}")
 
 
 def select_primary(fixes: tuple[str, ...]) -> tuple[str, ...]:

@@ -29,11 +29,12 @@ class Cause:
 
     @property
     def place(self) -> str:
-        """``3 pods`` or ``template`` in a cluster, else file and line."""
-        if pods := sum(diagnosis.stored is not None for diagnosis in self.diagnoses):
-            return count(pods, "pod")
-        if self.diagnoses[0].file != "cluster":
+        """File and line of a single diagnosis, else ``3 pods`` or ``template``."""
+        pods = sum(diagnosis.stored is not None for diagnosis in self.diagnoses)
+        if pods < 2 and self.diagnoses[0].file != "cluster":
             return self.diagnoses[0].where
+        if pods:
+            return count(pods, "pod")
         return "configuration" if self.diagnoses[0].reason == RUNNER_CONFIG else "template"
 
     @property
@@ -144,7 +145,7 @@ class Report:
         groups: dict[tuple[str, ...], Cause] = {}
         for diagnosis in diagnoses:
             name = _name_cause(diagnosis)
-            place = "" if diagnosis.file == "cluster" else f"{diagnosis.where} {diagnosis.path}"
+            place = diagnosis.file if _is_from_cluster(diagnosis) else f"{diagnosis.where} {diagnosis.path}"
             groups.setdefault((name, place, str(diagnosis.affected)), Cause(name)).diagnoses.append(diagnosis)
         return sorted(groups.values(), key=lambda cause: -len(cause.diagnoses))
 
@@ -173,11 +174,11 @@ class Report:
             verb = "may run" if all(diagnosis.depends for diagnosis in later) else "run"
             return (
                 f"Not affected on Kubernetes 1.{self.minor}. After an upgrade to 1.34, 1.35 or 1.36 new pods {verb} "
-                f"{_describe(later)} ({self._format_share(later)}).", "possible",
+                f"{_describe(later)} ({self._format_share(later) or count(len(later), 'pod')}).", "possible",
             )  # fmt: skip
         if self.warnings:
             share = self._format_share(self.warnings)
-            return f"WARNING: a patch deletes the pod-level resources of jobs ({share}).", "possible"
+            return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
         if not self.objects:
             return f"Nothing to judge: no Kubernetes object in {place}.", "plain"
         if not counts:
@@ -186,8 +187,9 @@ class Report:
 
     def cure(self) -> tuple[str, str] | None:
         """Return a description and the command line of ``lab cure``, or None if it would not help."""
-        reasons = (EMPTY_BLOCK, TEMPLATE, RUNNER_CONFIG)
-        if self.cured or self.minor not in (None, 34, 35, 36) or not any(hit.reason in reasons for hit in self.hits):
+        # Templates and runners have no classes, unless the runner sets pod-level values.
+        helps = any(hit.reason == EMPTY_BLOCK or not hit.classes for hit in self.hits)
+        if self.cured or self.minor not in (None, 34, 35, 36) or not helps:
             return None
         version = [] if self.live or self.minor is None else [f"--cluster-version=1.{self.minor}"]
         command = f"{shlex.join(['lab', 'cure', *self.flags, *version])} | {self.kubectl('apply', '-f', '-')}"
@@ -275,14 +277,18 @@ def title(diagnosis: Diagnosis) -> str:
     return ", ".join([name, *([f"namespace {diagnosis.namespace}"] if diagnosis.namespace else [])])
 
 
+def _is_from_cluster(diagnosis: Diagnosis) -> bool:
+    return diagnosis.file == "cluster" or diagnosis.stored is not None
+
+
 def _name_cause(diagnosis: Diagnosis) -> str:
     """Name the object to change: a runner, the top-level owner of a live pod, or the object itself."""
-    if diagnosis.file != "cluster":
+    if not _is_from_cluster(diagnosis):
         return title(diagnosis)
     if diagnosis.producer and diagnosis.producer.name == RUNNER:
-        return f"{diagnosis.producer}, namespace {diagnosis.namespace}"
+        return f"{diagnosis.producer}, namespace {diagnosis.namespace or 'default'}"
     if diagnosis.owners:
-        return f"{diagnosis.owners[-1].replace('/', ' ')}, namespace {diagnosis.namespace}"
+        return f"{diagnosis.owners[-1].replace('/', ' ')}, namespace {diagnosis.namespace or 'default'}"
     return title(diagnosis)
 
 

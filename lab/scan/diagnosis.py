@@ -1,7 +1,7 @@
 """Diagnose one pod spec: its QoS class per version, the effects of a wrong class, and the fix.
 
 A pod is *affected* if 1.34-1.36 assign a different class than 1.37, because of ``spec.resources`` (the "block") or a
-``status.qosClass`` in the manifest, which API servers up to 1.36 store unchecked. On any version, a live pod is also
+``status.qosClass`` in the manifest, which API servers up to 1.36 store unchecked. On any version, a stored pod is also
 affected if its stored class differs from the one that 1.37 computes.
 """
 
@@ -15,7 +15,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
-from lab.manifest.workloads import Workload, get_mapping
+from lab.manifest.workloads import Workload, get_controller, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod
 from lab.rules.qos import Behaviour, classify, select_behaviour
@@ -76,7 +76,7 @@ ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {
         True,
         "the stored class is right; an API server 1.34-1.36 gives {created} to the pod that replaces this one",
     ),
-    Situation.RECREATE: (True, ""),
+    Situation.RECREATE: (True, "runs as {stored}; a recreated pod gets {right}"),
     Situation.AFTER_UPGRADE: (False, "{version} gives the right class; 1.34 to 1.36 do not"),
     Situation.FIXED_VERSION: (False, "{version} gives the right class; 1.34 to 1.36 do not"),
     Situation.CURED: (False, CURED),
@@ -97,7 +97,7 @@ class Facts:
     """The inputs of a diagnosis.
 
     ``classes`` maps behaviour labels to the class of a new pod; 1.34-1.36 derive ``computed`` from the spec. ``posted``
-    is a manifest's ``status.qosClass``, ``stored`` a live pod's. ``rejected`` lists names not allowed at pod level.
+    is a manifest's ``status.qosClass``, ``stored`` a stored pod's. ``rejected`` lists names not allowed at pod level.
     """
 
     classes: Mapping[str, str]
@@ -158,7 +158,7 @@ class Diagnosis:
     """The result for one pod spec, template or runner configuration.
 
     ``affected`` is None if the input cannot decide it; ``note`` says why. ``after_upgrade`` means affected only after
-    an upgrade to 1.34-1.36, and ``depends`` makes that conditional on ``note``. ``stored`` is a live pod's class.
+    an upgrade to 1.34-1.36, and ``depends`` makes that conditional on ``note``. ``stored`` is a stored pod's class.
     ``inside`` names the object that embeds it. ``warning`` describes harm on every Kubernetes version.
     """
 
@@ -192,12 +192,12 @@ class Diagnosis:
 
     @property
     def stored_wrong(self) -> bool:
-        """Whether a live pod's class differs from the class on 1.37."""
+        """Whether a stored pod's class differs from the class on 1.37."""
         return self.stored not in (None, self.right)
 
     @property
     def wrong(self) -> str:
-        """The class that the pod has, or gets on 1.34-1.36. For a runner, that is always BestEffort."""
+        """The class that the pod has, or gets on 1.34-1.36. Without ``classes``, that is BestEffort."""
         if self.stored and self.stored_wrong:
             return self.stored
         return self.classes.get(Behaviour.EMPTY_BLOCK_SHADOWS.label, BEST_EFFORT)
@@ -234,6 +234,8 @@ def adjust_to_cluster(base: Diagnosis, minor: int | None, *, cured: bool = False
     if minor is not None and minor < 34:
         note = base.note or f"1.{minor} gives the right class; 1.34 to 1.36 do not"
         return replace(base, affected=False, after_upgrade=True, depends=base.affected is None, note=note)
+    # Only a runner with pod-level values has classes, and the policy leaves those values alone.
+    cured = cured and not base.classes
     if cured or (minor is not None and minor > 36):
         note = CURED if cured else f"Kubernetes 1.{minor} is not affected; 1.34 to 1.36 are"
         return replace(base, affected=False, note=note, fixes=())
@@ -250,9 +252,11 @@ def diagnose(
 ) -> Diagnosis | None:
     """Diagnose a workload; return None if it has no block and the right class. Raise ParseError if it is invalid.
 
-    ``minor`` is the cluster's version, and ``cured`` means that it has the policy of ``lab cure``. A ``live`` pod is
+    ``minor`` is the cluster's version, and ``cured`` means that it has the policy of ``lab cure``. A stored pod is
     already defaulted, so LimitRanges are ignored. ``owners`` overrides the object's ownerReferences.
     """
+    if "resources" not in workload.spec and "status" not in workload.owner:
+        return None
     item = workload.item
     facts = _gather_facts(workload, minor=minor, live=live, cured=cured)
     if facts is None:
@@ -261,17 +265,20 @@ def diagnose(
     affected, note = ANSWERS[situation]
     if workload.spec.get("resources") is None and not affected:
         return None
-    note = note.format(created=facts.created, computed=facts.computed, version=f"1.{minor}")
+    note = note.format(
+        created=facts.created, computed=facts.computed, stored=facts.stored, right=facts.right, version=f"1.{minor}"
+    )
     if facts.rejected:
         names = ", ".join(map(printable, facts.rejected))
         note = f"an API server 1.34 or later refuses this block: {names} may not stand at pod level"
     elif is_windows(workload.spec) and workload.spec.get("resources") is not None:
         note = "an API server 1.34 or later rejects a Windows pod with this block"
+    elif situation is Situation.WRONG_CLASS and facts.stored and minor is None:
+        note = f"a recreated pod gets {facts.created} on 1.34-1.36 and {facts.right} on 1.37: pass --cluster-version"
     elif situation is Situation.WRONG_CLASS and not _is_built_in(item, workload):
         note = "what makes the pod of it may change it"
     if owners is None:
-        owner = get_controller(workload.owner)
-        owners = () if owner is None else (f"{owner.get('kind')}/{owner.get('name')}",)
+        owners = _infer_owners(workload)
     metadata = get_mapping(workload.owner, "metadata")
     depends = situation is Situation.PARTIAL_AFTER_UPGRADE
     after_upgrade = depends or situation is Situation.AFTER_UPGRADE
@@ -301,6 +308,7 @@ def diagnose(
         empty=result.reason == EMPTY_BLOCK, defaulted=result.reason == COMPLETED_BLOCK, rejected=bool(facts.rejected),
         right=facts.right, posted=facts.posted is not None, live=facts.stored is not None, static=static, minor=minor,
         recreate=situation is Situation.RECREATE, producer=result.producer, owners=result.owners,
+        exported=facts.stored is not None and not live and not owners,
     )  # fmt: skip
     actual = facts.stored or facts.created
     lost: tuple[str, ...] = ()
@@ -317,11 +325,22 @@ def format_title(value: Any) -> str:
     return printable(" ".join(str(part) for part in parts if part))
 
 
-def get_controller(value: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Return the controller in an object's ownerReferences, otherwise the first owner, if any."""
-    references = get_mapping(value, "metadata").get("ownerReferences")
-    owners = [entry for entry in references if isinstance(entry, Mapping)] if isinstance(references, list) else []
-    return next((entry for entry in owners if entry.get("controller") is True), owners[0] if owners else None)
+def is_running(workload: Workload, *, live: bool) -> bool:
+    """Return whether this is a stored pod that has not terminated."""
+    stored = workload.is_pod if live else workload.is_stored
+    return stored and workload.status.get("phase") not in ("Succeeded", "Failed")
+
+
+def _infer_owners(workload: Workload) -> tuple[str, ...]:
+    """Return the controller and, for a ReplicaSet named after the pod's template hash, its Deployment."""
+    owner = get_controller(workload.owner)
+    if owner is None:
+        return ()
+    kind, name = owner.get("kind"), str(owner.get("name"))
+    deployment, _, suffix = name.rpartition("-")
+    if kind == "ReplicaSet" and suffix == get_mapping(workload.metadata, "labels").get("pod-template-hash"):
+        return f"{kind}/{name}", f"Deployment/{deployment}"
+    return (f"{kind}/{name}",)
 
 
 def _gather_facts(workload: Workload, *, minor: int | None, live: bool, cured: bool) -> Facts | None:
@@ -329,8 +348,11 @@ def _gather_facts(workload: Workload, *, minor: int | None, live: bool, cured: b
     status = _to_text(workload.status.get("qosClass"))
     if block is None and not status:
         return None
-    stored, posted = (status or None, None) if live else (None, status or None)
+    stored = status if status and is_running(workload, live=live) else None
+    posted = status if status and not (stored or workload.is_stored) else None
     limit_ranges = () if stored else workload.get_context("LimitRange")
+    if block is None and classify(workload.spec, Behaviour.FIXED, limit_ranges) == status:
+        return None
     classes = {behaviour.label: classify(workload.spec, behaviour, limit_ranges) for behaviour in VERSIONS}
     computed = classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
     if posted:

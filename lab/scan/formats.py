@@ -97,8 +97,8 @@ def _escape_prose(text: str) -> str:
 
 
 def _join_fixes(fixes: tuple[str, ...]) -> str:
-    """Join the primary fixes into one line, omitting multi-line snippets."""
-    return "; ".join(fix for fix in select_primary(fixes) if "\n" not in fix)
+    """Join the primary fixes into one line."""
+    return "; ".join(select_primary(fixes))
 
 
 def _make_rule_id(diagnosis: Diagnosis) -> str:
@@ -108,9 +108,9 @@ def _make_rule_id(diagnosis: Diagnosis) -> str:
 def _format_message(diagnosis: Diagnosis) -> str:
     if diagnosis.warning:
         return f"{title(diagnosis)}: {diagnosis.warning}"
-    becomes = (
-        f"{diagnosis.wrong} on Kubernetes 1.34-1.36 instead of {diagnosis.right}" if diagnosis.right else diagnosis.note
-    )
+    when = "now" if diagnosis.stored_wrong else "on Kubernetes 1.34-1.36"
+    differs = diagnosis.right not in (None, diagnosis.wrong)
+    becomes = f"{diagnosis.wrong} {when} instead of {diagnosis.right}" if differs else diagnosis.note
     return f"{title(diagnosis)}: {becomes or diagnosis.reason}. Fix: {_join_fixes(diagnosis.fixes)}."
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import stat
 import subprocess
@@ -19,21 +18,16 @@ from lab.core.version import parse_minor
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
 from lab.manifest.read import PARTIAL_SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, find_files, format_path, read
-from lab.manifest.workloads import Object, Workload, get_mapping, select_context
+from lab.manifest.sources import EMBEDDED, RELEVANT, is_in_chart
+from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, select_context
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
-from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title, is_running
 from lab.scan.live import ClusterReader, KubectlError
-from lab.scan.runner import Runner, diagnose_runner, is_toml, may_configure_runners, read_runners
-from lab.scan.runner_version import find_pod_versions, read_chart_version
+from lab.scan.runner import Runner, is_toml, may_configure_runners, read_runners
+from lab.scan.runner_context import RunnerContext
 from lab.scan.templates import diagnose_template
 from lab.scan.terraform import find_heredocs, find_runner_version
-
-_RELEVANT = re.compile(r"apiVersion|containers|(?i:podSpec|pod-spec|podResource|\[\[ *[\"']?runners)")
-"""A file that does not match is irrelevant to the scan."""
-
-_EMBEDDED = re.compile(r"(?:containers|resources?)[\"']?\s*:|/spec\b|\[\[ *[\"']?runners", re.IGNORECASE)
-"""An embedded string is parsed only if it matches, that is, if it may create or patch pods."""
 
 
 class Scan:
@@ -43,12 +37,11 @@ class Scan:
         self.namespace = namespace
         self.report = Report(minor=None if version is None else parse_minor(version), namespace=namespace)
         self._templates = templates
-        self._runners: list[Runner] = []
-        self._versions: dict[tuple[str, str | None], str] = {}
-        """GitLab Runner versions by file and namespace, taken from pod images."""
+        self._gitlab = RunnerContext()
+        self._cluster_ranges: list[Object] = []
         self._limit_ranges: list[Object] = []
-        self._provisional: list[tuple[int, Workload]] = []
-        """Diagnoses, by index, that a LimitRange later in the input can change."""
+        self._results: list[Diagnosis | Workload] = []
+        """In input order. A workload waits for the LimitRanges that may come later in the input."""
         self._visited: set[Any] = set()
         """The device and inode of each file already read; None for standard input."""
 
@@ -69,8 +62,8 @@ class Scan:
                 doc for doc in find_heredocs(text) if "apiVersion:" in doc.text or may_configure_runners(doc.text, file)
             ]
             if version := find_runner_version(text):
-                self._versions[file, None] = version
-        if not named and (not texts or (is_part and not self._templates and not _is_in_chart(file))):
+                self._gitlab.versions[file, None].add(version)
+        if not named and (not texts or (is_part and not self._templates and not is_in_chart(file))):
             return
         self.report.files += 1
         if is_part:
@@ -81,11 +74,11 @@ class Scan:
         for entry in objects:
             if isinstance(entry, Item):
                 self._add_item(entry)
-            elif entry.source and (entry.is_template or is_part) and (self._templates or _is_in_chart(file)):
+            elif entry.source and (entry.is_template or is_part) and (self._templates or is_in_chart(file)):
                 self.report.objects += 1
                 self._add_template(entry.source, file)
             else:
-                self.report.problems.append(replace(entry, harmless=not named and not _RELEVANT.search(text)))
+                self.report.problems.append(replace(entry, harmless=not named and not RELEVANT.search(text)))
 
     def add_chart(self, chart: str, values: Sequence[Path]) -> None:
         """Render a Helm chart and scan the output."""
@@ -101,6 +94,8 @@ class Scan:
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
+        # The cluster's version and policy do not apply to manifests.
+        self._resolve()
         self.report.live, self.report.flags = True, tuple(cluster.flags)
         try:
             self.report.minor = parse_minor(cluster.get_version())
@@ -108,6 +103,7 @@ class Scan:
         except KubectlError as error:
             self.report.problems.append(Problem("cluster", None, str(error)))
             return
+        self._cluster_ranges = [entry for entries in ranges.values() for entry in entries]
         self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(self.report.minor)
         for item in cluster.list_items():
             if isinstance(item, Problem):
@@ -118,26 +114,16 @@ class Scan:
 
     def finish(self) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
-        for index, workload in self._provisional if self._limit_ranges else ():
-            item, context = workload.item, select_context(self._limit_ranges, workload.namespace)
-            if not context:
-                continue
-            try:
-                updated = diagnose(replace(workload, context=context), minor=self.report.minor, cured=self.report.cured)
-            except ParseError as error:
-                self.report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
-            else:
-                self.report.diagnoses[index] = updated or self.report.diagnoses[index]
-        for runner in self._runners:
-            detected = runner.version or self._versions.get((runner.file, runner.namespace))
-            version = detected or (None if self.report.live else read_chart_version(runner.file))
-            self._add(diagnose_runner(runner, version))
+        for diagnosis in self._gitlab.diagnose(self._limit_ranges + self._cluster_ranges, self.namespace):
+            self._add(diagnosis)
+        self._resolve()
+        self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
         if any(RUNNER_UPGRADE in diagnosis.fixes for diagnosis in self.report.diagnoses):
             # The patch is unsafe for a runner, and any job pod may come from that one.
             for index, diagnosis in enumerate(self.report.diagnoses):
                 if diagnosis.reason != RUNNER_CONFIG and diagnosis.fixes == RUNNER_FIXES:
                     self.report.diagnoses[index] = replace(diagnosis, fixes=RUNNER_FIXES_WITHOUT_PATCH)
-        self.report.runners = len(self._runners)
+        self.report.runners = len(self._gitlab.runners)
         return self.report
 
     def _add_file(self, path: str, *, named: bool = True) -> None:
@@ -178,11 +164,11 @@ class Scan:
             return parsed
         self.report.objects += bool(runners) and parent is None
         self.report.problems += [entry for entry in runners if isinstance(entry, Problem)]
-        self._runners += [entry for entry in runners if isinstance(entry, Runner)]
+        self._gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
         return ()
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> None:
-        namespace = get_mapping(item.value, "metadata").get("namespace")
+        namespace = get_namespace(item.value)
         if self.namespace is not None and namespace not in (None, self.namespace):
             self.report.other_namespaces += item.parent is None
             return
@@ -199,36 +185,50 @@ class Scan:
             self.report.problems.append(Problem(item.file, item.line(), str(error)))
 
     def _add_workload(self, workload: Workload, namespace: str | None, **options: Any) -> None:
+        self._gitlab.observe(workload, namespace)
+        if workload.spec.get("resources") is not None and not options and not workload.is_stored:
+            self._results.append(workload)
+        elif diagnosis := self._diagnose(workload, **options):
+            self._results.append(diagnosis)
+
+    def _resolve(self) -> None:
+        """Diagnose the waiting workloads with the LimitRanges read so far."""
+        entries, self._results = self._results[::-1], []
+        while entries:
+            entry = entries.pop()
+            if isinstance(entry, Workload) and self._limit_ranges:
+                entry = replace(entry, context=select_context(self._limit_ranges, entry.namespace))
+            if diagnosis := self._diagnose(entry) if isinstance(entry, Workload) else entry:
+                self._results.append(diagnosis)
+
+    def _diagnose(self, workload: Workload, **options: Any) -> Diagnosis | None:
         item = workload.item
-        for version in find_pod_versions(workload.spec):
-            self._versions[item.file, namespace] = version
         try:
             diagnosis = diagnose(workload, minor=self.report.minor, cured=self.report.cured, **options)
         except ParseError as error:
             spec: Any = workload.spec
             if fill_placeholders(spec):
-                self._add_workload(workload, namespace, **options)
-                return
+                return self._diagnose(workload, **options)
+            if workload.context:
+                # If the pod spec can be read alone, the error is in a LimitRange.
+                if diagnosis := self._diagnose(replace(workload, context=()), **options):
+                    self.report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
+                return diagnosis
             path, cause = workload.path, f"a pod spec that makes no sense: {error}"
             if invalid := find_invalid_quantity(spec):
                 path = (*path, *invalid[0])
                 cause = f"{format_path(path)} is no Kubernetes quantity: {invalid[1]!r}"
             title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
             self.report.problems.append(Problem(item.file, item.line(path), f"{title}: {cause}"))
-            return
-        is_pod = "live" in options and workload.kind == "Pod"
+            return None
+        is_pod = "status" in workload.owner and is_running(workload, live="live" in options)
         self.report.pods += is_pod
         self.report.specs += not is_pod
-        if diagnosis is not None:
-            # An exported pod already has its defaults, and keeping those of a whole cluster costs memory.
-            may_change = diagnosis.affected is False or not workload.status
-            if may_change and workload.spec.get("resources") is not None and not options:
-                self._provisional.append((len(self.report.diagnoses), workload))
-            self.report.diagnoses.append(diagnosis)
+        return diagnosis
 
     def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:
         """Scan a string in an object, which may be a runner configuration, a manifest, a script or a template."""
-        if not _EMBEDDED.search(text):
+        if not EMBEDDED.search(text):
             return
         for entry in self._parse(item.extract(path, text), item.file, namespace, item, path):
             if isinstance(entry, Item):
@@ -243,7 +243,7 @@ class Scan:
 
     def _add(self, diagnosis: Diagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
-        self.report.diagnoses.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
+        self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
 
 
 def _walk_parents(item: Item | None) -> Iterator[Any]:
@@ -256,9 +256,3 @@ def _is_likely_yaml(from_yaml: Sequence[Any], from_toml: Sequence[Any]) -> bool:
     """Return whether both parsers failed and YAML failed on a later line, which makes it the likelier format."""
     lines = [result[0].line or 0 for result in (from_yaml, from_toml) if result and isinstance(result[0], Problem)]
     return len(lines) == 2 and lines[0] > lines[1]
-
-
-def _is_in_chart(file: str) -> bool:
-    return any(
-        path.name == "templates" and (path.parent / "Chart.yaml").is_file() for path in Path(file).absolute().parents
-    )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from lab.core.texts import printable
 from lab.manifest.workloads import Workload, get_mapping
-from lab.scan.runner_version import find_pod_versions
+from lab.scan.runner_version import find_job_version
 
 RUNNER_FIRST = (18, 10, 0)
 RUNNER_FIXED = (19, 5, 0)
@@ -17,7 +17,8 @@ POD_KEYS = ("pod_cpu_request", "pod_memory_request", "pod_cpu_limit", "pod_memor
 
 RUNNER = "GitLab Runner"
 
-_GITLAB = ("job.runner.gitlab.com/pod", "job.runner.gitlab.com/id", "job.runner.gitlab.com/url")
+JOB_LABEL = "job.runner.gitlab.com/pod"
+_GITLAB = (JOB_LABEL, "job.runner.gitlab.com/id", "job.runner.gitlab.com/url")
 
 # A label or annotation, the tool that sets it, and where its pods are defined. The first match wins.
 _LABELS: tuple[tuple[str, str, str], ...] = (
@@ -59,8 +60,7 @@ def identify_producer(workload: Workload) -> Producer | None:
         for key in ("annotations", "labels"):
             labels |= {str(name): printable(str(text)) for name, text in get_mapping(metadata, key).items()}
     if any(name in labels for name in _GITLAB):
-        # The helper image carries the runner's own version.
-        return Producer(RUNNER, next(find_pod_versions(workload.spec), ""))
+        return Producer(RUNNER, find_job_version(workload.spec))
     for label, name, where in _LABELS:
         if label in labels and not (name == "Helm" and source):
             return Producer(name, labels[label], where)

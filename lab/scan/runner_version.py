@@ -10,24 +10,33 @@ from typing import Any
 import yaml
 
 from lab.core.texts import UnreadableText, read_text
+from lab.scan.runner_patches import as_list
 
-_IMAGE = re.compile(r"gitlab-runner(?:-helper)?:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
+_IMAGE = re.compile(r"gitlab-runner:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
+_VERSION = re.compile(r"\d+\.\d+\.\d+", re.ASCII)
 _CHART = re.compile(r"(?:~> *(?=0\.\d+\.)|[~=v ]*)0\.(\d+)(?:\.(\d+))?(?:[.+-].*)?", re.ASCII)
 
 
-def infer_version(text: str, objects: Sequence[Any]) -> str | None:
-    """Infer the version from a configuration's helper image, then from the images and charts of its parents."""
-    helper = _IMAGE.search(text)
-    return helper[1] if helper else next(_search_images(objects), None) or next(_search_charts(objects), None)
+def infer_versions(objects: Sequence[Any]) -> tuple[str, ...]:
+    """Infer the versions from runner images, or else from charts. A helper image can be pinned to any version."""
+    return tuple(sorted(set(_search_images(objects)) or set(_search_charts(objects))))
 
 
-def find_pod_versions(spec: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the GitLab Runner versions in a pod's image tags."""
-    for key in ("containers", "initContainers"):
-        items = spec.get(key)
-        for item in items if isinstance(items, list) else ():
-            if isinstance(item, Mapping) and (match := _IMAGE.search(str(item.get("image")))):
-                yield match[1]
+def find_runner_containers(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
+    """Yield the containers that run GitLab Runner."""
+    for container in as_list(spec.get("containers")):
+        if isinstance(container, dict) and "gitlab-runner:" in str(container.get("image")):
+            yield container
+
+
+def find_job_version(spec: Mapping[str, Any]) -> str:
+    """Return the version of the runner that created a job pod, or an empty string."""
+    for container in as_list(spec.get("containers")):
+        for variable in as_list(container.get("env")) if isinstance(container, dict) else ():
+            if isinstance(variable, dict) and variable.get("name") == "CI_RUNNER_VERSION":
+                match = _VERSION.match(str(variable.get("value")))
+                return match[0] if match else ""
+    return ""
 
 
 def convert_chart_version(version: str) -> str | None:
@@ -42,13 +51,13 @@ def convert_chart_version(version: str) -> str | None:
     return f"{18 + years}.{month}.{match[2] or 0}"
 
 
-def read_chart_version(file: str) -> str | None:
+def read_chart_versions(file: str) -> set[str]:
     """Infer the version from a sibling ``Chart.yaml``: the runner's chart, or one that depends on it."""
     try:
         chart = yaml.safe_load(read_text(os.path.join(os.path.dirname(file), "Chart.yaml")))
     except (UnreadableText, yaml.YAMLError):
-        return None
-    return next(_search_charts(chart), None)
+        return set()
+    return set(_search_charts(chart))
 
 
 def _search_images(value: Any) -> Iterator[str]:

@@ -66,8 +66,14 @@ def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
         else:
             yield f"  {place}", style
             yield from _wrap(", ".join(part for part in (name, should_be) if part), width, _INDENT)
-        if cause.diagnoses[0].affected is None or cause.diagnoses[0].depends:
-            yield from _wrap(cause.diagnoses[0].note, width, _INDENT)
+        for note in _list_row_notes(cause):
+            yield from _wrap(note, width, _INDENT)
+
+
+def _list_row_notes(cause: Cause) -> list[str]:
+    """Return what an uncertain answer depends on, and the class that a recreated pod would get."""
+    entries = (entry for entry in cause.diagnoses if entry.affected is None or entry.depends or entry.stored)
+    return list(dict.fromkeys(entry.note for entry in entries if entry.note))
 
 
 def _render_runners(report: Report, width: int) -> Iterator[Line]:
@@ -81,9 +87,7 @@ def _render_runners(report: Report, width: int) -> Iterator[Line]:
 
 def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause], width: int) -> Iterator[Line]:
     for number, fix in enumerate(fixes):
-        text, *to_paste = fix.split("\n")
-        yield from _wrap(text if number else f"fix: {text}", width, _INDENT, style="fix")
-        yield from ((f"{_INDENT}{line}", "fix") for line in to_paste)
+        yield from _wrap(fix if number else f"fix: {fix}", width, _INDENT, style="fix")
     names: dict[str, list[str]] = {}
     for namespace, name in filter(None, (cause.restarts for cause in causes)):
         names.setdefault(namespace, []).append(name)
@@ -93,8 +97,7 @@ def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause],
 
 def _render_details(causes: Sequence[Cause], width: int) -> Iterator[Line]:
     for heading, name in (("effects", "effects"), ("does not help", "no_help"), ("note", "note")):
-        # A possibly affected cause already shows its note in its row.
-        relevant = [cause for cause in causes if name != "note" or cause.diagnoses[0].affected]
+        relevant = [cause for cause in causes if name != "note" or not _list_row_notes(cause)]
         texts = list(dict.fromkeys(text for cause in relevant for text in cause.texts(name)))
         if texts:
             yield f"{_INDENT}{heading}:", "plain"

@@ -377,9 +377,8 @@ def test_a_runner_is_found_wherever_it_is_configured(run, tmp_path, place):
     ("version", "code"), [("18.9.3", 0), ("18.10.0", 1), ("19.4.9", 1), ("19.5.0", 0), (None, 1)], ids=str
 )
 def test_the_version_decides(run, tmp_path, version, code):
-    image = f'helper_image = "registry.example/gitlab-runner-helper:x86_64-v{version}"\n' if version else ""
-    write(tmp_path, config_toml=f"{CONFIG}    {image}")
-    found = run("config.toml")
+    write(tmp_path, x_yaml=dump({"image": f"gitlab/gitlab-runner:v{version}", "runners": {"config": CONFIG}}))
+    found = run("x.yaml")
 
     assert found[0] == code
     assert ("POSSIBLY" in found[1]) == (version is None)
@@ -388,7 +387,7 @@ def test_the_version_decides(run, tmp_path, version, code):
 @pytest.mark.parametrize(
     ("keys", "code"),
     [
-        ([], 0), (["pod_cpu_request", "cpu_request"], 0), (["pod_cpu_request", "cpu_limit"], 0),
+        ([], 1), (["pod_cpu_request", "cpu_request"], 0), (["pod_cpu_request", "cpu_limit"], 0),
         (["pod_cpu_limit", "pod_memory_limit", "cpu_limit"], 0), (["memory_limit_overwrite_max_allowed"], 1),
     ],
 )  # fmt: skip
@@ -397,38 +396,6 @@ def test_a_runner_is_judged_by_its_keys(run, tmp_path, keys, code):
     write(tmp_path, config_toml=f"[[runners]]\n[runners.kubernetes]\n{settings}")
 
     assert run("config.toml")[0] == code
-
-
-def test_values_to_paste_cover_the_containers_of_a_job(run, tmp_path):
-    """An API server refuses a pod that requests less than its containers do."""
-    settings = {"cpu_request": "500m", "helper_cpu_limit": "0.1", "memory_limit": "1Gi", "helper_memory_limit": "128Mi"}
-    lines = "".join(f"{key} = '{value}'\n" for key, value in settings.items())
-    write(tmp_path, config_toml=f"[[runners]]\n[runners.kubernetes]\n{lines}")
-    _, out, _ = run("config.toml")
-    pasted = "".join(f"{line}\n" for line in out.splitlines() if line.strip().startswith("pod_"))
-
-    assert tomllib.loads(pasted) == {
-        "pod_cpu_request": "600m", "pod_memory_request": "1152Mi", "pod_memory_limit": "1152Mi",
-    }  # fmt: skip
-    write(tmp_path, config_toml=f"[[runners]]\n[runners.kubernetes]\n{lines}{pasted}")
-    assert run("config.toml")[0] == 0
-
-
-@pytest.mark.parametrize(
-    ("lines", "pasted"),
-    [
-        (
-            "service_cpu_limit = '250m'\nservices = [{name = 'postgres'}, {name = 'redis'}]\n",
-            'pod_cpu_request = "1500m"',
-        ),
-        ("cpu_request_overwrite_max_allowed = '4'\n", None),
-    ],
-)
-def test_values_to_paste_fit_services_and_what_jobs_may_ask_for(run, tmp_path, lines, pasted):
-    write(tmp_path, config_toml=f"[[runners]]\n[runners.kubernetes]\ncpu_request = '1'\n{lines}")
-    _, out, _ = run("config.toml")
-
-    assert next((line.strip() for line in out.splitlines() if "pod_cpu_request" in line), None) == pasted
 
 
 def test_a_damaged_runner_configuration_is_reported_at_its_line(run, tmp_path):
@@ -443,6 +410,8 @@ def test_a_damaged_runner_configuration_is_reported_at_its_line(run, tmp_path):
 KUBECTL = """\
 #!{python}
 import json, re, sys
+if "config" in sys.argv:
+    sys.exit(print("https://cluster.example"))
 flags, verb, raw, path = sys.argv[1:-3], *sys.argv[-3:]
 assert (verb, raw) == ("get", "--raw")
 with open("{folder}/calls", "a") as calls:
@@ -505,14 +474,14 @@ def test_pods_are_grouped_by_their_topmost_owner(cluster):
 
 
 def test_job_pods_and_configuration_of_a_runner_are_one_cause(cluster):
-    helper = {"initContainers": [{"name": "i", "image": "r.example/gitlab-runner-helper:x86_64-v18.11.2"}]}
+    build = {"containers": [{**SPEC["containers"][0], "env": [{"name": "CI_RUNNER_VERSION", "value": "18.11.2"}]}]}
     code, data, _ = cluster({
         "/apis/apps/v1/deployments": [
             live("runner", {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:alpine-v18.11.2"}]})
         ],
         "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": CONFIG}}],
         "/api/v1/pods": [
-            live(f"job-{n}", {**SPEC, **helper}, stored="BestEffort", labels={"job.runner.gitlab.com/pod": "x"})
+            live(f"job-{n}", {**SPEC, **build}, stored="BestEffort", labels={"job.runner.gitlab.com/pod": "x"})
             for n in range(3)
         ],
     })  # fmt: skip
@@ -563,6 +532,86 @@ def test_after_the_cure_a_runner_is_fine_too(cluster, capsys):
     assert cluster({**answers, **CURED})[0] == 0
     main(["scan", "--live"])
     assert "lab cure" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("version", ["1.33", "1.36", "1.37"])
+def test_exported_pods_get_the_same_answer_as_in_the_cluster(cluster, run, tmp_path, version):
+    pods = [
+        live(f"web-1-{n}", owner="ReplicaSet/web-1", stored=stored, labels={"pod-template-hash": "1"})
+        for n, stored in enumerate(["BestEffort", "BestEffort", "Burstable"])
+    ]
+    fixed = {"containers": SPEC["containers"]}
+    code, expected, _ = cluster({
+        "/apis/apps/v1/deployments": [live("web", fixed)],
+        "/apis/apps/v1/replicasets": [live("web-1", owner="Deployment/web")],
+        "/api/v1/pods": pods,
+    }, version=f"v{version}.1")  # fmt: skip
+    write(tmp_path, pods_json=json.dumps({"apiVersion": "v1", "kind": "PodList", "items": pods}))
+    result = run("pods.json", "--json", "--cluster-version", version)
+
+    def summarize(data):
+        return data["answer"], [(cause["cause"], cause["fixes"], len(cause["findings"])) for cause in data["causes"]]
+
+    assert result[0] == code == 1
+    assert summarize(json.loads(result[1])) == summarize(expected)
+
+
+@pytest.mark.parametrize(
+    ("labels", "phase", "argv", "text"),
+    [
+        ({}, "Running", ["--cluster-version=1.37"], "runs as BestEffort; a recreated pod gets Burstable"),
+        ({}, "Running", [], "then recreate the pod (without `status`"),
+        ({}, "Succeeded", ["--cluster-version=1.37"], "Not affected"),
+        ({}, "Succeeded", [], "1 of 1 pod spec"),
+        ({"job.runner.gitlab.com/pod": "x"}, "Running", ["--cluster-version=1.37"], "let these jobs finish"),
+    ],
+)
+def test_advice_for_an_exported_pod(run, tmp_path, labels, phase, argv, text):
+    pod = {"apiVersion": "v1", "kind": "Pod", **live("p", stored="BestEffort", labels=labels)}
+    pod["status"]["phase"] = phase
+    write(tmp_path, x_json=json.dumps(pod))
+
+    assert text in " ".join(run("x.json", *argv)[1].split())
+
+
+@pytest.mark.parametrize(
+    ("container", "namespace", "affected"),
+    [
+        ({}, "n", "no"),
+        ({}, "jobs", "yes"),
+        ({"envFrom": [{"secretRef": {"name": "s"}}]}, "n", "possible"),
+        ({"env": [{"name": "KUBERNETES_MEMORY_LIMIT", "value": "1Gi"}]}, "n", "possible"),
+    ],
+)
+def test_the_cluster_decides_about_a_runner_without_requests(cluster, container, namespace, affected):
+    config = CONFIG.replace('cpu_request = "1"', 'namespace = "jobs"')
+    limits = {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}
+    spec = {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:v19.0.0", **container}]}
+    _, data, _ = cluster({
+        "/apis/apps/v1/deployments": [live("runner", spec)],
+        "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": config}}],
+        "/api/v1/limitranges": [{"metadata": {"namespace": namespace}, "spec": limits}],
+    })  # fmt: skip
+
+    assert [finding["affected"] for finding in data["findings"]] == [affected]
+
+
+@pytest.mark.parametrize(("name", "code"), [("one", 0), ("another", 1)])
+def test_only_its_own_job_pod_clears_a_runner(cluster, name, code):
+    labels = {"job.runner.gitlab.com/pod": "x", "manager.runner.gitlab.com/name": name}
+    answers = {
+        "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": CONFIG}}],
+        "/api/v1/pods": [live("job", {"containers": SPEC["containers"]}, stored="Burstable", labels=labels)],
+    }
+
+    assert cluster(answers)[0] == code
+
+
+def test_running_out_of_memory_is_an_input_error(run, monkeypatch):
+    monkeypatch.setattr("lab.scan.inputs.read_text", lambda path: bytearray(2**60))
+    code, _, err = run("x.yaml")
+
+    assert (code, "out of memory" in err) == (2, True)
 
 
 def test_finished_pods_are_left_out(cluster):

@@ -294,9 +294,8 @@ def test_a_spec_that_no_version_accepts_is_an_error(spec):
 
 
 def test_job_pods_of_gitlab_runner_are_known_with_the_version():
-    value = pod(
-        {**SPEC, "initContainers": [{"name": "i", "image": "r.example/gitlab-runner-helper:alpine-x86_64-v18.11.2"}]}
-    )
+    build = {**SPEC["containers"][0], "env": [{"name": "CI_RUNNER_VERSION", "value": "18.11.2"}]}
+    value = pod({**SPEC, "containers": [build, {"name": "helper", "image": "gitlab-runner-helper:x86_64-v17.0.0"}]})
     value["metadata"]["annotations"] = {"job.runner.gitlab.com/id": "7"}
     [finding] = findings(value)
 

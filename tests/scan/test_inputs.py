@@ -127,7 +127,7 @@ def config_map(text):
         "a runner in an ApplicationSet": (
             "apiVersion: argoproj.io/v1alpha1\nkind: ApplicationSet\nspec:\n  template:\n    spec:\n      source:\n"
             f"        chart: gitlab-runner\n        helm:\n          values: |\n            config: |\n{indented(RUNNER, 14)}",
-            (True, 13),
+            (None, 13),
         ),
         "quotes in a placeholder": (POD.replace("name: web", 'name: "${a["b"]}"'), (True, 5)),
         "a misspelt kind": (POD.replace("kind: Pod", "kind: POD"), (True, 5)),
@@ -171,7 +171,7 @@ def test_what_is_fine(text):
 
 @pytest.mark.parametrize("file", ["runner.conf", "config.toml.bak", "config.TOML", "<stdin>", "runner.yaml"])
 def test_a_runner_is_known_by_its_content(file):
-    assert answers(RUNNER, file) == [(True, 3)]
+    assert answers(RUNNER, file) == [(None, 3)]
 
 
 def test_names_in_a_runners_configuration_may_be_large():
@@ -208,7 +208,7 @@ def test_a_runner_in_values_with_actions(old, new):
     text = RUNNER.replace(old, new)
 
     assert text != RUNNER
-    assert answers(f"runners:\n  config: |\n{indented(text)}") == [(True, 5)]
+    assert answers(f"runners:\n  config: |\n{indented(text)}image: {{tag: v19.0.0}}") == [(True, 5)]
 
 
 @pytest.mark.parametrize(
@@ -259,7 +259,7 @@ def test_texts_in_terraform_are_read(folder):
     report = scan_paths(".")
 
     assert [(each.file, each.line, each.affected) for each in report.diagnoses] == [
-        ("main.tf", 19, True), ("main.tf", 7, True), ("values.yaml.tftpl", 5, True)
+        ("main.tf", 19, True), ("main.tf", 7, None), ("values.yaml.tftpl", 5, None)
     ]  # fmt: skip
     assert (report.problems, report.files) == ([], 2)
 

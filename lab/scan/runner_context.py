@@ -1,0 +1,64 @@
+"""Combine runner configurations with the pods, workloads and LimitRanges that were read next to them."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.manifest.workloads import Object, Workload, get_mapping, select_context
+from lab.scan.diagnosis import Diagnosis
+from lab.scan.producers import JOB_LABEL
+from lab.scan.runner import Runner, find_variables
+from lab.scan.runner_diagnosis import diagnose_runner
+from lab.scan.runner_version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
+
+Place = tuple[str, str | None]
+"""A file and a namespace."""
+
+
+class RunnerContext:
+    """Collects evidence about runners during a scan."""
+
+    def __init__(self) -> None:
+        self.runners: list[Runner] = []
+        self.versions: dict[Place, set[str]] = defaultdict(set)
+        self._containers: dict[Place, list[Object]] = defaultdict(list)
+        self._jobs: dict[Place, set[tuple[str, str, bool]]] = defaultdict(set)
+        """The runner's name and version for stored job pods, and whether they have a block."""
+
+    def observe(self, workload: Workload, namespace: str | None) -> None:
+        """Record a workload if it is a runner or a job pod."""
+        place, labels = (workload.item.file, namespace), get_mapping(workload.metadata, "labels")
+        if JOB_LABEL not in labels:
+            for container in find_runner_containers(workload.spec):
+                self._containers[place].append(container)
+        elif workload.is_stored:
+            name, has_block = labels.get("manager.runner.gitlab.com/name"), workload.spec.get("resources") is not None
+            self._jobs[place].add((str(name), find_job_version(workload.spec), has_block))
+
+    def diagnose(self, ranges: Sequence[Object], scope: str | None) -> Iterator[Diagnosis]:
+        """Diagnose the runners. ``scope`` is the namespace to which the scan is restricted."""
+        sharing = Counter(runner.job_namespace for runner in self.runners)
+        for runner in self.runners:
+            place, namespace, live = (runner.file, runner.namespace), runner.job_namespace, runner.file == "cluster"
+            containers = self._containers[place]
+            # The Helm chart names a runner only when it registers.
+            name = runner.table.get("name")
+            owns_all = not name and sharing[namespace] == 1
+            jobs = {job[1:] for job in self._jobs[runner.file, namespace] if owns_all or job[0] == name}
+            versions = runner.versions or infer_versions(containers) or self.versions[place]
+            versions = versions or {version for version, _ in jobs if version}
+            completed = replace(
+                runner,
+                versions=tuple(sorted(versions if versions or live else read_chart_versions(runner.file))),
+                variables=find_variables([runner.variables, containers]),
+                environment_known=bool(containers) and not any(entry.get("envFrom") for entry in containers),
+            )
+            moves = runner.settings.get("namespace_overwrite_allowed") or runner.settings.get("namespace_per_job")
+            yield diagnose_runner(
+                completed,
+                select_context(ranges, namespace),
+                all_ranges=live and not moves and scope in (None, namespace),
+                clean_jobs={has_block for _, has_block in jobs} == {False},
+            )

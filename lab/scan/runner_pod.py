@@ -1,0 +1,61 @@
+"""Build the job pod of a GitLab Runner configuration, and record what the configuration leaves open."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.core.model import ParseError
+from lab.rules.quantities import parse_quantity
+from lab.scan.runner_patches import Patch, as_list, merge
+from lab.scan.toml_templates import RENDERED
+
+
+@dataclass(frozen=True, slots=True)
+class JobPod:
+    """A pod spec, and the unevaluated settings that may change its block or the resources of its containers."""
+
+    spec: Mapping[str, Any]
+    block_unknowns: Sequence[str]
+    container_unknowns: Sequence[str]
+
+
+def build_job_pod(
+    settings: Mapping[str, Any], patches: Sequence[Patch], variables: Sequence[str], *, empty: bool, services: int = 0
+) -> JobPod:
+    """Build the pod of a job that adds ``services``. ``empty`` means that the runner sends a block without values."""
+    template = ["the template"] * (RENDERED in settings)
+    block_unknowns = template + [name for name in variables if "pod" in name.lower()]
+    unknowns = template + [name for name in variables if "pod" not in name.lower()]
+    build, helper, service = (_read_resources(settings, part, unknowns) for part in ("", "helper_", "service_"))
+    containers = {"build": build, "helper": helper}
+    containers |= {f"svc-{index}": service for index in range(len(as_list(settings.get("services"))) + services)}
+    spec: dict[str, Any] = {
+        "initContainers": {"init-permissions": {"resources": helper}},
+        "containers": {name: {"resources": resources} for name, resources in containers.items()},
+        "resources": _read_resources(settings, "pod_", block_unknowns) or ({} if empty else None),
+    }
+    for patch in patches:
+        spec = merge(spec, patch.content or {})
+        block_unknowns = [] if patch.deletes else block_unknowns + [patch.title] * (patch.content is None)
+        unknowns += [patch.title] * (patch.hides_containers or patch.content is None)
+    for key in ("initContainers", "containers"):
+        spec[key] = [{**container, "name": name} for name, container in spec[key].items()]
+    return JobPod(spec, block_unknowns, unknowns)
+
+
+def _read_resources(settings: Mapping[str, Any], prefix: str, unknowns: list[str]) -> dict[str, dict[str, str]]:
+    """Read four settings. A placeholder counts as 1 and is added to ``unknowns``."""
+    resources: dict[str, dict[str, str]] = {}
+    for name, kind in itertools.product(("cpu", "memory"), ("request", "limit")):
+        if value := settings.get(key := f"{prefix}{name}_{kind}"):
+            try:
+                # An unquoted placeholder was parsed as a number; the runner accepts only strings.
+                parse_quantity(value if isinstance(value, str) else "")
+            except ParseError:
+                unknowns.append(f"the value of {key}")
+                value = "1"
+            resources.setdefault(f"{kind}s", {})[name] = value
+    return resources
