@@ -14,7 +14,7 @@ import typer
 
 from lab.cli import console
 from lab.cli.setup import count_parallel_nodes, get_cache_folder, make_cells, make_lab
-from lab.cli.why import ManifestArgument, show_tree
+from lab.cli.why_tree import show_caveats, show_tree
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError, UsageError, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import printable
@@ -33,7 +33,7 @@ USED_MIB = 1000
 
 
 def try_pod(
-    manifest: ManifestArgument,
+    manifest: Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")],
     versions: Annotated[str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: the last two known).")] = "",
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false; NAME=false@kubelet or @apiserver for one.")
@@ -62,7 +62,7 @@ def try_pod(
             if live
             else f"only --live uses your cluster: add it, or remove {unused}"
         )
-    workloads = load_workloads(manifest)
+    workloads = load_workloads(manifest, lambda note: console.show_line(f"Skipped {printable(note)}"))
     if live:
         return _dry_run(workloads, [f"{flag}={value}" for flag, value in cluster_flags.items() if value])
     # Invalid pods are reported without booting a node.
@@ -164,6 +164,7 @@ def _show(workload: Workload, title: str, readings: Sequence[Reading]) -> int:
     from lab.stages.context import REJECTED
 
     console.show(f"\n{printable(title)}", "bold")
+    show_caveats(workload)
     pod_name = make_pod_name(workload)
     errors = [read_failures(run.raw()).get(pod_name, "") for run in readings]
     messages: dict[tuple[str, str], list[str]] = {}
@@ -254,6 +255,8 @@ def _dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
             detail = result.stderr.strip().rpartition("\n")[2].partition("; if you choose")[0]
             raise NodeError(f"cannot reach the cluster: {detail or f'kubectl exited with {result.exit_status}'}")
     console.show_table(["pod", "QoS class on your cluster", "because"], rows)
+    for workload in workloads:
+        show_caveats(workload)
     if any(workload.get_context(*NAMESPACED_KINDS) for workload in workloads):
         console.show("Your cluster's LimitRanges and ResourceQuotas apply, not those in the file.", "dim")
     return EXIT_OK

@@ -2,67 +2,100 @@
 
 from __future__ import annotations
 
+import gc
 import json
-import re
-from collections.abc import Callable, Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict
 from itertools import groupby
-from typing import Annotated
+from typing import Annotated, Any
 
 import typer
-from rich.table import Table
-from rich.text import Text
 
 from lab.cli import console
-from lab.core.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError
+from lab.cli.scan import ContextOption, KubeconfigOption
+from lab.cli.why_tree import show_explanation
+from lab.core.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError, mask_secrets
 from lab.core.texts import printable
+from lab.explain import table
 from lab.explain import why as rules
-from lab.explain.tree import Key, PodTree, build_rows, format_value
-from lab.explain.why import Answer, Explanation
-from lab.manifest.load import load_workloads
-from lab.manifest.workloads import Workload
-from lab.rules.advice import Change
-from lab.rules.cgroups import BURSTABLE
+from lab.explain.inventory import Case, Explainer, Record, merge_replicas
+from lab.explain.selection import Selection, select_from_cluster, select_from_files
+from lab.manifest.fragments import Fragment
+from lab.manifest.load import NO_PODS
 from lab.rules.formulas import format_legend
-from lab.rules.notation import get_name
 from lab.rules.quantities import parse_memory_bytes
+from lab.scan.live import ClusterReader
 
-ManifestArgument = Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")]
-SHOWN_PARTS = 3
-"""The number of containers that a reason lists without --details."""
+MAX_TREES = 3
+"""More workloads than this are shown as a table."""
+SHOWN_FRAGMENTS = 10
+_encode = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def why(
-    manifest: ManifestArgument,
-    versions: Annotated[str, typer.Option("--versions", help="1.36,1.37 (default: all known versions).")] = "",
+    paths: Annotated[
+        list[str] | None,
+        typer.Argument(help="Manifests, directories, or - for standard input. With --live: a pod or workload."),
+    ] = None,
+    name: Annotated[str | None, typer.Option("--name", help="Only this workload: web or deployment/web.")] = None,
+    versions: Annotated[
+        str, typer.Option("--versions", help="1.36,1.37 (default: all known versions, or the cluster's).")
+    ] = "",
     node_memory: Annotated[
         str | None, typer.Option("--node-memory", help="For oom_score_adj (default: 4Gi, or more to fit the pod).")
     ] = None,
-    details: Annotated[bool, typer.Option("--details", help="Show how each value is computed.")] = False,
+    details: Annotated[bool, typer.Option("--details", help="Show every cgroup tree and how it is computed.")] = False,
+    live: Annotated[bool, typer.Option("--live", help="Read the pods of a cluster through kubectl.")] = False,
+    namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
+    all_namespaces: Annotated[bool, typer.Option("--all-namespaces", "-A", help="All namespaces (default).")] = False,
+    selector: Annotated[str, typer.Option("--selector", "-l", help="Label selector, for --live.")] = "",
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
     as_json: console.JsonOption = False,
 ) -> int:
     """Explain the QoS class of your pods and compute their cgroup settings, without a node.
 
-    LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 a pod cannot be read.
+    LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 unreadable input or no pod.
     """
-    problems: list[str] = []
-    workloads = load_workloads(manifest, problems)
-    minors = rules.parse_minors(versions) if versions else rules.list_known_minors()
+    minors = rules.parse_minors(versions)
     memory = None if node_memory is None else _parse_node_memory(node_memory)
-    results = [(workload, rules.explain_workload(workload, minors, memory)) for workload in workloads]
-    if as_json:
-        pods = [{"pod": workload.title, **result.as_json()} for workload, result in results]
-        console.show_json({"node_memory": memory or rules.DEFAULT_NODE_MEMORY, "pods": pods})
+    paths, namespace = paths or [], None if all_namespaces else namespace
+    # Parsed objects have no cycles, so garbage collection only costs time.
+    gc.disable()
+    if live:
+        if len(paths) + bool(name) > 1 or "-" in paths:
+            raise UsageError("--live takes no files and at most one name; select several pods with -l or -n")
+        name, cluster = paths[0] if paths else name, ClusterReader(context, kubeconfig, namespace)
+        selection = select_from_cluster(cluster, selector, name, all_namespaces=all_namespaces)
+    elif selector or context or kubeconfig:
+        raise UsageError("--selector, --context and --kubeconfig require --live")
+    elif not paths:
+        raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
-        for number, (workload, result) in enumerate(results):
-            if number:
-                console.show("")
-            _show(workload, result, details=details)
-        if details:
-            console.show(f"\n{format_legend(rules.assume_node(minors[-1], rules.DEFAULT_NODE_MEMORY))}", "dim")
-    for problem in problems:
-        console.print_error(problem)
-    return EXIT_USAGE if problems or any(result.error for _, result in results) else EXIT_OK
+        selection = select_from_files(paths, namespace, name)
+    minors, memory = minors or selection.minors or rules.list_known_minors(), memory or selection.node_memory
+    explainer = Explainer(selection.loader.context, minors, memory)
+    has_errors, extra = False, {}
+    if not as_json:
+        records = merge_replicas(selection.records)
+        if details or name or len(records) <= MAX_TREES:
+            has_errors = _show_trees(records, explainer, minors[-1], details=details)
+        else:
+            has_errors = _show_table(records, explainer, live=live)
+        _show_fragments(selection.loader.fragments, details=details)
+    if selection.pod:
+        from lab.cli.why_live import explain_live_pod
+
+        extra["live"] = explain_live_pod(selection.pod, cluster.flags, as_json)
+    if as_json:
+        has_errors = _show_json(selection, explainer, memory or rules.DEFAULT_NODE_MEMORY, extra)
+    has_errors |= _show_problems(selection)
+    if not (selection.records or has_errors):
+        filters = {"name": name, "namespace": namespace, "labels": selector}
+        wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
+        cause = f"no pod with {wanted}" if wanted else "no pod to explain" if live or selection.loader.fragments else ""
+        raise UsageError(f"{'cluster' if live else ', '.join(paths)}: {cause or NO_PODS}")
+    return EXIT_USAGE if has_errors else EXIT_OK
 
 
 def _parse_node_memory(text: str) -> int:
@@ -75,110 +108,66 @@ def _parse_node_memory(text: str) -> int:
     return memory
 
 
-def _show(workload: Workload, result: Explanation, *, details: bool) -> None:
-    console.show(printable(workload.title), "bold")
-    if result.error:
-        console.show(printable(result.error), "red")
-        return
-    for warning in result.warnings:
-        console.show(f"Warning: {printable(warning)}.", "yellow")
-    answers = result.answers
-
-    def summarize(answer: Answer) -> object:
-        return answer.refused or (answer.reason if details else replace(answer.reason, budget=None))
-
-    groups = [list(group) for _, group in groupby(answers, key=summarize)]
-    for group in groups:
-        answer = group[0]
-        minors = [minor for member in group for minor in member.minors]
-        where = "" if len(groups) == 1 else f" on {rules.format_versions(minors)}"
-        if answer.refused:
-            console.show(f"Rejected{where}: {printable('; '.join(answer.refused))}.", "red")
-            continue
-        parts = answer.reason.because
-        if len(parts) > SHOWN_PARTS and not details:
-            parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
-        console.show(f"{answer.reason.qos}{where}, because {printable(_join(parts))}.")
-        for line in _format_advice(answer, details=details):
-            console.show_line(printable(line))
-    names = [get_name(obj) for obj in workload.get_context("LimitRange")]
-    if names and rules.has_limit_range_defaults(workload):
-        console.show(f"Defaults from LimitRange {printable(', '.join(names))}.", "dim")
-    admitted = [answer for answer in answers if not answer.refused]
-    if admitted:
-        formulas = (lambda key: _join_formulas(admitted, key)) if details else None
-        show_tree([answer.versions for answer in admitted], [answer.tree for answer in admitted], note=formulas)
-    if any(answer.reason.qos == BURSTABLE for answer in admitted):
-        size = rules.format_memory(result.node_memory)
-        console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
+def _show_trees(records: Sequence[Record], explainer: Explainer, minor: int, *, details: bool) -> bool:
+    """Print each full answer as soon as it is computed. Return whether a pod is unreadable."""
+    has_errors = False
+    gc.enable()
+    for number, record in enumerate(records):
+        if number:
+            console.show("")
+        result = explainer.explain(record)
+        show_explanation(record, result, details=details)
+        has_errors |= bool(result.error)
+    if details and records:
+        console.show(f"\n{format_legend(rules.assume_node(minor, rules.DEFAULT_NODE_MEMORY))}", "dim")
+    return has_errors
 
 
-def _join(parts: Sequence[str]) -> str:
-    return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"
+def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) -> bool:
+    """Print the table and its totals. Return whether a pod is unreadable."""
+    rows = table.summarize_all(records, explainer)
+    for line in table.format_table(rows, console.output().width, has_files=not live):
+        print(mask_secrets(line))
+    console.show("\n".join(["", *table.format_totals(rows)]), "bold")
+    console.show("For cgroup settings and advice, add --name NAME or --details.", "dim")
+    return any(summary.qos == table.ERROR for _, summary in rows)
 
 
-def _format_advice(answer: Answer, *, details: bool) -> Iterator[str]:
-    reason = answer.reason
-    written = [change for change in reason.changes if change.whole]
-    steps = ["remove the empty `resources` next to `containers`"] if len(written) < len(reason.changes) else []
-    if reason.changes:
-        yield f"  To be {reason.higher}, {' and '.join([*steps, *(['write:'] if written else [])])}"
-    yield from (f"    {change.title}: {_format_resources(change)}" for change in written)
-    if reason.budget and details:
-        yield "  Or, to be Guaranteed, set pod-level resources next to `containers`:"
-        yield f"    {_format_resources(reason.budget)}"
+def _show_fragments(fragments: Iterable[Fragment], *, details: bool) -> None:
+    for reason, group in groupby(sorted(fragments, key=lambda entry: entry.reason), key=lambda entry: entry.reason):
+        members, (cause, _, command) = list(group), reason.partition(": ")
+        console.show(f"\nNot explained ({len(members)}). {cause}:", "yellow")
+        shown = members if details else members[:SHOWN_FRAGMENTS]
+        for fragment in shown:
+            separator = "\n    " if len(str(fragment)) + 2 > console.output().width else " "
+            title = f"{separator}({printable(fragment.title)})" if fragment.title else ""
+            console.show_line(f"  {printable(fragment.location)}{title}")
+        if len(shown) < len(members):
+            console.show(f"  and {len(members) - len(shown)} more (--details)", "dim")
+        console.show_line(f"  Use: {command}")
 
 
-def _format_resources(change: Change) -> str:
-    kinds = [
-        f"{kind}: {{{', '.join(f'{name}: {_format_scalar(quantity)}' for name, quantity in value.items())}}}"
-        if isinstance(value, dict)
-        else f"{kind}: {json.dumps(value)}"
-        for kind, value in change.whole.items()
-    ]
-    return f"resources: {{{', '.join(kinds)}}}{'  # for example' * change.is_example}"
+def _show_json(selection: Selection, explainer: Explainer, memory: int, extra: Mapping[str, Any]) -> bool:
+    """Print one pod per line, serializing each distinct explanation once. Return whether a pod is unreadable."""
+    serialized: dict[Case, str] = {}
+    has_errors = False
+    print(f'{{"node_memory": {memory}, "pods": [')
+    for number, record in enumerate(selection.records, 1):
+        if (case := explainer.identify(record)) not in serialized:
+            result = explainer.explain(record)
+            serialized[case] = _encode({**result.as_json(), **extra})
+            has_errors |= bool(result.error)
+        comma = "," * (number < len(selection.records))
+        print(mask_secrets(f"  {_encode(record.as_json())[:-1]}, {serialized[case][1:]}{comma}"))
+    print(mask_secrets(f'], "unexplained": {_encode(list(map(asdict, selection.loader.fragments)))}}}'))
+    return has_errors
 
 
-def _format_scalar(quantity: object) -> str:
-    """Quote a quantity that YAML would read as an octal number."""
-    text = str(quantity).strip()
-    return json.dumps(text) if re.fullmatch(r"\+?0\d+", text) else text
-
-
-def _join_formulas(answers: Sequence[Answer], key: Key) -> str:
-    texts = dict.fromkeys(printable(answer.formulas.get(key, "")) for answer in answers)
-    return "\n".join(filter(None, texts))
-
-
-def show_tree(
-    columns: Sequence[str],
-    trees: Sequence[PodTree],
-    *,
-    note: Callable[[Key], str] | None = None,
-    expected: Sequence[PodTree | None] = (),
-) -> tuple[int, int]:
-    """Print a pod's cgroups, one column per version. Return the counts of differing rows and unexpected values."""
-    table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
-    table.add_column(no_wrap=True)
-    for column in columns:
-        table.add_column(column, overflow="fold")
-    table.add_column("" if note is None else "how it is computed", overflow="fold")
-    differing = unexpected = 0
-    for row in build_rows(trees):
-        if row.key is None:
-            table.add_row(Text(printable(row.text)))
-            continue
-        values = [tree.value(row.key) for tree in trees]
-        differs = len(set(values)) > 1
-        differing += differs
-        cells = []
-        for value, computed in zip(values, expected or [None] * len(values), strict=True):
-            cell = Text(printable(format_value(row.key, value)), "yellow" if differs else "")
-            if computed is not None and value is not None and computed.value(row.key) not in (None, value):
-                unexpected += 1
-                cell.append(f" (`lab why`: {format_value(row.key, computed.value(row.key))})", "red")
-            cells.append(cell)
-        mark = Text("≠" if differs else "", "yellow")
-        table.add_row(Text(printable(row.text)), *cells, mark if note is None else Text(note(row.key), "dim"))
-    console.output().print(table)
-    return differing, unexpected
+def _show_problems(selection: Selection) -> bool:
+    """Print what could not be read. Return whether any of it matters."""
+    for problem in selection.loader.problems:
+        if problem.harmless:
+            typer.echo(f"skipped: {mask_secrets(printable(str(problem)))}", err=True)
+        else:
+            console.print_error(printable(str(problem)))
+    return not all(problem.harmless for problem in selection.loader.problems)

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from fractions import Fraction
+from functools import cache, partial
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -13,13 +15,22 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
 from lab.explain import tree
+from lab.explain.running import apply_status, classify_recreated, read_resize_state
 from lab.explain.tree import Key, PodTree
-from lab.manifest.quantities import find_invalid_quantity
+from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
 from lab.manifest.read import format_path
-from lab.manifest.workloads import Workload, drop_nulls
+from lab.manifest.workloads import Object, Workload, drop_nulls
 from lab.rules.advice import Change
 from lab.rules.cgroups import LOG_QUADRATIC
-from lab.rules.defaults import aggregate, apply_defaults, parse_resource_list, read_limit_range_defaults, read_pod
+from lab.rules.defaults import (
+    PodLevelDefaults,
+    PodResources,
+    aggregate,
+    apply_defaults,
+    parse_resource_list,
+    read_limit_range_defaults,
+    read_pod,
+)
 from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.formulas import explain_container_values, explain_pod_values
 from lab.rules.limit_ranges import read_constraints
@@ -28,12 +39,15 @@ from lab.rules.notation import Notation, format_quantity, get_name
 from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
-from lab.rules.reasons import Reason, explain_class
+from lab.rules.reasons import CLASSES, Reason, explain_class
 from lab.rules.rejections import find_resource_errors, find_version_errors
 from lab.rules.validation import find_validation_errors
 
 RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
 DEFAULT_NODE_MEMORY = 4 << 30
+FINISHED = ("Succeeded", "Failed")
+_UNUSUAL_QUANTITY = 987_001
+"""Stands for a placeholder, which must not equal a written quantity by accident."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,7 +58,12 @@ class Answer:
     refused: tuple[str, ...]
     reason: Reason
     tree: PodTree
-    formulas: Mapping[Key, str]
+    derive: Callable[[], Mapping[Key, str]] = field(compare=False)
+
+    @property
+    def formulas(self) -> Mapping[Key, str]:
+        """How each value is computed."""
+        return self.derive()
 
     @property
     def versions(self) -> str:
@@ -75,13 +94,23 @@ class Explanation:
     warnings: Sequence[str] = ()
     node_memory: int = DEFAULT_NODE_MEMORY
     error: str = ""
+    defaults: Sequence[str] = ()
+    """The names of the LimitRanges, if they add requests or limits."""
+    has_placeholders: bool = False
+    is_stored: bool = False
+    recreated: Mapping[str, Sequence[int]] = field(default_factory=dict)
 
     def as_json(self) -> dict[str, Any]:
         """Return the JSON representation."""
         if self.error:
             return {"error": self.error}
-        answers = [answer.as_json() for answer in self.answers]
-        return {"answers": answers, "warnings": list(self.warnings), "node_memory": self.node_memory}
+        return {
+            "answers": [answer.as_json() for answer in self.answers],
+            "warnings": list(self.warnings),
+            "node_memory": self.node_memory,
+            "stored": self.is_stored,
+            "recreated": {f"1.{minor}": qos for qos, minors in self.recreated.items() for minor in minors},
+        }
 
 
 def format_versions(minors: Sequence[int]) -> str:
@@ -103,23 +132,89 @@ def parse_minors(text: str) -> tuple[int, ...]:
 
 def explain_workload(workload: Workload, minors: Sequence[int], node_memory: int | None = None) -> Explanation:
     """Explain a pod on each version. Without ``node_memory``, assume a node that fits the pod."""
-    limit_ranges = workload.get_context("LimitRange")
+    filled = drop_nulls(workload.spec)
+    if has_placeholders := fill_placeholders(filled, _UNUSUAL_QUANTITY):
+        owner = {**workload.owner, "spec": filled} if workload.is_pod else workload.owner
+        workload = replace(workload, spec=filled, owner=owner)
+    if (qos := workload.status.get("qosClass")) and qos not in CLASSES:
+        return Explanation(error=f"status.qosClass is {qos!r}; expected one of {', '.join(CLASSES)}")
     try:
-        spec = apply_overhead(workload.spec, workload.get_context("RuntimeClass"))
-        pod = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
-        request = compute_pod_request(pod, "memory", parse_resource_list(spec, "overhead"))
-        limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
-        memory = node_memory or _fit_node_memory(request, limits.get("memory", request))
-        answers = explain_versions(workload, minors, memory)
-        warnings = list(find_unit_mistakes(spec, pod, Notation(spec, limit_ranges)))
+        result = (_explain_running if workload.is_stored else _explain_new)(workload, minors, node_memory)
     except ParseError as error:
         return Explanation(error=_locate_error(workload) or str(error))
-    if warnings:
+    return _hide_quantities(result, filled, node_memory) if has_placeholders else result
+
+
+def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | None) -> Explanation:
+    limit_ranges = workload.get_context("LimitRange")
+    spec = apply_overhead(workload.spec, workload.get_context("RuntimeClass"))
+    pod = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
+    memory, too_large = _size_node(spec, pod, node_memory)
+    answers = explain_versions(workload, minors, memory)
+    mistakes = list(find_unit_mistakes(spec, pod, Notation(spec, limit_ranges)))
+    has_defaults = limit_ranges and pod != apply_defaults(spec, Behaviour.FIXED.defaults)
+    return Explanation(
         # Advice would copy the wrong unit from a request to a limit.
-        answers = [replace(answer, reason=replace(answer.reason, changes=(), budget=None)) for answer in answers]
-    if request >= memory:
-        warnings.append(f"the pod's memory request does not fit on a node with {format_memory(memory)}")
-    return Explanation(answers=answers, warnings=[*warnings, *_find_omissions(workload, minors)], node_memory=memory)
+        answers=list(map(_drop_advice, answers)) if mistakes else answers,
+        warnings=[*mistakes, *too_large, *_find_omissions(workload, minors)],
+        node_memory=memory,
+        defaults=[get_name(obj) for obj in limit_ranges if has_defaults],
+    )
+
+
+def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int | None) -> Explanation:
+    """Explain a stored pod. It has passed admission, so only the kubelet's version matters."""
+    status, (spec, changes) = workload.status, apply_status(workload)
+    pod = apply_defaults(spec, PodLevelDefaults.DROPPED)
+    if "resources" in spec:
+        pod = replace(pod, block=read_pod(spec).block)
+    memory, too_large = _size_node(spec, pod, node_memory)
+    qos, limit_ranges = status["qosClass"], workload.get_context("LimitRange")
+    # LimitRanges bound the advice, unless they are newer than the pod and would change it.
+    is_outdated = limit_ranges and apply_defaults(spec, PodLevelDefaults.DROPPED, limit_ranges) != replace(
+        pod, block=None
+    )
+    reason = _find_reason(spec, qos, minors[-1], () if is_outdated else limit_ranges) or Reason(
+        qos=qos, because=("that class was stored when the pod was created",), higher=""
+    )
+    answers = _merge_versions(minors, memory, spec, lambda minor, node: _build_answer(minor, spec, pod, reason, node))
+    warnings = list(find_unit_mistakes(spec, pod, Notation(spec, ())))
+    if changes:
+        warnings.append(f"a resize is pending ({read_resize_state(status) or 'Proposed'}): {', '.join(changes)}")
+    if warnings or is_outdated:
+        answers = list(map(_drop_advice, answers))
+    recreated = classify_recreated(workload, minors)
+    warnings += [f"a recreated pod would be {new} on {format_versions(group)}" for new, group in recreated.items()]
+    if is_outdated:
+        warnings.append("a recreated pod would get defaults from a LimitRange")
+    if status.get("phase") in FINISHED:
+        warnings.append(f"the pod has terminated ({status['phase']}) and no longer has cgroups")
+    return Explanation(
+        answers=answers, warnings=[*warnings, *too_large], node_memory=memory, is_stored=True, recreated=recreated
+    )
+
+
+def _drop_advice(answer: Answer) -> Answer:
+    return replace(answer, reason=replace(answer.reason, changes=(), budget=None))
+
+
+def _hide_quantities(result: Explanation, spec: Object, node_memory: int | None) -> Explanation:
+    """Keep the class, and remove whatever was computed from the quantities that stand for placeholders."""
+    answers = []
+    for answer in map(_drop_advice, result.answers):
+        branches = tuple(replace(branch, files=dict.fromkeys(branch.files)) for branch in answer.tree.branches)
+        blank = replace(answer.tree, files=dict.fromkeys(answer.tree.files), branches=branches)
+        reason = replace(answer.reason, because=tuple(map(strip_quantities, answer.reason.because)))
+        refused = (*find_validation_errors(spec), *find_version_errors(spec, answer.minors[0]))
+        answers.append(replace(answer, tree=blank, reason=reason, refused=refused))
+    warning = "placeholders are assumed to be valid, distinct and above 0; substitute them to get the cgroup settings"
+    memory = node_memory or DEFAULT_NODE_MEMORY
+    return replace(result, answers=answers, warnings=[warning], node_memory=memory, has_placeholders=True)
+
+
+def strip_quantities(clause: str) -> str:
+    """Remove the comparison of requests and limits from a reason."""
+    return re.sub(r" \([^()]* < [^()]*\)", "", clause)
 
 
 def format_memory(size: int) -> str:
@@ -129,18 +224,28 @@ def format_memory(size: int) -> str:
 
 def explain_versions(workload: Workload, minors: Sequence[int], memory_bytes: int) -> list[Answer]:
     """Explain a pod on each version, merging adjacent equal answers. Raise ParseError for an invalid quantity."""
+
+    def compute(minor: int, node: NodeRules) -> Answer:
+        # Up to 1.36 the API server stores a submitted class: see lab.rules.qos.
+        posted = workload.status.get("qosClass") if minor <= 36 else None
+        return explain(workload, minor, select_behaviour(minor, {}), node, posted)
+
+    return _merge_versions(minors, memory_bytes, workload.spec, compute)
+
+
+def _merge_versions(
+    minors: Sequence[int], memory_bytes: int, spec: Object, compute: Callable[[int, NodeRules], Answer]
+) -> list[Answer]:
     answers: list[Answer] = []
 
     def select_rules(minor: int) -> tuple[Behaviour, bool, list[str]]:
         """Return everything that depends on the version, so that equal versions are computed once."""
-        errors = list(find_version_errors(workload.spec, minor))
+        errors = list(find_version_errors(spec, minor))
         return select_behaviour(minor, {}), assume_node(minor, memory_bytes).protects_sidecars, errors
 
-    for (behaviour, _, _), group in groupby(minors, key=select_rules):
+    for _, group in groupby(minors, key=select_rules):
         members = tuple(group)
-        answer = replace(
-            explain(workload, members[0], behaviour, assume_node(members[0], memory_bytes)), minors=members
-        )
+        answer = replace(compute(members[0], assume_node(members[0], memory_bytes)), minors=members)
         last = answers[-1] if answers else None
         is_same = last is not None and (last.reason, last.tree) == (answer.reason, answer.tree)
         if last is not None and last.refused == answer.refused and (answer.refused or is_same):
@@ -150,47 +255,63 @@ def explain_versions(workload: Workload, minors: Sequence[int], memory_bytes: in
     return answers
 
 
-def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules) -> Answer:
-    """Explain a pod on one version and node."""
+def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules, posted: str | None = None) -> Answer:
+    """Explain a new pod on one version and node. A ``posted`` class overrides the computed one."""
     limit_ranges, runtime_classes = workload.get_context("LimitRange"), workload.get_context("RuntimeClass")
     spec = apply_overhead(drop_nulls(workload.spec), runtime_classes)
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
     why = explain_class(spec, behaviour, limit_ranges)
-    formulas = {("", file): text for file, text in explain_pod_values(spec, pod, why.qos, node).items()}
-    for container, texts in explain_container_values(spec, pod, why.qos, node).items():
-        formulas |= {(container, file): text for file, text in texts.items()}
-    return Answer(
-        minors=(minor,),
-        refused=(
-            *find_validation_errors(spec),
-            *find_version_errors(spec, minor),
-            *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
-            *find_resource_errors(spec, pod, limit_ranges),
-        ),
-        reason=why,
-        tree=tree.build_computed(compute_expected(spec, pod, why.qos, node)),
-        formulas=formulas,
+    if posted and posted != why.qos:
+        because = f"the API server keeps the manifest's `status.qosClass`; without `status` it is {why.qos}"
+        why = Reason(qos=posted, because=(because,), higher="")
+    refused = (
+        *find_validation_errors(spec),
+        *find_version_errors(spec, minor),
+        *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
+        *find_resource_errors(spec, pod, limit_ranges),
     )
+    return replace(_build_answer(minor, spec, pod, why, node), refused=refused)
 
 
-def has_limit_range_defaults(workload: Workload) -> bool:
-    """Return whether a LimitRange adds requests or limits to the pod."""
-    bare = apply_defaults(workload.spec, Behaviour.FIXED.defaults)
-    return apply_defaults(workload.spec, Behaviour.FIXED.defaults, workload.get_context("LimitRange")) != bare
+def _build_answer(minor: int, spec: Object, pod: PodResources, reason: Reason, node: NodeRules) -> Answer:
+    values = tree.build_computed(compute_expected(spec, pod, reason.qos, node))
+    derive = cache(partial(_derive_formulas, spec, pod, reason.qos, node))
+    return Answer(minors=(minor,), refused=(), reason=reason, tree=values, derive=derive)
+
+
+def _derive_formulas(spec: Object, pod: PodResources, qos: str, node: NodeRules) -> dict[Key, str]:
+    formulas = {("", file): text for file, text in explain_pod_values(spec, pod, qos, node).items()}
+    for container, texts in explain_container_values(spec, pod, qos, node).items():
+        formulas |= {(container, file): text for file, text in texts.items()}
+    return formulas
 
 
 def explain_stored(spec: Mapping[str, Any], qos: str) -> str:
     """Explain why a defaulted pod has class ``qos``; return an empty string if no known version assigns it."""
-    for behaviour in (Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34):
-        candidate = explain_class(spec, behaviour)
-        if candidate.qos == qos:
-            return ", ".join(candidate.because)
-    return ""
+    reason = _find_reason(spec, qos, 37, ())
+    return ", ".join(reason.because) if reason else ""
+
+
+def _find_reason(spec: Object, qos: str, minor: int, limit_ranges: Sequence[Object]) -> Reason | None:
+    """Return the reason of a version that assigns ``qos``, preferring ``minor``."""
+    behaviours = select_behaviour(minor, {}), Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34
+    reasons = (explain_class(spec, behaviour, limit_ranges) for behaviour in dict.fromkeys(behaviours))
+    return next((reason for reason in reasons if reason.qos == qos), None)
 
 
 def assume_node(minor: int, memory_bytes: int) -> NodeRules:
     """Return the rules of a node with runc 1.3.2 or later and default feature gates."""
     return NodeRules(kubelet_minor=minor, formula=LOG_QUADRATIC, memory_bytes=memory_bytes, pod_level=minor >= 34)
+
+
+def _size_node(spec: Object, pod: PodResources, node_memory: int | None) -> tuple[int, list[str]]:
+    """Return the node's memory, and a warning if the pod does not fit."""
+    request = compute_pod_request(pod, "memory", parse_resource_list(spec, "overhead"))
+    limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
+    memory = node_memory or _fit_node_memory(request, limits.get("memory", request))
+    if request < memory:
+        return memory, []
+    return memory, [f"the pod's memory request does not fit on a node with {format_memory(memory)}"]
 
 
 def _fit_node_memory(request: Fraction, limit: Fraction) -> int:

@@ -1,84 +1,72 @@
-"""Load the complete workloads of a file or directory, with their namespace context."""
+"""Load the workloads of an input, with their namespace context."""
 
-import itertools
-import os
-from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field, replace
 
 from lab.core.model import UsageError
-from lab.core.texts import read_text
-from lab.manifest.podspecs import search
-from lab.manifest.read import MANIFEST_SUFFIXES, Item, find_files, read
-from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Workload, select_context
+from lab.manifest.fragments import Fragment, Splitter
+from lab.manifest.read import Item, Problem
+from lab.manifest.sources import read_manifest, read_paths
+from lab.manifest.workloads import CLUSTER_KINDS, NAMESPACED_KINDS, Object, Workload, select_context
 from lab.rules.validation import find_structure_error
 
+Entries = Iterable[Item | Problem | Fragment]
+NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
 
-def load_workloads(path: str, errors: list[str] | None = None) -> list[Workload]:
-    """Load a file, a directory tree, or standard input for ``-``. Raise UsageError if it has no workload.
 
-    Unreadable parts are skipped and appended to ``errors``. Without that list, they raise UsageError.
-    """
-    if not os.path.isdir(path):
-        return parse_workloads(read_text(path), "standard input" if path == "-" else path, errors)
+@dataclass
+class Loader:
+    """Streams workloads and collects the rest of the input."""
 
-    def report(error: OSError) -> None:
-        _fail(f"{error.filename}: cannot be read: {error.strerror}", errors)
+    context: list[Object] = field(default_factory=list)
+    problems: list[Problem] = field(default_factory=list)
+    fragments: dict[Fragment, None] = field(default_factory=dict)
 
-    items: list[Item] = []
-    for file in find_files(path, report, MANIFEST_SUFFIXES):
+    def stream(self, entries: Entries) -> Iterator[Workload]:
+        """Yield numbered workloads. They have no context, which may come later in the input."""
+        splitter, number = Splitter(), 0
+        for entry in entries:
+            for part in self._split(entry, splitter) if isinstance(entry, Item) else [entry]:
+                if isinstance(part, Problem):
+                    self.problems.append(part)
+                elif isinstance(part, Fragment):
+                    self.fragments[part] = None
+                elif message := find_structure_error(part.spec):
+                    self.problems.append(Problem(*part.location, f"{part.title}: {message}"))
+                else:
+                    number += 1
+                    yield replace(part, number=number)
+
+    def _split(self, item: Item, splitter: Splitter) -> Iterator[Workload | Fragment | Problem]:
+        if (kind := item.value.get("kind") or item.kind) in (*NAMESPACED_KINDS, *CLUSTER_KINDS):
+            self.context.append({**item.value, "kind": kind})
+            return
         try:
-            text = read_text(file)
+            yield from splitter.split(item)
         except UsageError as error:
-            _fail(str(error), errors)
-        else:
-            # Ignore syntax errors in the files of unrelated tools.
-            items += _read_items(text, file, errors if "containers" in text else [])
-    return collect_workloads(items, path, errors)
+            yield Problem(item.file, item.first_line, str(error))
 
 
-def parse_workloads(text: str, file: str, errors: list[str] | None = None) -> list[Workload]:
-    """Return the workloads of a manifest. See :func:`load_workloads` for errors."""
-    return collect_workloads(list(_read_items(text, file, errors)), file, errors)
+def load_workloads(path: str, warn: Callable[[str], None] | None = None) -> list[Workload]:
+    """Load a file, a directory tree, or standard input for ``-``. See :func:`collect_workloads`."""
+    return collect_workloads(read_paths([path]), "<stdin>" if path == "-" else path, warn)
 
 
-def collect_workloads(items: Sequence[Item], source: str, errors: list[str] | None = None) -> list[Workload]:
-    """Return the workloads of the objects read from ``source``. See :func:`load_workloads` for errors."""
-    context = [item.value for item in items if item.value.get("kind") in (*NAMESPACED_KINDS, *CLUSTER_KINDS)]
-    workloads: list[Workload] = []
-    for item in items:
-        try:
-            matches = [match for match in search(item) if isinstance(match, Workload) and "containers" in match.spec]
-        except UsageError as error:
-            _fail(f"{item.file}: {error}", errors)
-            continue
-        for match in matches:
-            workload = replace(match, context=select_context(context, match.namespace), number=len(workloads) + 1)
-            if message := find_structure_error(workload.spec):
-                _fail(f"{item.file}: {workload.title}: {message}", errors)
-            else:
-                workloads.append(workload)
-    if workloads:
-        return workloads
-    if errors:
+def parse_workloads(text: str, file: str) -> list[Workload]:
+    """Return the workloads of a manifest. See :func:`collect_workloads`."""
+    return collect_workloads(read_manifest(text, file), file)
+
+
+def collect_workloads(entries: Entries, source: str, warn: Callable[[str], None] | None = None) -> list[Workload]:
+    """Return the workloads and ``warn`` of fragments. Raise UsageError if there is none or a part is unreadable."""
+    loader = Loader()
+    workloads = list(loader.stream(entries))
+    if errors := [str(problem) for problem in loader.problems if not problem.harmless]:
         raise UsageError("\n".join(errors))
-    for item, key in itertools.product(items, ("apiVersion", "kind")):
-        if "spec" in item.value and key not in item.value:
-            raise UsageError(f"{item.file}: an object has no `{key}`")
-    hint = "if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
-    raise UsageError(f"{source}: no pod or pod template found; {hint}")
-
-
-def _read_items(text: str, file: str, errors: list[str] | None) -> Iterator[Item]:
-    for item in read(text, file):
-        if isinstance(item, Item):
-            yield item
-        elif item.is_template:
-            _fail(f"{file} is a template: render it first, as in `helm template CHART | lab why -`", errors)
-        else:
-            _fail(f"{file}, line {item.line}: {item.text}", errors)
-
-
-def _fail(message: str, errors: list[str] | None) -> None:
-    if errors is None:
-        raise UsageError(message)
-    errors.append(message)
+    notes = [f"{fragment}: {fragment.reason}" for fragment in loader.fragments]
+    if not workloads:
+        raise UsageError("\n".join([f"{source}: {NO_PODS}", *notes]))
+    if warn:
+        for note in notes:
+            warn(note)
+    return [replace(workload, context=select_context(loader.context, workload.namespace)) for workload in workloads]

@@ -15,8 +15,8 @@ _PLACEHOLDER = re.compile(r"\W*[$<@%#{(\[]|__|[A-Z][A-Z0-9_]{2,}\b|.*(?:\$[({]|\
 """``${CPU}``, ``$(CPU)``, ``{{ cpu }}``, ``<cpu>``, ``@CPU@``, ``%CPU%``, ``__CPU__`` and ``CPU_REQUEST``."""
 
 
-def fill_placeholders(spec: dict[str, Any]) -> bool:
-    """Replace each distinct placeholder with a distinct positive quantity, and return whether there were any.
+def fill_placeholders(spec: dict[str, Any], first: int = 1) -> bool:
+    """Replace each distinct placeholder with a distinct quantity from ``first`` on, and return whether there were any.
 
     A placeholder for the whole of ``spec.resources`` is kept, because it may be empty.
     """
@@ -30,7 +30,7 @@ def fill_placeholders(spec: dict[str, Any]) -> bool:
                 resources[key] = {"cpu": resources[key]}
             for name, value in get_mapping(resources, key).items():
                 if _is_placeholder(value):
-                    resources[key][name] = quantities.setdefault(value, str(len(quantities) + 1))
+                    resources[key][name] = quantities.setdefault(value, str(len(quantities) + first))
     return bool(quantities)
 
 

@@ -35,6 +35,7 @@ _HINTS = {
     "\ufffd": "a letter that is not UTF-8: save the file as UTF-8",
 }
 _BLANK = re.compile(r"(?:---)?\s*")
+_PREAMBLE = re.compile(r"(?:---|#.*|\s+)*")
 _LONG_JSON = 1 << 20
 """Line numbers are not looked up in a JSON object with more characters than this: it would take seconds."""
 
@@ -104,6 +105,14 @@ class Item:
     source: str | None = None
     parent: Item | None = field(default=None, repr=False)
     parent_path: KeyPath = ()
+
+    @property
+    def first_line(self) -> int | None:
+        """The line on which the object starts. Unlike :meth:`line`, this rarely parses the text again."""
+        if self.text is None or self.path:
+            return self.line()
+        preamble = _PREAMBLE.match(self.text.text)
+        return self.text.line(preamble[0].count("\n") if preamble else 0)
 
     def line(self, path: KeyPath = ()) -> int | None:
         """Return the line number of a key; None for live objects and some JSON."""

@@ -48,6 +48,14 @@ class Workload:
         return get_namespace(self.owner) or get_namespace({"metadata": self.metadata})
 
     @property
+    def template(self) -> Object:
+        """The Pod or template whose ``spec`` this is; empty for a spec that stands alone."""
+        node = self.item.value
+        for step in self.path[:-1]:
+            node = node[step]
+        return node if self.path[-1:] == ("spec",) else {}
+
+    @property
     def is_pod(self) -> bool:
         """Whether this is a Pod rather than a template."""
         return self.kind == "Pod" and self.owner.get("spec") is self.spec
@@ -78,6 +86,18 @@ def get_mapping(value: Object, key: str) -> Object:
     """Return ``value[key]`` if it is a mapping, otherwise an empty one."""
     child = value.get(key)
     return child if isinstance(child, dict) else {}
+
+
+def list_mappings(value: Object, key: str) -> list[Object]:
+    """Return the mappings in ``value[key]`` if it is a list."""
+    entries = value.get(key)
+    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+
+
+def get_controller(obj: Object) -> Object | None:
+    """Return the controller in an object's ownerReferences, otherwise the first owner, if any."""
+    owners = list_mappings(get_mapping(obj, "metadata"), "ownerReferences")
+    return next((entry for entry in owners if entry.get("controller") is True), owners[0] if owners else None)
 
 
 def drop_nulls(value: Any) -> Any:

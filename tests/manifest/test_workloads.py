@@ -167,13 +167,14 @@ def test_in_a_folder_what_cannot_be_read_costs_only_itself(tmp_path, capsys):
     shown = capsys.readouterr()
     assert "BestEffort, because" in shown.out
     assert [f"{name}.yaml" in shown.err for name in "abcd"] == [True, True, True, False]
-    assert "mkdocs" not in shown.err
+    assert f"skipped: {tmp_path / 'mkdocs.yml'}" in shown.err
 
 
 KUBECTL = """\
 #!/bin/sh
 cat > {folder}/sent
 case "$*" in
+  *'config view'*) echo test; exit;;
   *--context=none*) echo 'The connection to the server localhost:8080 was refused' >&2; exit 1;;
   *--dry-run=server*) ;;
   *) cp {folder}/sent {folder}/created;;

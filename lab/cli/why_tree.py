@@ -1,0 +1,151 @@
+"""Print the reason, advice and cgroup tree of one pod."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import groupby
+
+from rich.table import Table
+from rich.text import Text
+
+from lab.cli import console
+from lab.core.texts import printable
+from lab.explain import why as rules
+from lab.explain.inventory import Record
+from lab.explain.tree import Key, PodTree, build_rows, format_value
+from lab.explain.why import Answer, Explanation
+from lab.manifest.fragments import find_doubt
+from lab.manifest.workloads import Workload
+from lab.rules.advice import Change
+from lab.rules.cgroups import BURSTABLE
+
+SHOWN_PARTS = 3
+"""The number of containers that a reason lists without --details."""
+
+
+def show_explanation(record: Record, result: Explanation, *, details: bool) -> None:
+    """Print the full answer for a workload."""
+    is_group = record.is_owned and record.replicas != 1
+    console.show(printable(f"{record.workload}, {record.replicas} pods" if is_group else record.title), "bold")
+    console.show_line(printable(f"namespace {record.namespace}, " * bool(record.namespace) + record.location))
+    if record.doubt:
+        console.show(f"Cannot tell the class: {record.doubt}.", "yellow")
+    if result.error:
+        console.show(printable(result.error), "red")
+        return
+    for warning in result.warnings:
+        console.show(f"Warning: {printable(warning)}.", "yellow")
+    answers = result.answers
+    prefix = "This template alone: " if record.doubt else "Stored as " * result.is_stored
+
+    def summarize(answer: Answer) -> object:
+        return answer.refused or (answer.reason if details else replace(answer.reason, budget=None))
+
+    groups = [list(group) for _, group in groupby(answers, key=summarize)]
+    for group in groups:
+        answer = group[0]
+        minors = [minor for member in group for minor in member.minors]
+        where = "" if len(groups) == 1 else f" on {rules.format_versions(minors)}"
+        if answer.refused:
+            console.show(f"{prefix}Rejected{where}: {printable('; '.join(answer.refused))}.", "red")
+            continue
+        parts = answer.reason.because
+        if len(parts) > SHOWN_PARTS and not details:
+            parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
+        console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
+        for line in () if record.doubt else _format_advice(answer, details=details):
+            console.show_line(printable(line))
+    if result.defaults:
+        console.show(f"Defaults from LimitRange {printable(', '.join(result.defaults))}.", "dim")
+    if result.has_placeholders or (record.doubt and not details):
+        return
+    admitted = [answer for answer in answers if not answer.refused]
+    if admitted:
+        formulas = (lambda key: _join_formulas(admitted, key)) if details else None
+        show_tree([answer.versions for answer in admitted], [answer.tree for answer in admitted], note=formulas)
+    if any(answer.reason.qos == BURSTABLE for answer in admitted):
+        size = rules.format_memory(result.node_memory)
+        console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
+
+
+def _join(parts: Sequence[str]) -> str:
+    return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"
+
+
+def _format_advice(answer: Answer, *, details: bool) -> Iterator[str]:
+    reason = answer.reason
+    written = [change for change in reason.changes if change.whole]
+    steps = ["remove the empty `resources` next to `containers`"] if len(written) < len(reason.changes) else []
+    if reason.changes:
+        yield f"  To be {reason.higher}, {' and '.join([*steps, *(['write:'] if written else [])])}"
+    yield from (f"    {change.title}: {_format_resources(change)}" for change in written)
+    if reason.budget and details:
+        yield "  Or, to be Guaranteed, set pod-level resources next to `containers`:"
+        yield f"    {_format_resources(reason.budget)}"
+
+
+def _format_resources(change: Change) -> str:
+    kinds = [
+        f"{kind}: {{{', '.join(f'{name}: {_format_scalar(quantity)}' for name, quantity in value.items())}}}"
+        if isinstance(value, dict)
+        else f"{kind}: {json.dumps(value)}"
+        for kind, value in change.whole.items()
+    ]
+    return f"resources: {{{', '.join(kinds)}}}{'  # for example' * change.is_example}"
+
+
+def _format_scalar(quantity: object) -> str:
+    """Quote a quantity that YAML would read as an octal number."""
+    text = str(quantity).strip()
+    return json.dumps(text) if re.fullmatch(r"\+?0\d+", text) else text
+
+
+def _join_formulas(answers: Sequence[Answer], key: Key) -> str:
+    texts = dict.fromkeys(printable(answer.formulas.get(key, "")) for answer in answers)
+    return "\n".join(filter(None, texts))
+
+
+def show_tree(
+    columns: Sequence[str],
+    trees: Sequence[PodTree],
+    *,
+    note: Callable[[Key], str] | None = None,
+    expected: Sequence[PodTree | None] = (),
+) -> tuple[int, int]:
+    """Print a pod's cgroups, one column per version. Return the counts of differing rows and unexpected values."""
+    table = Table(box=None, padding=(0, 2, 0, 0), header_style="bold")
+    table.add_column(no_wrap=True)
+    for column in columns:
+        table.add_column(column, overflow="fold")
+    table.add_column("" if note is None else "how it is computed", overflow="fold")
+    differing = unexpected = 0
+    for row in build_rows(trees):
+        if row.key is None:
+            table.add_row(Text(printable(row.text)))
+            continue
+        values = [tree.value(row.key) for tree in trees]
+        differs = len(set(values)) > 1
+        differing += differs
+        cells = []
+        for value, computed in zip(values, expected or [None] * len(values), strict=True):
+            cell = Text(printable(format_value(row.key, value)), "yellow" if differs else "")
+            if computed is not None and value is not None and computed.value(row.key) not in (None, value):
+                unexpected += 1
+                cell.append(f" (`lab why`: {format_value(row.key, computed.value(row.key))})", "red")
+            cells.append(cell)
+        mark = Text("≠" if differs else "", "yellow")
+        table.add_row(Text(printable(row.text)), *cells, mark if note is None else Text(note(row.key), "dim"))
+    console.output().print(table)
+    return differing, unexpected
+
+
+def show_caveats(workload: Workload) -> None:
+    """Warn if the pod that `lab try` creates may differ from the real one."""
+    title = printable(workload.title)
+    if doubt := find_doubt(workload):
+        console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
+    if workload.status.get("qosClass"):
+        console.show(f"{title} was created without its `status`; `lab why` takes that into account.", "yellow")

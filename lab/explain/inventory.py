@@ -1,0 +1,166 @@
+"""Reduce workloads to compact records, so that pods with equal resources are explained once."""
+
+import functools
+import json
+import sys
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import Any, NamedTuple
+
+from lab.explain.running import STATUSES, read_resize_state
+from lab.explain.why import FINISHED, Explanation, explain_workload
+from lab.manifest.fragments import find_doubt
+from lab.manifest.read import Item
+from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings, select_context
+from lab.rules.validation import find_validation_errors
+
+_FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
+_REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")
+Case = tuple[str, tuple[int, ...]]
+"""All that determines an explanation: a record's shape and the identities of its context objects."""
+
+
+class Record(NamedTuple):
+    """A pod or template. ``workload`` is the title of a pod's controller, or else its own."""
+
+    title: str
+    workload: str
+    namespace: str | None
+    file: str
+    line: int | None
+    replicas: int | None
+    is_owned: bool
+    doubt: str
+    shape: str
+    """The fields that affect resources, as JSON."""
+
+    @property
+    def location(self) -> str:
+        """The file and line, formatted for display."""
+        return f"{self.file}:{self.line}" if self.line else self.file
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the keys that identify the pod."""
+        return {
+            "pod": self.title,
+            "workload": self.workload,
+            "namespace": self.namespace,
+            "location": {"file": self.file, "line": self.line},
+            "replicas": self.replicas,
+            "partial": self.doubt or None,
+        }
+
+    def has_name(self, name: str) -> bool:
+        """Return whether ``web`` or ``deployment/web`` names this pod or its controller."""
+        return is_named(self.title, name) or is_named(self.workload, name)
+
+
+class Explainer:
+    """Explains records in the context of their namespaces."""
+
+    def __init__(self, context: Sequence[Object], minors: Sequence[int], node_memory: int | None) -> None:
+        relevant = ("LimitRange", "RuntimeClass")
+        self._select = functools.cache(
+            lambda namespace: tuple(obj for obj in select_context(context, namespace) if obj["kind"] in relevant)
+        )
+        self._minors, self._node_memory = minors, node_memory
+
+    def identify(self, record: Record) -> Case:
+        """Return a key that is equal for records with the same explanation."""
+        return record.shape, tuple(map(id, self._select(record.namespace)))
+
+    def explain(self, record: Record) -> Explanation:
+        """Compute the explanation of a record."""
+        obj = json.loads(record.shape)
+        item, context = Item(value=obj, file=record.file), self._select(record.namespace)
+        workload = Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], context)
+        result = explain_workload(workload, self._minors, self._node_memory)
+        if obj["misplaced"] and result.answers:
+            refused = ("`resources` next to `spec` is an unknown field: move it into `spec` or a container",)
+            return replace(result, answers=[replace(result.answers[0], minors=tuple(self._minors), refused=refused)])
+        return result
+
+
+def is_named(title: str, name: str) -> bool:
+    """Return whether a title such as ``Deployment web`` matches ``web`` or ``deployment/web``."""
+    kind, _, bare = name.rpartition("/")
+    actual_kind, _, actual = title.partition(" ")
+    return actual == bare and f"{actual_kind.lower()}s".startswith(kind.lower())
+
+
+def make_record(workload: Workload) -> Record:
+    """Return a record that holds no reference to the parsed object."""
+    item, title, doubt = workload.item, workload.title, find_doubt(workload)
+    controller = _format_controller(workload) if workload.is_pod else ""
+    default = 1 if workload.is_pod or workload.kind in _REPLICATED else None
+    replicas = get_mapping(workload.owner, "spec").get("replicas", default)
+    # An object can have several templates. Only then is it parsed again for their lines.
+    line = workload.location[1] if doubt or workload.owner is not item.value else item.first_line
+    shape = {
+        "kind": "Pod" if workload.is_pod else None,
+        "metadata": {"uid": workload.is_stored},
+        "misplaced": not doubt and "resources" in workload.template,
+        "spec": _reduce_spec(workload.spec),
+        "status": _reduce_status(workload.status, workload.spec),
+    }
+    return Record(
+        title, sys.intern(controller or title), workload.namespace, item.file, line,
+        replicas if type(replicas) is int else None, bool(controller), doubt, sys.intern(json.dumps(shape)),
+    )  # fmt: skip
+
+
+def merge_replicas(records: Iterable[Record]) -> list[Record]:
+    """Merge the pods of a controller that have equal resources into the first of them."""
+    groups: dict[object, list[Record]] = {}
+    for index, record in enumerate(records):
+        key = (record.file, record.namespace, record.workload, record.shape) if record.is_owned else index
+        groups.setdefault(key, []).append(record)
+    return [group[0]._replace(replicas=len(group)) if len(group) > 1 else group[0] for group in groups.values()]
+
+
+def _format_controller(pod: Workload) -> str:
+    owner = get_controller(pod.owner)
+    if owner is None or owner.get("kind") == "Node":
+        return ""
+    name, suffix = str(owner.get("name")), f"-{get_mapping(pod.metadata, 'labels').get('pod-template-hash')}"
+    if owner.get("kind") == "ReplicaSet" and name.endswith(suffix):
+        return f"Deployment {name.removesuffix(suffix)}"
+    return f"{owner.get('kind')} {name}"
+
+
+@functools.lru_cache(1024)
+def _is_relevant(field: str) -> bool:
+    """Return whether the rules read a field of a spec or container, if only to reject its spelling."""
+    return field in _FIELDS or any(find_validation_errors({field: None}))
+
+
+def _reduce(owner: Object) -> dict[str, Any]:
+    return {field: value for field, value in owner.items() if _is_relevant(field)}
+
+
+def _reduce_spec(spec: Object) -> Object:
+    reduced = _reduce(spec) | {key: list(map(_reduce, spec[key])) for key in STATUSES if spec.get(key)}
+    if claims := list_mappings(spec, "resourceClaims"):
+        reduced["resourceClaims"] = [{"name": claim.get("name")} for claim in claims]
+    return reduced
+
+
+def _reduce_status(status: Object, spec: Object) -> Object:
+    """Omit container statuses that repeat the spec, so that started and waiting replicas are equal."""
+    if not status:
+        return {}
+    resize = read_resize_state(status)
+    reduced = {
+        "qosClass": status.get("qosClass"),
+        "phase": status["phase"] if status.get("phase") in FINISHED else None,
+        "resize": resize,
+        "resources": status.get("resources") if resize else None,
+    }
+    for key, status_key in STATUSES.items():
+        desired = {str(entry.get("name")): entry.get("resources") for entry in spec.get(key) or ()}
+        reduced[status_key] = [
+            {"name": entry.get("name"), "resources": entry["resources"]}
+            for entry in list_mappings(status, status_key)
+            if entry.get("resources") not in (None, desired.get(str(entry.get("name"))))
+        ]
+    return reduced

@@ -1,0 +1,66 @@
+"""Read the resources that a stored pod runs with, and what a resize or recreation would change."""
+
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import Any
+
+from lab.manifest.workloads import Object, Workload, drop_nulls, get_mapping, list_mappings
+from lab.rules.defaults import COMPUTE, apply_defaults, parse_resource_list
+from lab.rules.qos import classify_defaulted, select_behaviour
+from lab.rules.rejections import find_resource_errors
+
+STATUSES = {"containers": "containerStatuses", "initContainers": "initContainerStatuses"}
+REJECTED = "rejected"
+
+
+def read_resize_state(status: Object) -> str:
+    """Return the state of an unfinished resize, such as ``Deferred``. Before 1.33 it is in ``status.resize``."""
+    active = {str(entry.get("type")): entry for entry in list_mappings(status, "conditions")}
+    for name in ("Pending", "InProgress"):
+        if (condition := active.get(f"PodResize{name}")) and condition.get("status") != "False":
+            return str(condition.get("reason") or name)
+    return str(status.get("resize") or "")
+
+
+def apply_status(workload: Workload) -> tuple[Object, list[str]]:
+    """Return the spec with the resources in the status, and the changes that are still pending."""
+    spec, status = drop_nulls(workload.spec), workload.status
+    is_resizing = bool(read_resize_state(status))
+    changes: list[str] = []
+    for key, status_key in STATUSES.items():
+        actual = {str(entry.get("name")): entry for entry in list_mappings(status, status_key)}
+        for container in spec.get(key, ()):
+            name = str(container.get("name"))
+            changes += [f"`{name}` {text}" for text in _overwrite(container, actual.get(name, {}), is_resizing)]
+    # The pod-level status is read back from the cgroup, so it is less exact than the spec.
+    if is_resizing and spec.get("resources"):
+        changes += [f"pod-level {text}" for text in _overwrite(spec, status, is_resizing=False)]
+    return spec, changes
+
+
+def classify_recreated(workload: Workload, minors: Sequence[int]) -> dict[str, list[int]]:
+    """Return the classes other than the stored one that a new pod with this spec gets, with their versions."""
+    spec, limit_ranges = workload.spec, workload.get_context("LimitRange")
+    behaviours = {minor: select_behaviour(minor, {}) for minor in minors}
+    classes: dict[str, list[int]] = {}
+    for behaviour in dict.fromkeys(behaviours.values()):
+        pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
+        is_rejected = limit_ranges and any(find_resource_errors(spec, pod, limit_ranges))
+        qos = REJECTED if is_rejected else classify_defaulted(pod, behaviour)
+        if qos != workload.status["qosClass"]:
+            classes.setdefault(qos, []).extend(minor for minor in minors if behaviours[minor] is behaviour)
+    return classes
+
+
+def _overwrite(owner: dict[str, Any], status: Object, is_resizing: bool) -> Iterator[str]:
+    """Write the actual resources into a container or spec, and describe each difference."""
+    actual, desired = status.get("resources"), owner.get("resources")
+    if not isinstance(actual, dict) or not isinstance(desired, dict) or actual == desired:
+        return
+    for kind, name in product(("requests", "limits"), COMPUTE):
+        old, new = (parse_resource_list(resources, kind).get(name) for resources in (actual, desired))
+        # A resize cannot remove a quantity: one that only the status has is inherited from the pod.
+        if new is not None and old != new and (old is not None or is_resizing):
+            written = get_mapping(actual, kind).get(name)
+            yield f"{name} {kind[:-1]} from {written or 'none'} to {desired[kind][name]}"
+            desired[kind][name] = written

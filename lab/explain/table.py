@@ -1,0 +1,117 @@
+"""Summarize many workloads in a table with totals."""
+
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from rich.cells import cell_len
+
+from lab.core.texts import printable
+from lab.explain.inventory import Case, Explainer, Record
+from lab.explain.running import REJECTED
+from lab.explain.why import Explanation, format_versions, strip_quantities
+
+ERROR = "error"
+_HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "REASON", "LOCATION")
+_ABBREVIATIONS = {
+    "every container has CPU and memory limits, and requests as much": "requests equal limits",
+    "CPU or memory requests or limits": "requests or limits",
+    "CPU and memory limits": "limits",
+    "less than its": "<",
+}
+
+
+class Summary(NamedTuple):
+    """A class, its deciding reason, and warnings."""
+
+    qos: str
+    reason: str
+    warnings: Sequence[str] = ()
+
+
+Row = tuple[Record, Summary]
+
+
+def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Row]:
+    """Return a row for each record, sorted by namespace."""
+    summaries: dict[Case, Summary] = {}
+    rows = []
+    for record in sorted(records, key=lambda record: record.namespace or ""):
+        if (case := explainer.identify(record)) not in summaries:
+            summaries[case] = _summarize(explainer.explain(record))
+        summary = summaries[case]
+        rows.append((record, Summary("unknown", record.doubt) if record.doubt and summary.qos != ERROR else summary))
+    return rows
+
+
+def format_table(rows: Sequence[Row], width: int, *, has_files: bool) -> Iterator[str]:
+    """Yield the lines of the table. Cells that do not fit continue below their row; nothing is truncated."""
+    first = 0 if any(record.namespace for record, _ in rows) else 1
+    table = [cells[first : 5 + has_files] for cells in (_HEADER, *map(_format_cells, rows))]
+    # In a long table, a few long names shift their own rows instead of widening all.
+    sizes = [sorted(map(cell_len, column)) for column in zip(*table, strict=True)]
+    widths = [max(column[len(table) * 9 // 10], len(name)) for column, name in zip(sizes, table[0], strict=True)]
+    count = len(widths)
+    while count > 4 - first and sum(widths[:count]) + 2 * (count - 1) > width:
+        count -= 1
+    if sum(column[-1] + 2 for column in sizes[:count]) - 2 <= width:
+        widths = [column[-1] for column in sizes]
+    for cells, warnings in zip(table, [(), *(summary.warnings for _, summary in rows)], strict=True):
+        line, start = "", 0
+        for index, cell in enumerate(cells):
+            padding = " " * max(start - cell_len(line) if index < count else 0, 2 * bool(index))
+            if index and (index == count or cell_len(line + padding + cell) > width):
+                yield line
+                *full, line = _wrap(cell, width)
+                yield from full
+            else:
+                line += padding + cell
+            start += widths[index] + 2
+        yield line
+        for warning in warnings:
+            yield from _wrap(f"warning: {printable(warning)}", width)
+
+
+def format_totals(rows: Sequence[Row]) -> Iterator[str]:
+    """Yield the number of workloads and of known replicas per class."""
+    replicas: Counter[str] = Counter()
+    for record, summary in rows:
+        replicas[summary.qos] += record.replicas or 0
+    for noun, counts in (("Workloads", Counter(summary.qos for _, summary in rows)), ("Replicas", +replicas)):
+        if counts:
+            yield f"{noun}: {counts.total()} ({', '.join(f'{count} {qos}' for qos, count in counts.most_common())})"
+
+
+def _wrap(text: str, width: int) -> list[str]:
+    lines = (
+        [text]
+        if len(text) + 4 <= width
+        else textwrap.wrap(text, max(width - 4, 1), break_long_words=False, break_on_hyphens=False)
+    )
+    return [f"    {line}" for line in lines or [""]]
+
+
+def _format_cells(row: Row) -> tuple[str, ...]:
+    record, summary = row
+    replicas = "-" if record.replicas is None else str(record.replicas)
+    cells = record.namespace or "-", record.workload, replicas, summary.qos, summary.reason, record.location
+    return tuple(map(printable, cells))
+
+
+def _summarize(result: Explanation) -> Summary:
+    if result.error:
+        return Summary(ERROR, result.error)
+    classes: dict[str, list[int]] = {}
+    for answer in result.answers:
+        classes.setdefault(REJECTED if answer.refused else answer.reason.qos, []).extend(answer.minors)
+    deciding = next((answer for answer in result.answers if answer.refused), result.answers[0])
+    reason, *others = deciding.refused or deciding.reason.because
+    reason = strip_quantities(reason).removeprefix("container ") if "`" in reason else reason
+    for long, short in _ABBREVIATIONS.items():
+        reason = reason.replace(long, short)
+    reason += f" (+{len(others)})" if others else ""
+    if len(classes) == 1:
+        return Summary(next(iter(classes)), reason, result.warnings)
+    versions = ", ".join(f"{qos} on {format_versions(minors)}" for qos, minors in classes.items())
+    return Summary("varies", f"{versions}: {reason}", result.warnings)

@@ -1,0 +1,219 @@
+"""`lab why` on running pods, repositories and clusters."""
+
+import json
+from pathlib import Path
+
+import pytest
+import yaml
+
+from lab.cli.main import main
+from lab.cli.why_tree import show_caveats
+from lab.explain import inventory, table
+from lab.explain.selection import select_from_files
+from lab.explain.why import explain_workload
+from lab.manifest.load import load_workloads
+from lab.scan.live import ClusterReader, KubectlError
+from tests.cli.test_why import limit_range, make, pod
+from tests.conftest import ROOT
+
+CHARTS = str(ROOT / "tests" / "charts.yaml")
+LIMITS = {"limits": {"cpu": 1, "memory": "1Gi"}}
+
+
+@pytest.fixture
+def why(tmp_path, monkeypatch, capsys):
+    monkeypatch.chdir(tmp_path)
+
+    def run(arguments, code=0):
+        assert main(["why", *arguments.split()]) == code
+        out, err = capsys.readouterr()
+        return json.loads(out) if "--json" in arguments else " ".join((out + err).split())
+
+    return run
+
+
+def write(path, *objects):
+    Path(path).parent.mkdir(parents=True, exist_ok=True)
+    Path(path).write_text("---\n".join(obj if isinstance(obj, str) else yaml.safe_dump(obj) for obj in objects))
+
+
+def running(obj, qos="Guaranteed", name="web-5d-a", **status):
+    owner = {"kind": "ReplicaSet", "name": name.rpartition("-")[0]}
+    metadata = {"name": name, "namespace": "shop", "uid": name, "labels": {"pod-template-hash": "5d"}}
+    return {**obj, "metadata": {**metadata, "ownerReferences": [owner]}, "status": {"qosClass": qos, **status}}
+
+
+def deployment(resources, /, **template):
+    spec = {"selector": {}, "template": {"spec": pod(resources)["spec"], **template}}
+    return make("Deployment", apiVersion="apps/v1", spec=spec)
+
+
+def test_a_stored_class_survives_an_upgrade(why):
+    write("a.yaml", running(pod(LIMITS, resources={}), "BestEffort"))
+    [result] = why("a.yaml --versions 1.37 --json")["pods"]
+    [answer] = result["answers"]
+    assert (answer["class"], answer["pod"]["cpu.weight"], answer["containers"][0]["oom_score_adj"]) == (
+        "BestEffort",
+        1,
+        1000,
+    )
+    assert result["recreated"] == {"1.37": "Guaranteed"}
+    assert "recreated" not in why("a.yaml --versions 1.36")
+
+
+def test_a_submitted_class_is_kept_up_to_1_36(why):
+    write("a.yaml", {**pod(LIMITS), "status": {"qosClass": "BestEffort"}})
+    answers = why("a.yaml --json --versions 1.36,1.37")["pods"][0]["answers"]
+    assert [answer["class"] for answer in answers] == ["BestEffort", "Guaranteed"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "recreated"),
+    [({"default": LIMITS["limits"]}, "Guaranteed"), ({"maxLimitRequestRatio": {"cpu": 2}}, "rejected")],
+)
+def test_a_limit_range_affects_only_the_recreated_pod(why, fields, recreated):
+    write("a.yaml", running(pod({}), "BestEffort"), limit_range("Container", **fields))
+    [result] = why("a.yaml --json --versions 1.37")["pods"]
+    assert result["answers"][0]["containers"][0]["memory.max"] == "max"
+    assert result["recreated"] == {"1.37": recreated}
+
+
+@pytest.mark.parametrize("is_pod_level", [False, True])
+def test_a_pending_resize_keeps_the_old_limit(why, is_pod_level):
+    old = {"resources": {"limits": {"cpu": "1000m", "memory": "128Mi"}}}
+    status = old if is_pod_level else {"containerStatuses": [{"name": "c0", **old}]}
+    conditions = [{"type": "PodResizePending", "status": "True", "reason": "Deferred"}]
+    write(
+        "a.yaml", running(pod({}, resources=LIMITS) if is_pod_level else pod(LIMITS), conditions=conditions, **status)
+    )
+    [result] = why("a.yaml --json")["pods"]
+    assert result["answers"][0]["pod"]["memory.max"] == str(128 << 20)
+    subject = "pod-level" if is_pod_level else "`c0`"
+    assert result["warnings"] == [f"a resize is pending (Deferred): {subject} memory limit from 128Mi to 1Gi"]
+
+
+def test_equal_replicas_share_a_row_and_a_computation(why, monkeypatch):
+    calls = []
+    monkeypatch.setattr(inventory, "explain_workload", lambda *args: calls.append(args) or explain_workload(*args))
+    replicas = [running(pod(LIMITS, nodeName=node), name=f"web-5d-{node}") for node in "abc"]
+    write("a.yaml", "# comment\n", *replicas, running(pod({}), "BestEffort", "web-5d-d"))
+    write("b.yaml", deployment({}), pod({"limits": {"cpu": "lots"}}))
+    output = why("a.yaml b.yaml .", code=2)
+    assert "shop Deployment web 3 Guaranteed requests equal limits a.yaml:3" in output
+    assert "Workloads: 4 (2 BestEffort, 1 error, 1 Guaranteed) Replicas: 6 (3 Guaranteed," in output
+    assert len(calls) == 4
+    pods = why("a.yaml --json")["pods"]
+    assert (len(pods), pods[0]["namespace"], pods[0]["location"]) == (4, "shop", {"file": "a.yaml", "line": 3})
+    assert why(". --name deploy/web").count("kubepods") == 3
+    assert why(". --details", code=2).count("kubepods") == 3
+    assert "no pod with namespace other" in why("a.yaml -n other", code=2)
+
+
+@pytest.mark.parametrize("width", [80, 120])
+def test_the_table_fits_without_losing_text(monkeypatch, width):
+    monkeypatch.chdir(ROOT)
+    records = select_from_files(["tests/charts.yaml"], None, None).records
+    rows = table.summarize_all(records, inventory.Explainer((), (36, 37), None))
+    narrow, wide = (list(table.format_table(rows, size, has_files=True)) for size in (width, 1000))
+    assert max(map(len, narrow)) <= width
+    assert " ".join(narrow).split() == " ".join(wide).split()
+    assert "varies BestEffort on 1.36, Burstable on 1.37" in " ".join(" ".join(wide).split())
+
+
+def test_a_record_keeps_every_field_that_the_rules_read(why):
+    fields = {
+        "os": {"name": "windows"},
+        "overhead": {"cpu": 1},
+        "initcontainers": [],
+        "limits": {},
+        "priorityClassName": "system-node-critical",
+        "runtimeClassName": "kata",
+    }
+    claim = pod({"claims": [{"name": "a"}]}, resourceClaims=[{"name": "a"}])
+    write("a.yaml", Path(CHARTS).read_text(), claim, *(pod({}, resources={}, **{key: fields[key]}) for key in fields))
+    explainer = inventory.Explainer((), (36, 37), None)
+    for workload in load_workloads("a.yaml"):
+        assert explainer.explain(inventory.make_record(workload)) == explain_workload(workload, (36, 37))
+
+
+def test_fragments_are_listed_and_get_no_class(why):
+    write("web.yaml", deployment(LIMITS))
+    write("prod/kustomization.yaml", {"patches": [{"path": "more/env.yaml"}]})
+    write("prod/more/env.yaml", deployment({}))
+    write("patches/etcd.yaml", pod({}))
+    write("chart/Chart.yaml", {"name": "chart"})
+    write("chart/values.yaml", {"kind": "Deployment", "resources": LIMITS})
+    write("chart/templates/a.yaml", "containers: {{ .a }}\n", "containers: {{ .b }}\n")
+    write("release.yaml", make("HelmRelease", spec={"values": {"template": {"spec": pod({})["spec"]}}}))
+    write("db.yaml", make("Cluster", apiVersion="example.com/v1", spec={"resources": LIMITS}))
+    result = why(". --json")
+    assert [entry["location"]["file"] for entry in result["pods"]] == ["web.yaml"]
+    assert [entry["file"] for entry in result["unexplained"]] == [
+        "db.yaml",
+        "release.yaml",
+        "chart",
+        "patches/etcd.yaml",
+        "prod",
+    ]
+    assert "kubectl kustomize" in why("prod/more/env.yaml", code=2)
+    notes = []
+    assert (len(load_workloads(".", notes.append)), len(notes)) == (1, 5)
+    assert main(["try", "prod/more/env.yaml"]) == 2
+
+
+def test_an_operator_template_gets_no_confident_class(why, capsys):
+    write("a.yaml", {**deployment(LIMITS), "apiVersion": "example.com/v1", "kind": "Pooler"})
+    assert "Cannot tell the class" in why("a.yaml")
+    assert "Pooler web - unknown" in why(f"a.yaml {CHARTS}")
+    assert why("a.yaml --json")["pods"][0]["partial"]
+    show_caveats(load_workloads("a.yaml")[0])
+    assert "Cannot tell the class of Pooler web" in capsys.readouterr().out
+
+
+def test_placeholders_give_a_class_but_no_numbers(why):
+    write("a.yaml", pod({"requests": {"cpu": "${CPU}"}, **LIMITS}))
+    [answer] = why("a.yaml --json")["pods"][0]["answers"]
+    assert (answer["class"], answer["because"]) == ("Burstable", ["container `c0` requests less than its limit"])
+    assert set(answer["pod"].values()) == {None}
+
+
+def test_resources_next_to_the_spec_are_rejected(why):
+    write("a.yaml", deployment({}, resources=LIMITS))
+    assert "Rejected: `resources` next to `spec`" in why("a.yaml")
+
+
+@pytest.mark.parametrize("value", [1, "a", [1], [{"name": [], "type": {}}], {"limits": 1}, {"limits": {"cpu": []}}])
+def test_a_malformed_status_costs_at_most_its_own_answer(why, value):
+    statuses = [{key: value} for key in ("qosClass", "phase", "conditions", "containerStatuses", "resize")]
+    statuses.append({"containerStatuses": [{"name": "c0", "resources": value}]})
+    write("a.yaml", *(running(pod(LIMITS), **status) for status in statuses), running(pod(value)), pod(LIMITS))
+    assert why("a.yaml --json", code=2)["pods"][-1]["answers"][0]["class"] == "Guaranteed"
+
+
+def test_live_selects_pods_and_uses_the_clusters_version(why, monkeypatch):
+    pods = [running(pod({"requests": {"memory": "1Gi"}}, nodeName="n"), "Burstable", f"web-5d-{key}") for key in "ab"]
+    node = {"capacity": {"cpu": "2", "memory": "10Gi"}, "nodeInfo": {"kubeletVersion": "v1.36.5"}}
+    responses = {
+        "version": {"gitVersion": "v1.36.5"},
+        "api/v1/pods?limit=500": {"items": pods},
+        "api/v1/namespaces/shop/pods?limit=500&labelSelector=a%3Db": {"items": pods[:1]},
+        "api/v1/namespaces/shop/pods/web-5d-a": pods[0],
+        "api/v1/nodes/n": {"status": node},
+    }
+
+    def request(reader, path):
+        assert reader.flags == ["--context=c", "--kubeconfig=k"]
+        if path not in responses:
+            raise KubectlError("Forbidden")
+        return json.dumps(responses[path]).encode()
+
+    monkeypatch.setattr("lab.scan.live.require_cluster", lambda flags: None)
+    monkeypatch.setattr(ClusterReader, "_request", request)
+    live = "--live --context c --kubeconfig k"
+    assert "Deployment web, 2 pods" in why(f"{live} -A web")
+    [selected] = why(f"{live} -n shop -l a=b --json")["pods"]
+    assert selected["answers"][0]["versions"] == ["1.36"]
+    [named] = why(f"{live} -n shop web-5d-a --json")["pods"]
+    assert (named["answers"][0]["containers"][0]["oom_score_adj"], named["live"]["node"]["name"]) == (900, "n")
+    assert why(f"{live} -n other", code=2) == "error: cluster: Forbidden"
+    assert "require --live" in why(". -l a=b", code=2)
