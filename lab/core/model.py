@@ -77,6 +77,10 @@ class NodeError(LabError):
     """The provider, the connection or the installation failed."""
 
 
+class ProviderRefusal(NodeError):
+    """The provider refused a node for a reason that applies to every cell, so the run starts no further cell."""
+
+
 class TransportError(NodeError):
     """The connection to a node failed. The command may or may not have run."""
 
