@@ -9,6 +9,7 @@ import hashlib
 import json
 import lzma
 import os
+import re
 import shutil
 import tarfile
 import tomllib
@@ -24,6 +25,7 @@ from lab import kubernetes
 from lab.core.model import NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE, VERSION_PATTERN
 from lab.kubernetes import build
+from lab.kubernetes.download import ChecksumError, download_verified
 from lab.nodes.host import compute_sha256
 
 Progress = Callable[[str], None]
@@ -75,12 +77,17 @@ class Binaries:
     def __getitem__(self, name: str) -> Path:
         return self.folder / name
 
+    @property
+    def version(self) -> str:
+        """The actual version. For etcd it can differ from the requested one."""
+        return "v" + self.folder.name.partition("-v")[2]
+
 
 def find_version(text: str, distro: str = "upstream") -> str:
     """Resolve ``1.36`` to its newest release and ``1.36.5`` to ``v1.36.5`` or ``v1.36.5+k3s1``, or raise UsageError."""
     version = text if text.startswith("v") else f"v{text}"
     if MINOR.fullmatch(version):
-        known = [release for release in KNOWN["upstream"] if release.startswith(f"{version}.")]
+        known = [release for release in KNOWN.get(distro, KNOWN["upstream"]) if release.startswith(f"{version}.")]
         version = known[-1] if known else fetch_newest_patch(version)
     if not VERSION_PATTERN.fullmatch(version):
         raise UsageError(f"version {version!r} is not of the form v1.36.3")
@@ -142,13 +149,40 @@ class Releases:
 
     def get(self, product: Product, version: str) -> Binaries:
         """Return the binaries of a version. If all sources fail, raise NodeError with their errors."""
+        if product is ETCD:
+            version = self._select_etcd(version)
         entry = self._locate_entry(product, version)
         entry.parent.mkdir(parents=True, exist_ok=True)
         # Cells that run in parallel may request the same version.
         with FileLock(f"{entry}.lock"):
             if not (entry / "origin.json").exists():
                 self._populate(entry, product, version)
-        return Binaries(folder=entry, **json.loads((entry / "origin.json").read_text()))
+            record = json.loads((entry / "origin.json").read_text())
+            if product is ETCD and record["origin"] == "build":
+                entry = self._rename_debian_etcd(entry)
+        return Binaries(folder=entry, **record)
+
+    def _select_etcd(self, preferred: str) -> str:
+        """Accept another version of etcd from the artifacts, which may have been exported with Debian's."""
+        paths = sorted(self._artifacts.glob(f"etcd-v*-{ARCH}*")) if self._artifacts else []
+        versions = [path.name.removeprefix("etcd-").partition(f"-{ARCH}")[0] for path in paths]
+        return versions[-1] if versions and preferred not in versions else preferred
+
+    def _rename_debian_etcd(self, entry: Path) -> Path:
+        """Move Debian's etcd to the entry of its real version. A link saves later runs the failing download."""
+        if entry.is_symlink():
+            return entry.resolve()
+        output = build.run([str(entry / ETCD.binary), "--version"], entry, self._progress)
+        version = re.match(r"etcd Version: (\S+)", output)
+        if version is None:
+            raise NodeError(f"{entry / ETCD.binary} --version printed {output[:80]!r}; delete that folder")
+        actual = self._locate_entry(ETCD, f"v{version[1]}")
+        if actual != entry:
+            self._progress(f"using Debian's {actual.name} instead of {entry.name}")
+            shutil.rmtree(actual, ignore_errors=True)
+            entry.rename(actual)
+            entry.symlink_to(actual.name)
+        return actual
 
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
         """Return the description and CPU seconds of the build that :meth:`get` would run, if any."""
@@ -180,14 +214,23 @@ class Releases:
         return self._cache / "programs" / f"{product.name}-{version}"
 
     def _populate(self, entry: Path, product: Product, version: str) -> None:
+        if entry.is_symlink():
+            entry.unlink()
         reasons = []
-        for origin, source in (("artifacts", self._copy), ("download", self._fetch), ("build", self._compile)):
+        sources = {"artifacts": self._copy, "download": self._fetch}
+        if product in (KUBERNETES, ETCD):
+            sources["build"] = self._compile
+        for origin, source in sources.items():
             shutil.rmtree(entry, ignore_errors=True)
             entry.mkdir()
             try:
                 source(entry, product, version)
-            except (NodeError, OSError, ValueError) as error:
+            except ChecksumError:
+                raise
+            except (NodeError, OSError, ValueError, EOFError, lzma.LZMAError, tarfile.TarError) as error:
                 reasons.append(f"  {origin}: {error}")
+                if origin != list(sources)[-1] and (self._artifacts or origin != "artifacts"):
+                    self._progress(f"{product.name} {version}: {origin}: {error}; trying the next source")
                 continue
             if (entry / KUBERNETES.binary).exists():
                 for name in COMPONENTS:
@@ -196,7 +239,7 @@ class Releases:
                 path.chmod(0o755)
             _write_origin(entry, origin, {path.name: compute_sha256(path) for path in sorted(entry.iterdir())})
             return
-        known = ", ".join(KNOWN["upstream"])
+        known = ", ".join(KNOWN["k3s" if product.name == "k3s" else "upstream"])
         summary = f"{product.name} {version} could not be downloaded or built (known releases: {known}):"
         raise NodeError("\n".join([summary, *reasons]))
 
@@ -222,10 +265,10 @@ class Releases:
         if not product.file:
             for name in COMPONENTS:
                 url = f"{release}/bin/linux/amd64/{name}"
-                self._retrieve(url, _download_text(f"{url}.sha256").split()[0], entry, name)
+                download_verified(url, f"{url}.sha256", entry / name, self._progress)
             return
         file = product.file.format(version=version)
-        self._retrieve(f"{release}/{file}", _find_checksum(f"{release}/{product.hashes}", file), entry, file)
+        download_verified(f"{release}/{file}", f"{release}/{product.hashes}", entry / file, self._progress)
         if file.endswith(".tar.gz"):
             with tarfile.open(entry / file) as tar:
                 source = tar.extractfile(f"{file.removesuffix('.tar.gz')}/{product.binary}")
@@ -233,35 +276,11 @@ class Releases:
                 (entry / product.binary).write_bytes(source.read())
             (entry / file).unlink()
 
-    def _retrieve(self, url: str, sha256: str, entry: Path, name: str) -> None:
-        # Imported lazily: pooch imports paramiko, which would delay the node's boot.
-        import pooch
-
-        self._progress(f"downloading {url}")
-        downloader = pooch.HTTPDownloader(timeout=(10, 60))
-        pooch.retrieve(url, known_hash=f"sha256:{sha256}", fname=name, path=entry, downloader=downloader)
-
     def _compile(self, entry: Path, product: Product, version: str) -> None:
-        builders = {KUBERNETES.name: build.build_kubernetes, ETCD.name: build.extract_etcd}
-        if product.name not in builders:
-            raise NodeError(f"{product.name} cannot be built from source")
-        builders[product.name](version, entry / product.binary, self._cache, self._progress)
+        builder = build.extract_etcd if product is ETCD else build.build_kubernetes
+        builder(version, entry / product.binary, self._cache, self._progress)
 
 
 def _write_origin(entry: Path, origin: str, sha256: Mapping[str, str]) -> None:
     """Mark a cache entry as complete. Call this last."""
     (entry / "origin.json").write_text(json.dumps({"origin": origin, "sha256": sha256}))
-
-
-def _download_text(url: str) -> str:
-    response = requests.get(url, timeout=(10, 60))
-    response.raise_for_status()
-    return response.text
-
-
-def _find_checksum(url: str, name: str) -> str:
-    for line in _download_text(url).splitlines():
-        digest, _, listed = line.partition(" ")
-        if listed.strip(" *") == name:
-            return digest
-    raise NodeError(f"{url} does not list {name}")

@@ -100,7 +100,7 @@ def test_a_download_must_hash_to_what_its_release_says(tmp_path, mirror, monkeyp
     release.mkdir()
     (release / "k3s").write_bytes(b"program")
     (release / "sha256sum-amd64.txt").write_text(f"{'0' * 64}  k3s\n")
-    with pytest.raises(NodeError, match="hash"):
+    with pytest.raises(NodeError, match="wrong checksum"):
         releases(tmp_path).get(k3s.RELEASE, "v1.36.5+k3s1")
     (release / "sha256sum-amd64.txt").write_text(f"{hashlib.sha256(b'program').hexdigest()}  k3s\n")
     assert releases(tmp_path).get(k3s.RELEASE, "v1.36.5+k3s1").origin == "download"
