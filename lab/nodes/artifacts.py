@@ -1,0 +1,62 @@
+"""The files of an artifacts folder and their checksums, which are kept in the format of sha256sum(1)."""
+
+from __future__ import annotations
+
+import re
+import tarfile
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+from lab.core.model import UsageError
+from lab.nodes.host import compute_sha256
+
+CHECKSUMS = "SHA256SUMS"
+ADVICE = "copy the folder again, or export it again with `lab fetch VERSIONS --to FOLDER`"
+
+
+def read_checksums(folder: Path) -> dict[str, str]:
+    """Return the SHA-256 of each listed file by relative path."""
+    file = folder / CHECKSUMS
+    text = file.read_text(errors="replace") if file.exists() else ""
+    return {name: sha256 for sha256, name in re.findall(r"^(\w+) [ *](?:\./)?(.+)$", text, re.MULTILINE)}
+
+
+def verify(folder: Path, path: Path, *, required: bool = False) -> None:
+    """Raise UsageError if a file differs from its checksum. A file added by hand needs none, unless ``required``."""
+    expected = read_checksums(folder).get(path.relative_to(folder).as_posix())
+    if expected is None:
+        if required:
+            raise UsageError(f"{path} has no checksum in {folder / CHECKSUMS}; {ADVICE}")
+    elif compute_sha256(path) != expected.lower():
+        raise UsageError(f"{path} does not match its checksum in {CHECKSUMS}; {ADVICE}")
+
+
+@contextmanager
+def add(folder: Path, name: str) -> Iterator[Path]:
+    """Yield a temporary path to write to, then move the file into the folder and record its checksum."""
+    target = folder / name
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder) as scratch:
+        partial = Path(scratch, target.name)
+        yield partial
+        checksums = read_checksums(folder) | {name: compute_sha256(partial)}
+        partial.replace(target)
+    lines = [f"{sha256}  {file}\n" for file, sha256 in sorted(checksums.items()) if (folder / file).exists()]
+    (folder / CHECKSUMS).write_text("".join(lines))
+
+
+def unpack(archive: Path, target: Path) -> None:
+    """Verify an exported archive and extract its files. The folder ``target`` appears only when it is complete."""
+    verify(archive.parent, archive, required=True)
+    with tempfile.TemporaryDirectory(dir=target.parent) as scratch, tarfile.open(archive) as tar:
+        partial = Path(scratch, target.name)
+        for member in tar:
+            # Extraction filters need Python 3.11.4, which Debian 12 lacks.
+            if not member.isfile() or not re.fullmatch(r"\w[\w.+-]*", member.name):
+                raise UsageError(f"{archive} has the unexpected entry {member.name!r}; {ADVICE}")
+            partial.mkdir(exist_ok=True)
+            tar.makefile(member, partial / member.name)
+            (partial / member.name).chmod(member.mode & 0o755)
+        partial.rename(target)
