@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
-from typing import Any
 
-from lab.manifest.workloads import Object, get_mapping
+from lab.explain.running import STATUSES, apply_status
+from lab.manifest.read import Item
+from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import CRITICAL_PRIORITY, compute_eviction_request
 from lab.rules.ranking import RankedPod, rank_as_kubelet
@@ -70,33 +71,16 @@ def get_node_uid(pod: Object) -> str:
 def index_statuses(pod: Object) -> dict[str, Object]:
     """Return the statuses of containers and init containers by name."""
     status = get_mapping(pod, "status")
-    return {
-        entry["name"]: entry
-        for key in ("containerStatuses", "initContainerStatuses")
-        for entry in status.get(key) or ()
-    }
+    return {entry["name"]: entry for key in STATUSES.values() for entry in status.get(key) or ()}
 
 
-def build_allocated_spec(pod: Object) -> dict[str, Any]:
+def build_allocated_spec(pod: Object) -> Object:
     """Return the spec with the resources that the kubelet has admitted, without any pending resize."""
-    spec, statuses = dict(pod["spec"]), index_statuses(pod)
-    for key in ("containers", "initContainers"):
-        spec[key] = [
-            {**entry, "resources": _read_allocation(get_mapping(entry, "resources"), statuses.get(entry["name"], {}))}
-            for entry in spec.get(key) or ()
-        ]
-    if block := get_mapping(spec, "resources"):
-        # The pod's status also has the sums of its containers, which are not pod-level resources.
-        allocation = _read_allocation(block, get_mapping(pod, "status"))
-        spec["resources"] = {
-            kind: {
-                name: get_mapping(allocation, kind).get(name, value) for name, value in get_mapping(block, kind).items()
-            }
-            for kind in ("requests", "limits")
-        }
+    item = Item(value=dict(pod), file="cluster", kind="Pod")
+    spec, _ = apply_status(Workload(item, ("spec",), pod["spec"], pod["metadata"], pod, "Pod"))
+    statuses = index_statuses(pod)
+    for container in (entry for key in STATUSES for entry in spec.get(key, ())):
+        # While a resize is in progress, the allocation is ahead of the actual resources.
+        if allocated := statuses.get(container["name"], {}).get("allocatedResources"):
+            container.setdefault("resources", {})["requests"] = allocated
     return spec
-
-
-def _read_allocation(desired: Object, status: Object) -> Object:
-    resources: Object = status.get("resources", desired)
-    return {**resources, "requests": status["allocatedResources"]} if "allocatedResources" in status else resources

@@ -13,10 +13,9 @@ from urllib.parse import quote, urlencode
 from lab.core.model import ParseError, UsageError
 from lab.core.version import parse_minor
 from lab.manifest.read import Item, Problem
-from lab.manifest.workloads import get_mapping, get_namespace
+from lab.manifest.workloads import get_controller, get_mapping, get_namespace
 from lab.rules.quantities import parse_memory_bytes, parse_quantity
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import get_controller
 from lab.scan.kubeconfig import require_cluster, view_config
 
 PAGE = 500
