@@ -19,7 +19,7 @@ from lab.core.model import JSON, Cell, Gate, UsageError
 from lab.core.texts import read_text
 from lab.report.finding import SIGNS, Finding, format_value
 from lab.report.frames import list_values
-from lab.report.selection import get_sort_key
+from lab.report.selection import get_software, get_sort_key
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
@@ -39,6 +39,8 @@ class CellResults:
     points: Mapping[Key, Sequence[Point]]
     units: Mapping[Key, str] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
+    software: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """The versions of kernel, containerd and runc, by stage and name."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -70,6 +72,7 @@ class Diff:
     b: Side
     effects: Sequence[tuple[str, str, EffectValue, EffectValue]]
     rows: Sequence[Row]
+    software: Sequence[str] = ()
 
     def count(self, change: str) -> int:
         """Count the values with this kind of change."""
@@ -86,7 +89,8 @@ class Diff:
     def inputs(self) -> list[str]:
         """List the inputs that both sides record with different values."""
         names = [name for name in self.a.inputs if self.b.inputs.get(name, self.a.inputs[name]) != self.a.inputs[name]]
-        return [f"{name} ({self.a.inputs[name][:40]} / {self.b.inputs[name][:40]})" for name in names]
+        inputs = [f"{name} ({self.a.inputs[name][:40]} / {self.b.inputs[name][:40]})" for name in names]
+        return [*self.software, *inputs]
 
     def as_json(self) -> JSON:
         """Return the JSON representation, including all data points."""
@@ -167,7 +171,13 @@ def _build_side(name: str, finding: Finding, cells: Sequence[Cell]) -> Side:
         points = cast(dict[Key, list[Point]], groups["value"].agg(list).to_dict())
         units = cast(dict[Key, str], groups["unit"].max().to_dict())
         effects = {row.label: row.texts[0] for row in finding.effects([cell])}
-        measured.append(CellResults(cell=cell, points=points, units=units, effects=effects))
+        software = {
+            (attempt.stage, component): version
+            for attempt in attempts
+            if attempt.cell.name == cell.name
+            for component, version in get_software(attempt).items()
+        }
+        measured.append(CellResults(cell=cell, points=points, units=units, effects=effects, software=software))
     return Side(name=name, cells=measured, inputs=inputs)
 
 
@@ -232,7 +242,13 @@ def compare(a: Side, b: Side) -> Diff:
         Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, key, unit))
         for (key, unit, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
     ]
-    return Diff(a=a, b=b, effects=effects, rows=rows)
+    software = {
+        f"{name} ({version} / {other})"
+        for left, right in pairs
+        for (stage, name), version in left.software.items()
+        if (other := right.software.get((stage, name), version)) != version
+    }
+    return Diff(a=a, b=b, effects=effects, rows=rows, software=sorted(software))
 
 
 def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:

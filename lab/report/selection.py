@@ -15,6 +15,8 @@ from lab.results.reading import Reading
 from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]
+NODE_SOFTWARE = ("kernel", "containerd", "runc")
+"""These may differ within a table, as they do between k3s releases. Reports then say so."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,6 +125,11 @@ def _rank(group: Group) -> tuple[int, str]:
 def get_facts(attempt: Attempt) -> Facts:
     """Return the environment facts that must match. A missing fact matches only a missing fact."""
     return tuple(sorted(attempt.environment.must_agree.items()))
+
+
+def get_software(attempt: Attempt) -> dict[str, str]:
+    """Return the recorded versions of the node's software."""
+    return {name: version for name, version in attempt.environment.shown.items() if name in NODE_SOFTWARE}
 
 
 def get_sort_key(cell: Cell) -> tuple[object, ...]:

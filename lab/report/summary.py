@@ -10,7 +10,7 @@ from lab.core.model import Cell, Outcome
 from lab.report import notes as notes_md
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.frames import summarize_stage, to_table
-from lab.report.selection import Comparison, Selection, format_attempt, get_facts
+from lab.report.selection import Comparison, Selection, format_attempt, get_facts, get_software
 from lab.stages import admission
 
 OUTCOME_LABELS = {
@@ -52,7 +52,7 @@ def _render_overview(finding: Finding, level: str = "#") -> list[str]:
     blocks.append(table(*_build_effects_table(finding, cells)) or table(*build_claims_table(finding)))
     if finding.claims and (list_failures(finding) or not finding.effects(cells)):
         blocks.append(f"**{finding.count()}.**")
-    blocks.append(bullets(list_failures(finding)))
+    blocks.append(bullets([*list_failures(finding), *list_software_differences(finding)]))
     blocks.append(f"{escape(finding.describe_run())}.")
     return [block for block in blocks if block]
 
@@ -68,6 +68,24 @@ def list_failures(finding: Finding) -> list[str]:
         listed = ", ".join(f"`{name}`" for name in names)
         lines.append(f"⚠️ changed since {stage} was measured: {listed}. Measure again with `lab run --missing`")
     return lines
+
+
+def list_software_differences(finding: Finding) -> list[str]:
+    """List the kernel, containerd and runc versions that differ between the cells of a stage."""
+    stages: dict[tuple[str, str], list[str]] = {}
+    for stage, comparison in finding.group.comparisons.items():
+        cells: dict[str, dict[str, list[str]]] = {}
+        for attempt in comparison.attempts:
+            for name, version in get_software(attempt).items():
+                cells.setdefault(name, {}).setdefault(version, []).append(attempt.cell.label)
+        for name, versions in cells.items():
+            if len(versions) > 1:
+                listed = "; ".join(f"{version} with {', '.join(labels)}" for version, labels in versions.items())
+                stages.setdefault((name, listed), []).append(stage)
+    return [
+        f"⚠️ {name} differs between columns and may affect the results ({', '.join(names)}): {listed}"
+        for (name, listed), names in stages.items()
+    ]
 
 
 def list_misses(finding: Finding) -> list[str]:

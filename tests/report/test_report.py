@@ -436,3 +436,17 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1*"
     assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
     assert lines[-1] == "* PodLevelResourcesFixKubeletQOSClass=false"
+
+
+@pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])
+def test_another_runc_shares_the_table_and_is_reported(shown, differs):
+    attempts = [
+        attempt(version, "class", environment=Environment(must_agree=LOCAL, shown=facts))
+        for version, facts in ((BEFORE, {"runc": "1.3.6"}), (AFTER, shown))
+    ]
+    findings = [found(*attempts)]
+    assert len(findings[0].group.cells) == 2
+    for report in (summary, page):
+        assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
+    sides = [diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER)]
+    assert diff.compare(*sides).inputs() == ["runc (1.3.6 / 1.4.0)"] * differs
