@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal, get_type_hints
 
 import typer
 
-from lab.cli import console, setup
+from lab.cli import console, installed, setup
 from lab.cli.provider_options import NodeFlags, with_provider_options
 from lab.cli.results import (
     FolderArgument,
@@ -146,10 +146,10 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
         emit(line)
     check_cost(cost, flags.max_cost)
     if flags.github:
-        from lab.runner import machines
+        from lab.runner.workflow import render_workflow
 
         if plan.cells:
-            typer.echo(machines.render_workflow(plan, flags.folder or Path()))
+            typer.echo(render_workflow(plan, lab.experiment, installed.find_pip_url()))
         return EXIT_OK
     uncommitted = "" if flags.counted_elsewhere else explain_uncommitted(plan, lab)
     if flags.dry_run:
@@ -174,7 +174,8 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     from lab import stages as all_stages
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
-    from lab.nodes import load_provider
+    from lab.nodes import load_provider, preflight
+    from lab.runner.plan import limit_parallel
     from lab.runner.run import Plan, new_run_id
     from lab.stages.contract import Options
 
@@ -184,8 +185,12 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
         raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.dask or flags.github:
         _reject_local_flags(flags, nodes)
-    # Remote workers use their own local nodes.
-    provider = load_provider("local") if flags.dask or flags.github else nodes.choose()
+        # Remote workers use their own local nodes.
+        provider = load_provider("local")
+    else:
+        provider = nodes.choose()
+        # Even a plan inspects this machine. The other checks follow when a node is needed.
+        preflight.require([preflight.check_system(provider.is_local)])
     distro = flags.distro or ("upstream" if provider.is_local else "k3s")
     if distro == "upstream" and not provider.is_local:
         raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
@@ -221,7 +226,7 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
         only_missing=flags.missing,
         parallel=flags.parallel or (count_parallel_nodes(memory_mib) if provider.is_local else 1),
     )
-    return plan, lab
+    return limit_parallel(plan, lab), lab
 
 
 def _split_values(values: Sequence[str] | None) -> list[str]:
@@ -311,7 +316,7 @@ def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
     if not plan.cells:
         return EXIT_OK
     if not dask:
-        lab.provider.check()
+        lab.provider.require_ready()
     with interrupt_on_signal():
         return machines.run_on_dask(dask, plan, lab) if dask else runner.run(plan, lab)
 

@@ -10,15 +10,15 @@ from pathlib import Path
 import requests
 from urllib3.exceptions import MaxRetryError
 
-from lab.core.model import NodeError
+from lab.core.model import NodeError, ProviderRefusal
 from lab.nodes.host import compute_sha256
 
 RETRY_DELAYS_S = (1.0, 3.0, 9.0)
 TRANSIENT_STATUSES = (408, 429, 500, 502, 503, 504)
 
 
-class ChecksumError(NodeError):
-    """A file differs from its published checksum. No other source is tried, because that would hide the problem."""
+class ChecksumError(ProviderRefusal):
+    """A file differs from its published checksum. The run stops, because another source would hide the problem."""
 
 
 def download_verified(url: str, checksums_url: str, target: Path, progress: Callable[[str], None]) -> None:
@@ -43,8 +43,6 @@ def _download(url: str, target: Path, progress: Callable[[str], None]) -> None:
         try:
             with requests.get(url, stream=True, timeout=(10, 60)) as response, target.open("wb") as file:
                 response.raise_for_status()
-                # urllib3 1.x accepts a truncated body by default.
-                response.raw.enforce_content_length = True
                 file.writelines(response.iter_content(1 << 20))
         except requests.RequestException as error:
             reason, is_transient = _classify(error)

@@ -26,6 +26,7 @@ from lab.core.model import NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE, VERSION_PATTERN
 from lab.kubernetes import build
 from lab.kubernetes.download import ChecksumError, download_verified
+from lab.nodes.artifacts import verify
 from lab.nodes.host import compute_sha256
 
 Progress = Callable[[str], None]
@@ -33,7 +34,6 @@ Progress = Callable[[str], None]
 KNOWN = tomllib.loads((Path(__file__).parent / "releases.toml").read_text())
 COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet")
 ARCH = "linux-amd64"
-BUSYBOX = Path("/bin/busybox")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -49,6 +49,7 @@ class Product:
     binary: str
     file: str = ""
     hashes: str = ""
+    arch: str = "amd64"
 
     @property
     def mirror(self) -> str:
@@ -198,20 +199,12 @@ class Releases:
     def _locate_artifacts(self, product: Product, version: str) -> tuple[Path, Path, Path]:
         """Return the candidate paths: a compressed binary, a plain binary and a folder."""
         assert self._artifacts is not None
-        archive = self._artifacts / f"{product.binary}-{version}-{ARCH}.xz"
+        archive = self._artifacts / f"{product.binary}-{version}-linux-{product.arch}.xz"
         return archive, archive.with_suffix(""), self._artifacts / version
 
-    def busybox(self) -> Path:
-        """Find a static busybox for the workload image, in the artifacts or on this machine."""
-        candidates = sorted(self._artifacts.glob("busybox*")) if self._artifacts else []
-        for path in (*candidates, BUSYBOX):
-            # A dynamically linked executable needs libraries that the image lacks.
-            if path.is_file() and b"/ld-linux" not in path.read_bytes()[:4096]:
-                return path
-        raise UsageError("the workload image requires a static busybox: apt-get install busybox-static")
-
     def _locate_entry(self, product: Product, version: str) -> Path:
-        return self._cache / "programs" / f"{product.name}-{version}"
+        name = product.name if product.arch == "amd64" else f"{product.name}-{product.arch}"
+        return self._cache / "programs" / f"{name}-{version}"
 
     def _populate(self, entry: Path, product: Product, version: str) -> None:
         if entry.is_symlink():
@@ -248,13 +241,16 @@ class Releases:
             raise NodeError("no folder given (--artifacts or LAB_ARTIFACTS)")
         archive, single, folder = self._locate_artifacts(product, version)
         if archive.exists():
+            verify(self._artifacts, archive)
             self._progress(f"unpacking {archive.name}")
             with lzma.open(archive) as source, (entry / product.binary).open("wb") as target:
                 shutil.copyfileobj(source, target, 1 << 20)
         elif single.exists():
+            verify(self._artifacts, single)
             shutil.copyfile(single, entry / product.binary)
         elif folder.is_dir():
             for name in (product.binary,) if product.file else COMPONENTS:
+                verify(self._artifacts, folder / name)
                 shutil.copyfile(folder / name, entry / name)
         else:
             raise NodeError(f"{self._artifacts} has no {archive.name}")

@@ -10,6 +10,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import ClassVar
 
+from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 from lab.nodes.ssh import SshHost
 
 
@@ -80,12 +81,23 @@ class Provider(ABC):
         return False
 
     @abstractmethod
-    def check(self) -> None:
-        """Check prerequisites before any download or cost. Raise UsageError or NodeError with a fix."""
+    def checks(self) -> list[Check]:
+        """Check this provider's prerequisites on a supported system, without any download, build or cost."""
 
-    def doctor(self) -> list[tuple[str, str, str]]:
-        """Return the checks of `lab doctor` as (name, state, fix). The fix is empty if the check passed."""
-        return []
+    def run_preflight(self) -> list[Check]:
+        """Return all checks of a run with this provider, as `lab doctor` prints them."""
+        system = check_system(self.is_local)
+        if system.fix:
+            return [system]
+        return [system, *self.checks(), check_disk(self._cache, BUILD_GIB if self.builds() else RUN_GIB)]
+
+    def require_ready(self) -> None:
+        """Raise an error that lists the failed checks and their fixes."""
+        require(self.run_preflight())
+
+    def count_available(self) -> int | None:
+        """Return how many more nodes the provider allows at the same time, or None if no limit is known."""
+        return None
 
     def builds(self) -> list[tuple[str, float]]:
         """Return the builds required before the first node, as (description, CPU seconds)."""
@@ -98,6 +110,10 @@ class Provider(ABC):
     def engine(self) -> str | None:
         """Return the virtualization engine of the next node, or None if it is unknown before boot."""
         return None
+
+    def architecture(self) -> str:
+        """Return the CPU architecture of the next node, as Go names it."""
+        return "amd64"
 
     def hourly_price(self) -> Decimal:
         """Return the price of a node in US dollars per hour."""

@@ -47,6 +47,15 @@ def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothi
         raise UsageError(f"--max-cost {max_cost:g}: this is expected to cost ${cost.dollars:.2f}; {consequence}")
 
 
+def limit_parallel(plan: Plan, lab: Lab) -> Plan:
+    """Reduce ``--parallel`` to what the provider allows. The preflight checks report an account that is full."""
+    wanted = min(plan.parallel, len(plan.cells))
+    if wanted > 1 and (available := lab.provider.count_available()) and available < wanted:
+        lab.log(f"--parallel {plan.parallel} is reduced to {available} to stay within the account's limit")
+        return replace(plan, parallel=available)
+    return plan
+
+
 def find_reusable(plan: Plan, lab: Lab) -> list[Attempt]:
     """Return the stored attempts that ``--missing`` uses instead of measuring again."""
     attempts = (find_reusable_attempt(cell, stage, plan, lab) for cell in plan.cells for stage in plan.stages)

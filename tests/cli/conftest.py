@@ -101,8 +101,11 @@ class StandIn:
         self.texts_by_version: dict[str, dict[str, str]] = {}
         self.made = folder / "made"
 
-    def check(self):
+    def require_ready(self):
         pass
+
+    def count_available(self):
+        return None
 
     def engine(self):
         return None

@@ -9,6 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
 
+from lab.core.model import UsageError
 from lab.kubernetes import build, download
 from lab.kubernetes.releases import ETCD, KUBERNETES, Releases
 
@@ -79,6 +80,17 @@ def test_a_damaged_artifact_is_reported(tmp_path, capsys):
     (tmp_path / "hyperkube-v1.37.1-linux-amd64.xz").write_text("not an xz archive")
     assert get(tmp_path, artifacts=tmp_path).origin == "download"
     assert "artifacts: Input format not supported" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    "name", ["hyperkube-v1.37.1-linux-amd64.xz", "hyperkube-v1.37.1-linux-amd64", "v1.37.1/kube-apiserver"]
+)
+def test_an_artifact_with_a_wrong_checksum_has_no_fallback(tmp_path, name):
+    (tmp_path / "v1.37.1").mkdir()
+    (tmp_path / name).write_text("modified")
+    (tmp_path / "SHA256SUMS").write_text(f"{'0' * 64}  {name}\n")
+    with pytest.raises(UsageError, match="checksum"):
+        get(tmp_path, artifacts=tmp_path)
 
 
 def test_debians_etcd_has_its_real_version(tmp_path, capsys):

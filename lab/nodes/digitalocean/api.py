@@ -145,13 +145,18 @@ class Client:
                 return None
             raise
 
-    def all(self, path: str, key: str) -> list[JSON]:
-        """List the resources of all pages."""
+    def all(self, path: str, key: str, *, missing_ok: bool = False) -> list[JSON]:
+        """List the resources of all pages. With ``missing_ok``, a 404 means that there are none."""
         resources: list[JSON] = []
         page = 1
         while True:
             # Without an explicit page the library follows the `next` link, which may leave the configured endpoint.
-            data = self._call(GET, path, {"page": page, "per_page": 200})
+            try:
+                data = self._call(GET, path, {"page": page, "per_page": 200})
+            except ApiError as error:
+                if missing_ok and error.status == NOT_FOUND:
+                    return []
+                raise
             if key not in data and data.get("meta") != {"total": 0}:
                 raise _build_response_error(GET, path, f"the field {key!r}")
             resources += data.get(key) or []

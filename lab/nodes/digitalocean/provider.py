@@ -15,15 +15,27 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from decimal import Decimal
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
-from lab.core.model import JSON, CleanupError, LabError, NodeError, UsageError, WaitTimeout, register_secret
+from lab.core.model import (
+    JSON,
+    CleanupError,
+    LabError,
+    NodeError,
+    ProviderRefusal,
+    UsageError,
+    WaitTimeout,
+    register_secret,
+)
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord
+from lab.nodes.digitalocean.sizes import DEFAULT_SIZE, NEW_ACCOUNT_DROPLETS, Catalog
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
+from lab.nodes.preflight import Check
 from lab.nodes.ssh import UPLOAD_S, KeyPair, SshHost, known_address
 
 if TYPE_CHECKING:
@@ -46,7 +58,7 @@ MIN_PREFIX_LENGTH = 8
 class DropletOptions(NodeOptions):
     """Droplet and firewall options."""
 
-    size: Annotated[str, "Droplet size."] = "g-2vcpu-8gb"
+    size: Annotated[str, "Droplet size."] = DEFAULT_SIZE
     region: Annotated[str, "Droplet region."] = "fra1"
     image: Annotated[str, "Droplet image."] = "ubuntu-24-04-x64"
     allow_from: Annotated[str | None, "IP address or CIDR allowed to reach a droplet (default: your public IP)."] = None
@@ -59,7 +71,6 @@ class DropletProvider(folders.FolderProvider):
     subfolder = "droplets"
     options = DropletOptions
     _options: DropletOptions
-    _size: JSON | None = None
 
     @classmethod
     def is_default(cls) -> bool:
@@ -75,11 +86,25 @@ class DropletProvider(folders.FolderProvider):
         register_secret(token)
         return Client(token, **options)
 
-    def check(self) -> None:
-        """Validate the size, the region, the allowed range and the account's droplet limit."""
-        self._find_size()
-        self._resolve_allowed_range()
-        self._check_account()
+    def checks(self) -> list[Check]:
+        """Check the token, the size, the region, the droplet limit and the allowed range."""
+        try:
+            offer = f"{self._options.size} in {self._options.region}, ${self.hourly_price():.3f} an hour"
+            self._check_read_scopes()
+            usage = self._check_account()
+            allowed = self._resolve_allowed_range()
+        except LabError as error:
+            kind = UsageError if isinstance(error, UsageError) else NodeError
+            return [Check("cloud", str(error), "see DigitalOcean in docs/nodes.md", kind)]
+        return [
+            Check("cloud", f"the token works: nodes are droplets ({offer}); the account has {usage}"),
+            Check("firewall", f"will allow SSH from {allowed}"),
+        ]
+
+    def count_available(self) -> int | None:
+        """See :class:`lab.nodes.contract.Provider`."""
+        count, account = self._read_account()
+        return None if account is None else max(0, account["droplet_limit"] - count)
 
     def hourly_price(self) -> Decimal:
         """See :class:`lab.nodes.contract.Provider`."""
@@ -88,35 +113,31 @@ class DropletProvider(folders.FolderProvider):
     def _build_preflight_client(self) -> Client:
         return self._build_client(timeout_s=PREFLIGHT_S, retries=0)
 
-    def _find_size(self) -> JSON:
-        """Look up the droplet size. Raise UsageError if it is unavailable or too small for the experiment."""
-        if self._size is None:
-            options = self._options
-            sizes = {size["slug"]: size for size in self._build_preflight_client().all("sizes", "sizes")}
-            suitable = sorted(
-                (size["price_hourly"], slug)
-                for slug, size in sizes.items()
-                if size["available"] and options.region in size["regions"] and _is_large_enough(size, options)
-            )
-            alternatives = (
-                f"suitable sizes in {options.region}: {', '.join(slug for _, slug in suitable[:8]) or 'none'}"
-            )
-            size = sizes.get(options.size)
-            if size is None:
-                raise UsageError(f"--size {options.size}: unknown size; {alternatives}")
-            if not size["available"] or options.region not in size["regions"]:
-                regions = ", ".join(size["regions"]) if size["available"] else "no region"
-                raise UsageError(f"--region {options.region}: {options.size} is available in {regions}; {alternatives}")
-            if not _is_large_enough(size, options):
-                raise UsageError(
-                    f"--size {options.size}: the experiment needs {options.vcpus} CPUs and {options.memory_mib} MiB; "
-                    f"{alternatives}"
-                )
-            self._size = size
-        return self._size
+    @cached_property
+    def _catalog(self) -> Catalog:
+        return Catalog(self._build_preflight_client().all("sizes", "sizes"), self._options.region, self._options)
 
-    def _check_account(self) -> str:
-        """Describe the account's droplet usage. Raise UsageError if it cannot create another droplet."""
+    def _find_size(self) -> JSON:
+        return self._catalog.find(self._options.size)
+
+    def _check_read_scopes(self) -> None:
+        """Raise UsageError unless the token can list all kinds of resources, which cleanup relies on."""
+        from lab.nodes.digitalocean.api import ApiError
+        from lab.nodes.digitalocean.resources import KINDS
+
+        client, missing = self._build_preflight_client(), []
+        for kind in KINDS:
+            try:
+                client.all(kind.path, kind.entries)
+            except ApiError as error:
+                if not error.is_auth_error:
+                    raise
+                missing.append(f"{kind.entry}:read")
+        if missing:
+            raise UsageError(f"the token lacks the scopes {', '.join(missing)}")
+
+    def _read_account(self) -> tuple[int, JSON | None]:
+        """Return the number of droplets, and the account if the token may read it."""
         from lab.nodes.digitalocean.api import ApiError
 
         client = self._build_preflight_client()
@@ -127,6 +148,11 @@ class DropletProvider(folders.FolderProvider):
             if not error.is_auth_error:
                 raise
             account = None
+        return count, account
+
+    def _check_account(self) -> str:
+        """Describe the account's droplet usage. Raise UsageError if it cannot create another droplet."""
+        count, account = self._read_account()
         if account is None:
             return f"{count} droplets (the limit is unknown without the account:read scope)"
         if account["status"] == "locked":
@@ -136,7 +162,11 @@ class DropletProvider(folders.FolderProvider):
                 f"the DigitalOcean account has reached its droplet limit ({count} of {account['droplet_limit']}): "
                 "delete a droplet (`lab gc` deletes the lab's leftovers), or request a higher limit"
             )
-        return f"{count} of {account['droplet_limit']} droplets"
+        usage, advice = (
+            f"{count} of {account['droplet_limit']} droplets",
+            self._catalog.suggest_basic(self._options.size),
+        )
+        return f"{usage}; {advice}" if advice and account["droplet_limit"] <= NEW_ACCOUNT_DROPLETS else usage
 
     def _resolve_allowed_range(self) -> str:
         """Return the CIDR from which the firewall allows SSH."""
@@ -177,7 +207,7 @@ class DropletProvider(folders.FolderProvider):
 
     def _create(self, folder: Path, cloud_name: CloudName) -> Node:
         """Create tag, firewall, key and droplet in that order, so that the droplet is never exposed."""
-        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
+        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG, detect_refusal
 
         allowed, options, size = self._resolve_allowed_range(), self._options, self._find_size()
         resources = self._load_resources(cloud_name)
@@ -190,22 +220,30 @@ class DropletProvider(folders.FolderProvider):
         host_key, login = KeyPair.make(), KeyPair.make()
         key = resources.create(KEY, public_key=login.public)
         # No droplet has this tag yet. This verifies that the token can delete droplets before one costs money.
-        resources.client.delete(f"droplets?tag_name={resources.name}")
+        with detect_refusal("droplet:delete"):
+            resources.client.delete(f"droplets?tag_name={resources.name}")
         self._progress(
             f"creating droplet {resources.name} ({options.size}, {options.region}, "
             f"${size['price_hourly']:.3f} an hour), expires {cloud_name.expiry}"
         )
-        droplet_id = resources.create(
-            DROPLET, region=options.region, size=options.size, image=options.image,
-            ssh_keys=[key], tags=[resources.name], user_data=user_data(host_key), with_droplet_agent=False,
-        )  # fmt: skip
+        try:
+            droplet_id = resources.create(
+                DROPLET, region=options.region, size=options.size, image=options.image,
+                ssh_keys=[key], tags=[resources.name], user_data=user_data(host_key), with_droplet_agent=False,
+            )  # fmt: skip
+        except ProviderRefusal as error:
+            # The response to a restricted size is undocumented, so only known other causes get no advice.
+            advice = self._catalog.suggest_basic(options.size)
+            if not advice or any(cause in str(error) for cause in ("droplet limit", "image")):
+                raise
+            raise ProviderRefusal(f"{options.size} was refused: {error}; {advice}") from error
 
         def probe() -> tuple[str | None, str]:
             droplet = resources.client.find(f"droplets/{droplet_id}", "droplet") or {}
             networks = droplet.get("networks", {}).get("v4", [])
             public = [network["ip_address"] for network in networks if network["type"] == "public"]
             # Query the droplet's firewalls: the firewall alone reports success before the droplet exists.
-            firewalls = resources.client.all(f"droplets/{droplet_id}/firewalls", "firewalls")
+            firewalls = resources.client.all(f"droplets/{droplet_id}/firewalls", "firewalls", missing_ok=True)
             is_protected = any(
                 firewall["id"] == firewall_id and firewall["status"] == "succeeded" and not firewall["pending_changes"]
                 for firewall in firewalls
@@ -280,35 +318,6 @@ class DropletProvider(folders.FolderProvider):
         if node_id not in cloud_names:
             raise UsageError(f"droplet {node_id!r} not found; known droplets: {', '.join(cloud_names) or 'none'}")
         self._remove(cloud_names[node_id])
-
-    def doctor(self) -> list[tuple[str, str, str]]:
-        """See :class:`lab.nodes.contract.Provider`."""
-        if not _read_token():
-            return [("cloud", "no token: nodes are local", "")]
-        from lab.nodes.digitalocean.api import ApiError
-        from lab.nodes.digitalocean.resources import KINDS
-
-        client, missing_scopes = self._build_preflight_client(), []
-        try:
-            price = self.hourly_price()
-            for kind in KINDS:
-                try:
-                    client.all(kind.path, kind.entries)
-                except ApiError as error:
-                    if not error.is_auth_error:
-                        raise
-                    missing_scopes.append(f"{kind.entry}:read")
-            if missing_scopes:
-                raise UsageError(f"the token lacks the scopes {', '.join(missing_scopes)}")
-            usage = self._check_account()
-        except LabError as error:
-            return [("cloud", str(error), "see docs/nodes.md, or unset DIGITALOCEAN_TOKEN: local nodes are free")]
-        offer = f"{self._options.size} in {self._options.region}, ${price:.3f} an hour"
-        return [("cloud", f"the token works: nodes are droplets ({offer}); the account has {usage}", "")]
-
-
-def _is_large_enough(size: JSON, options: DropletOptions) -> bool:
-    return bool(size["vcpus"] >= options.vcpus and size["memory"] >= options.memory_mib)
 
 
 def user_data(host_key: KeyPair) -> str:

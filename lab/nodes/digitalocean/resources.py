@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import CleanupError, NodeError
+from lab.core.model import CleanupError, NodeError, ProviderRefusal
 from lab.nodes.digitalocean.api import ApiError, Client
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.names import CloudName
@@ -37,6 +38,18 @@ KEY = Kind(path="account/keys", entry="ssh_key", entries="ssh_keys", title="SSH 
 TAG = Kind(path="tags", entry="tag", entries="tags", title="tag")
 KINDS = (DROPLET, FIREWALL, KEY, TAG)
 """In deletion order, so that a droplet is never without its firewall."""
+
+
+@contextmanager
+def detect_refusal(scope: str) -> Iterator[None]:
+    """Raise ProviderRefusal if the API rejects a request, because every cell would send the same one."""
+    try:
+        yield
+    except ApiError as error:
+        if not error.is_client_error:
+            raise
+        hint = f"; check that the token has the scope {scope}" if error.is_auth_error else ""
+        raise ProviderRefusal(f"{str(error).rstrip('.')}{hint}") from error
 
 
 class Resources:
@@ -69,11 +82,11 @@ class Resources:
         self.requested[kind.path] = (None, time.time())
         self._save()
         try:
-            resource = self.client.create(kind.path, kind.entry, name=self.name, **settings)
-        except ApiError as error:
-            if error.is_client_error:
-                del self.requested[kind.path]
-                self._save()
+            with detect_refusal(f"{kind.entry}:create"):
+                resource = self.client.create(kind.path, kind.entry, name=self.name, **settings)
+        except ProviderRefusal:
+            del self.requested[kind.path]
+            self._save()
             raise
         resource_id = self._get_id(resource)
         self.requested[kind.path] = (resource_id, time.time())

@@ -75,7 +75,7 @@ def is_empty(cloud):
 
 def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, cloud):
     provider = make(tmp_path)
-    provider.check()
+    provider.require_ready()
     assert str(provider.hourly_price()) == "0.09375"
     # As long as the API does not list the firewall for the droplet, nobody is connected to it.
     cloud.unguarded = 3
@@ -242,10 +242,10 @@ def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, clo
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        ({"size": "s-9"}, "unknown size; suitable sizes in fra1: g-2vcpu-8gb, g-4vcpu-16gb$"),
+        ({"size": "s-9"}, "unknown size; suitable sizes in fra1: g-2vcpu-8gb, g-4vcpu-16gb;"),
         ({"size": "g-8vcpu-32gb"}, "in nyc1"),
         ({"region": "mars1"}, "in fra1; suitable sizes in mars1: none"),
-        ({"vcpus": 4}, "needs 4 CPUs .*in fra1: g-4vcpu-16gb$"),
+        ({"vcpus": 4}, "needs 4 CPUs .*in fra1: g-4vcpu-16gb;"),
         ({"allow_from": "0.0.0.0/0"}, "too wide"),
         ({"allow_from": "home"}, "use an IPv4 address or a CIDR"),
     ],
@@ -253,7 +253,7 @@ def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, clo
 )
 def test_what_is_wrong_is_said_before_anything_is_made(tmp_path, cloud, options, expected):
     with pytest.raises(UsageError, match=expected):
-        make(tmp_path, **options).check()
+        make(tmp_path, **options).require_ready()
     assert is_empty(cloud)
 
 
@@ -264,13 +264,13 @@ def test_a_range_may_reach_the_droplet(tmp_path, cloud):
 
 
 def test_a_full_account_is_said_before_anything_is_made(tmp_path, cloud):
-    make(tmp_path).check()
+    make(tmp_path).require_ready()
     cloud.limit = 0
     with pytest.raises(UsageError, match=r"droplet limit \(0 of 0\)"):
-        make(tmp_path).check()
+        make(tmp_path).require_ready()
     # Without the scope account:read nobody knows.
     cloud.lacking = {"account:read"}
-    make(tmp_path).check()
+    make(tmp_path).require_ready()
 
 
 @pytest.mark.parametrize(("token", "expected"), [("", "set DIGITALOCEAN_TOKEN"), ("another", "Unable to authenticate")])
@@ -278,18 +278,14 @@ def test_a_wrong_token_is_said_at_once(tmp_path, cloud, monkeypatch, token, expe
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", token)
     monkeypatch.delenv("DIGITALOCEAN_ACCESS_TOKEN", raising=False)
     with pytest.raises(LabError, match=expected):
-        make(tmp_path).check()
+        make(tmp_path).require_ready()
 
 
-def test_the_doctor_knows_the_account(tmp_path, cloud):
-    ((what, state, fix),) = make(tmp_path).doctor()
-    assert (what, fix) == ("cloud", "")
-    assert "$0.094 an hour" in state
-    assert "0 of 10 droplets" in state
-    cloud.lacking = {"firewall:read", "ssh_key:read"}
-    ((_, state, fix),) = make(tmp_path).doctor()
-    assert state.endswith("firewall:read, ssh_key:read")
-    assert fix
+def test_a_new_droplet_is_not_found_at_first(tmp_path, cloud):
+    cloud.errors = {("GET", "droplets/104"): [404], ("GET", "droplets/104/firewalls"): [404, 404]}
+    with borrowed(make(tmp_path)):
+        assert not any(cloud.errors.values())
+    assert is_empty(cloud)
 
 
 def test_the_labs_own_variable_wins(monkeypatch):

@@ -1,0 +1,127 @@
+"""`lab doctor` and the commands that need nodes, with a new DigitalOcean account and on other systems."""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from lab.cli.main import main
+from lab.cli.provider_options import NodeFlags
+from lab.cli.run import Flags, make_plan
+from lab.nodes import preflight
+from lab.nodes.digitalocean.provider import TOKENS
+from tests.conftest import ROOT
+from tests.nodes import cloud as mock
+
+ALLOW = ["--allow-from", "198.51.100.4"]
+RUN = ["run", "--preset", "article", "--stages", "class", "--quick"]
+K3S = [f"{version}+k3s1" for version in ("v1.34.12", "v1.35.9", "v1.36.5", "v1.37.1")]
+BASIC = [mock.size("s-2vcpu-4gb", 2, 4096, 0.03571), mock.size("s-4vcpu-8gb", 4, 8192, 0.07143)]
+ADVICE = "`--size s-4vcpu-8gb` ($0.071 an hour; its CPUs are shared, so the CPU stage may be UNKNOWN)"
+
+
+@pytest.fixture(autouse=True)
+def cloud(tmp_path, monkeypatch):
+    """An account with a limit of three droplets, and an empty cache."""
+    account = mock.Cloud()
+    account.limit = 3
+    monkeypatch.setattr(mock, "SIZES", [*mock.SIZES, *BASIC])
+    monkeypatch.chdir(tmp_path)
+    for version in K3S:
+        (tmp_path / f"k3s-{version}-linux-amd64").write_text("k3s")
+    monkeypatch.setenv("LAB_ARTIFACTS", str(tmp_path))
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    monkeypatch.setenv("DIGITALOCEAN_TOKEN", mock.TOKEN)
+    with mock.serving(account) as url:
+        for name in ("DIGITALOCEAN_API", "K3S_MIRROR", "KUBERNETES_MIRROR", "ETCD_MIRROR"):
+            monkeypatch.setenv(f"LAB_{name}", url)
+        yield account
+    assert not any(account.things.values())
+
+
+def read_output(capfd):
+    return " ".join("".join(capfd.readouterr()).split())
+
+
+def simulate(monkeypatch, system, machine):
+    monkeypatch.setattr(preflight, "sys", SimpleNamespace(platform=system))
+    monkeypatch.setattr(preflight, "platform", SimpleNamespace(machine=lambda: machine))
+
+
+@pytest.mark.parametrize(
+    ("problem", "code", "message"),
+    [("size", 2, ADVICE), ("scope", 2, "firewall:read, tag:read"), ("limit", 2, "(0 of 0)"), ("disk", 5, "GiB free")],
+)
+def test_a_run_stops_at_what_doctor_reports(tmp_path, cloud, monkeypatch, capfd, problem, code, message):
+    problems = {
+        "size": (mock, "SIZES", BASIC),
+        "scope": (cloud, "lacking", {"firewall:read", "tag:read"}),
+        "limit": (cloud, "limit", 0),
+        "disk": (preflight.shutil, "disk_usage", lambda _: SimpleNamespace(free=1000)),
+    }
+    monkeypatch.setattr(*problems[problem])
+    assert main(["doctor", "--json", *ALLOW]) == 5
+    [failed] = [check for check in json.loads(capfd.readouterr().out) if check["fix"]]
+    assert message in failed["state"]
+    assert main([*RUN, *ALLOW]) == code
+    assert read_output(capfd).count(message) == 1
+    assert {method for method, *_ in cloud.calls} == {"GET"}
+    assert not (tmp_path / "cache" / "programs").exists()
+
+
+@pytest.mark.parametrize(
+    ("limit", "size", "warns"), [(3, "g-2vcpu-8gb", True), (10, "g-2vcpu-8gb", False), (3, "s-2vcpu-4gb", False)]
+)
+def test_doctor_warns_a_new_account_about_the_size(cloud, capfd, limit, size, warns):
+    cloud.limit = limit
+    assert main(["doctor", "--json", "--size", size, *ALLOW]) == 0
+    output = capfd.readouterr().out
+    assert f"0 of {limit} droplets" in output
+    assert (ADVICE in output) == warns
+
+
+@pytest.mark.parametrize(
+    ("path", "status", "message"), [("droplets", 422, ADVICE), ("firewalls", 403, "scope firewall:create")]
+)
+def test_the_first_refusal_stops_the_run(cloud, capfd, path, status, message):
+    cloud.errors["POST", path] = [status] * 5
+    assert main([*RUN, *ALLOW]) == 5
+    assert len(cloud.errors["POST", path]) == 4
+    assert read_output(capfd).count(message) == 1
+
+
+@pytest.mark.parametrize(("parallel", "in_use", "expected"), [(5, 0, 3), (5, 1, 2), (2, 0, 2)])
+def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expected):
+    for _ in range(in_use):
+        cloud.answer("POST", "droplets", {}, {"name": "web", "size": "s-2vcpu-4gb", "tags": []})
+    plan, _ = make_plan(Flags(preset="article", parallel=parallel), NodeFlags(provider=None, given={}))
+    assert plan.parallel == expected
+    cloud.things["droplets"].clear()
+
+
+@pytest.mark.parametrize(
+    ("provider", "versions"), [("digitalocean", K3S), ("local", ["v1.34.12", "v1.35.12", "v1.36.5", "v1.37.1"])]
+)
+def test_the_releases_of_the_article(provider, versions):
+    plan, _ = make_plan(Flags(preset="article"), NodeFlags(provider=provider, given={}))
+    assert [cell.version for cell in plan.cells[:4]] == versions
+
+
+@pytest.mark.parametrize(("system", "machine"), [("darwin", "x86_64"), ("linux", "aarch64")])
+def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
+    simulate(monkeypatch, system, machine)
+    assert main(["doctor", *ALLOW]) == 0
+    assert "--quick --allow-from 198.51.100.4 It rents nodes, for $0.094 an hour" in read_output(capfd)
+    for name in TOKENS:
+        monkeypatch.delenv(name, raising=False)
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [{"name": "a"}]}}
+    (tmp_path / "pod.json").write_text(json.dumps(pod))
+    for version in ("v1.36.5", "v1.37.1"):
+        (tmp_path / f"hyperkube-{version}-linux-amd64.xz").touch()
+    bisect = ["bisect", str(ROOT), "1.36", "1.37", "--quick", "--claim", "class-empty-block"]
+    for argv in (["doctor"], RUN, ["plan", *RUN[1:]], ["try", "pod.json"], ["fetch", "1.37"], bisect):
+        assert main(argv) == (5 if argv == ["doctor"] else 2)
+        assert "local nodes need Linux on x86-64, but `--host" in read_output(capfd)
+    assert not (tmp_path / "cache").exists()
