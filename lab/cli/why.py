@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import json
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from itertools import groupby
@@ -51,6 +52,7 @@ def why(
     selector: Annotated[str, typer.Option("--selector", "-l", help="Label selector, for --live.")] = "",
     context: ContextOption = None,
     kubeconfig: KubeconfigOption = None,
+    user: Annotated[str | None, typer.Option("--as", help="User to impersonate, for --live.")] = None,
     as_json: console.JsonOption = False,
 ) -> int:
     """Explain the QoS class of your pods and compute their cgroup settings, without a node.
@@ -65,10 +67,11 @@ def why(
     if live:
         if len(paths) + bool(name) > 1 or "-" in paths:
             raise UsageError("--live takes no files and at most one name; select several pods with -l or -n")
-        name, cluster = paths[0] if paths else name, ClusterReader(context, kubeconfig, namespace)
+        flags = [f"--as={user}"] if user else []
+        name, cluster = paths[0] if paths else name, ClusterReader(context, kubeconfig, namespace, flags=flags)
         selection = select_from_cluster(cluster, selector, name, all_namespaces=all_namespaces)
-    elif selector or context or kubeconfig:
-        raise UsageError("--selector, --context and --kubeconfig require --live")
+    elif selector or context or kubeconfig or user:
+        raise UsageError("--selector, --context, --kubeconfig and --as require --live")
     elif not paths:
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
@@ -126,7 +129,9 @@ def _show_trees(records: Sequence[Record], explainer: Explainer, minor: int, *, 
 def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) -> bool:
     """Print the table and its totals. Return whether a pod is unreadable."""
     rows = table.summarize_all(records, explainer)
-    for line in table.format_table(rows, console.output().width, has_files=not live):
+    # In a pipe, a row stays on one line for grep.
+    width = console.output().width if sys.stdout.isatty() else sys.maxsize
+    for line in table.format_table(rows, width, has_files=not live):
         print(mask_secrets(line))
     console.show("\n".join(["", *table.format_totals(rows)]), "bold")
     console.show("For cgroup settings and advice, add --name NAME or --details.", "dim")

@@ -202,14 +202,14 @@ def test_live_selects_pods_and_uses_the_clusters_version(why, monkeypatch):
     }
 
     def request(reader, path):
-        assert reader.flags == ["--context=c", "--kubeconfig=k"]
+        assert reader.flags == ["--context=c", "--kubeconfig=k", "--as=u"]
         if path not in responses:
             raise KubectlError("Forbidden")
         return json.dumps(responses[path]).encode()
 
     monkeypatch.setattr("lab.scan.live.require_cluster", lambda flags: None)
     monkeypatch.setattr(ClusterReader, "_request", request)
-    live = "--live --context c --kubeconfig k"
+    live = "--live --context c --kubeconfig k --as u"
     assert "Deployment web, 2 pods" in why(f"{live} -A web")
     [selected] = why(f"{live} -n shop -l a=b --json")["pods"]
     assert selected["answers"][0]["versions"] == ["1.36"]
