@@ -10,24 +10,44 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from lab.core.model import NodeError
+from lab.core.model import NodeError, UsageError
 
 SUITE = "forky"
-"""The previous Debian release has containerd 1.7, which kubelet 1.36 and later do not support."""
+"""The previous Debian release has containerd 1.7, which recent kubelets deprecate."""
 PUBLIC_MIRROR = "http://deb.debian.org/debian"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 APT_TOOLS = {KEYRING: "debian-archive-keyring"}
+OLDEST_SIGNER = 12
+"""The oldest Debian release whose key signs the suite."""
+OLD_KEYRING = f"{KEYRING} lacks the keys that sign Debian {SUITE}"
+UPDATE_KEYRING = "install a newer package from https://packages.debian.org/stable/debian-archive-keyring"
 
 
-def mirror(apt: Path = Path("/etc/apt")) -> str:
-    """Return the first mirror of Debian main in apt's sources (sources.list(5)), or the public mirror."""
-    lists = apt / "sources.list.d"
-    # Third-party repositories also use /debian, so check the standard files first.
-    first = [apt / "sources.list", lists / "debian.sources"]
-    others = [file for file in sorted(lists.glob("*")) if file.suffix in (".list", ".sources") and file not in first]
-    for file in filter(Path.exists, [*first, *others]):
-        for address, components in _parse_sources(file):
-            if "main" in components and re.fullmatch(r"https?://\S+/debian/?", address):
+def is_keyring_outdated() -> bool:
+    """Check the names of the keys, such as "Debian Archive Automatic Signing Key (12/bookworm)"."""
+    releases = re.findall(rb"Signing Key \((\d+)/", Path(KEYRING).read_bytes())
+    return max(map(int, releases), default=OLDEST_SIGNER) < OLDEST_SIGNER
+
+
+def mirror(apt: Path = Path("/etc/apt"), lists: Path = Path("/var/lib/apt/lists")) -> str:
+    """Return LAB_DEBIAN_MIRROR, the first mirror of Debian main in apt's sources, or the public mirror.
+
+    Third-party repositories also use /debian and main, so the Origin of the Release file decides. Before the first
+    `apt-get update` there is none, and only the first entry of the standard files is accepted.
+    """
+    if address := os.environ.get("LAB_DEBIAN_MIRROR"):
+        if not re.fullmatch(r"[a-z+]+:/\S+", address):
+            raise UsageError(f"LAB_DEBIAN_MIRROR={address}: expected a URL such as {PUBLIC_MIRROR}")
+        return address.rstrip("/")
+    standard = [apt / "sources.list", apt / "sources.list.d/debian.sources"]
+    others = [file for file in sorted(apt.glob("sources.list.d/*")) if file.suffix in (".list", ".sources")]
+    for file in filter(lambda file: os.access(file, os.R_OK), [*standard, *others]):
+        for index, (address, components) in enumerate(_parse_sources(file)):
+            match = re.fullmatch(r"https?://(?:\S*@)?(\S+/debian)/?", address)
+            if not match or "main" not in components:
+                continue
+            release = next(lists.glob(f"{match[1].replace('/', '_')}_dists_*Release"), None)
+            if b"Origin: Debian" in release.read_bytes() if release else file in standard and index == 0:
                 return address.rstrip("/")
     return PUBLIC_MIRROR
 
@@ -82,4 +102,6 @@ def run_tool(argv: Sequence[str], log: Path, *, cwd: Path | None = None) -> None
             raise
     if status != 0:
         tail = "\n".join(log.read_text(errors="replace").splitlines()[-15:])
+        if "NO_PUBKEY" in tail or "Missing key" in tail:
+            tail += f"\n{OLD_KEYRING}: {UPDATE_KEYRING}"
         raise NodeError(f"{argv[0]} failed ({status}); log: {log}\n{tail}")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from lab.core.model import UsageError
 from lab.nodes.local.debian import PUBLIC_MIRROR, mirror
 
 UBUNTU = """\
@@ -35,6 +36,8 @@ Components: main
     ("files", "expected"),
     [
         ({}, PUBLIC_MIRROR),
+        ({"sources.list.d/vendor.list": GITLAB}, PUBLIC_MIRROR),
+        ({"sources.list": f"deb http://archive.ubuntu.com/ubuntu jammy main\n{GITLAB}"}, PUBLIC_MIRROR),
         ({"sources.list": "# See sources.list.d/ubuntu.sources\n", "sources.list.d/ubuntu.sources": UBUNTU}, PUBLIC_MIRROR),
         ({"sources.list": "deb http://archive.ubuntu.com/ubuntu jammy main\n"}, PUBLIC_MIRROR),
         ({"sources.list.d/docker.list": DOCKER}, PUBLIC_MIRROR),
@@ -54,3 +57,22 @@ def test_the_mirror_is_that_of_this_machine_or_the_public_one(tmp_path, files, e
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     assert mirror(tmp_path) == expected
+
+
+@pytest.mark.parametrize("file", ["sources.list", "sources.list.d/a.list"])
+@pytest.mark.parametrize(
+    ("origin", "expected"), [("Vendor", PUBLIC_MIRROR), ("Debian", "https://packages.example.org/runner/debian")]
+)
+def test_the_origin_of_a_downloaded_release_file_decides(tmp_path, file, origin, expected):
+    (tmp_path / "sources.list.d").mkdir()
+    (tmp_path / file).write_text(GITLAB)
+    (tmp_path / "packages.example.org_runner_debian_dists_trixie_InRelease").write_text(f"Origin: {origin}\n")
+    assert mirror(tmp_path, tmp_path) == expected
+
+
+def test_a_variable_overrides_the_mirror(monkeypatch):
+    monkeypatch.setenv("LAB_DEBIAN_MIRROR", "https://mirror.example.org/apt/")
+    assert mirror() == "https://mirror.example.org/apt"
+    monkeypatch.setenv("LAB_DEBIAN_MIRROR", "mirror.example.org")
+    with pytest.raises(UsageError, match="expected a URL"):
+        mirror()
