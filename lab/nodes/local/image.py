@@ -4,20 +4,24 @@ from __future__ import annotations
 
 import hashlib
 import os
+import shlex
 import tarfile
 import tempfile
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.nodes import artifacts
+from lab.nodes.host import compute_sha256
 from lab.nodes.local.debian import APT_TOOLS, SUITE, run_tool, source
 
 HERE = Path(__file__).parent
 PACKAGES = (
-    "busybox-static", "ca-certificates", "conntrack", "containerd", "curl", "dbus", "e2fsprogs", "ethtool",
-    "initramfs-tools", "iproute2", "iptables", "kmod", "linux-image-cloud-amd64", "mount", "nftables",
-    "openssh-server", "procps", "python3", "runc", "socat", "systemd-sysv", "util-linux", "zstd",
+    "busybox-static", "ca-certificates", "conntrack", "containerd", "containernetworking-plugins", "curl", "dbus",
+    "e2fsprogs", "ethtool", "initramfs-tools", "iproute2", "iptables", "kmod", "linux-image-cloud-amd64", "mount",
+    "nftables", "openssh-server", "procps", "python3", "runc", "socat", "systemd-sysv", "util-linux", "zstd",
 )  # fmt: skip
+ARCHIVE = "image-{}-linux-amd64.tar.gz"
 BUILD_CPU_S = 60.0
 BUILD_TOOLS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", **APT_TOOLS}
 ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
@@ -25,14 +29,14 @@ ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Image:
-    """A folder with the read-only ``disk.raw``, and ``vmlinuz`` and ``initrd`` for QEMU."""
+    """A folder with the read-only ``disk.raw``, its list of ``packages``, and ``vmlinuz`` and ``initrd`` for QEMU."""
 
     folder: Path
 
     @property
     def digest(self) -> str:
-        """The hash of the image's inputs."""
-        return self.folder.name
+        """The hashes of the recipe and of the installed package versions."""
+        return f"{self.folder.name}-{compute_sha256(self.folder / 'packages')[:12]}"
 
     @property
     def disk(self) -> Path:
@@ -50,14 +54,31 @@ def cached(cache: Path) -> Image:
     return Image(folder=cache / "images" / _hash_inputs())
 
 
-def ensure(cache: Path, progress: Callable[[str], None]) -> Image:
-    """Return the image, building it if it is not cached."""
+def find_archive(folder: Path | None) -> Path | None:
+    """Return the exported image of the current recipe in an artifacts folder, if any."""
+    return next(folder.glob(ARCHIVE.format(_hash_inputs())), None) if folder else None
+
+
+def export(image: Image, folder: Path) -> None:
+    """Add an image to an artifacts folder."""
+    with artifacts.add(folder, ARCHIVE.format(image.folder.name)) as target:
+        argv = ["tar", "--create", "--sparse", "--use-compress-program=gzip -1", f"--file={target.absolute()}"]
+        run_tool([*argv, "disk.raw", "packages", "vmlinuz", "initrd"], target.with_name("log"), cwd=image.folder)
+
+
+def ensure(cache: Path, progress: Callable[[str], None], folder: Path | None = None) -> Image:
+    """Return the image. If it is not cached, unpack it from the artifacts ``folder`` or build it."""
     import filelock
 
     image = cached(cache)
     image.folder.parent.mkdir(parents=True, exist_ok=True)
     with filelock.FileLock(f"{image.folder}.lock"):
-        if not image.folder.exists():
+        if image.folder.exists():
+            return image
+        if archive := find_archive(folder):
+            progress(f"unpacking {archive.name}")
+            artifacts.unpack(archive, image.folder)
+        else:
             progress(f"building the local node image (Debian {SUITE}, once; about a minute)")
             _build(image.folder.absolute())
     return image
@@ -79,7 +100,7 @@ def _build(target: Path) -> None:
                 *(f"--dpkgopt=path-exclude=/usr/share/{part}/*" for part in ("doc", "man", "locale")),
                 f"--include={','.join(PACKAGES)}",
                 # Unpack before the kernel package is installed, so that its initrd uses this configuration.
-                f"--essential-hook=tar-in {files} /",
+                f"--essential-hook=tar-in {shlex.quote(str(files))} /",
                 '--customize-hook=chroot "$1" sh /usr/local/sbin/lab-setup',
                 SUITE,
                 str(root),

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import lzma
 import os
-import re
 import shutil
 import socket
 import subprocess
@@ -13,20 +13,20 @@ from pathlib import Path
 
 from lab.core.model import NodeError, UsageError
 from lab.core.signals import uninterrupted
+from lab.nodes import artifacts as exported
 from lab.nodes import folders
 from lab.nodes.contract import Node, NodeOptions
-from lab.nodes.host import Command, Deadline, find_free_ports, pack, wait_until
-from lab.nodes.local import debian, image, kernel, processes
+from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports, pack, wait_until
+from lab.nodes.local import debian, image, kernel, network, processes, system
 from lab.nodes.local.image import Image
+from lab.nodes.preflight import Check, check_system, require
 from lab.nodes.ssh import KeyPair, SshHost, known_address
 
 KVM, USER_MODE = "kvm", "user-mode"
 TOOLS = {
     KVM: {"qemu-system-x86_64": "qemu-system-x86", "qemu-img": "qemu-utils"},
-    USER_MODE: {"vde_plug": "vdeplug libvdeplug-slirp"},
+    USER_MODE: network.TOOLS,
 }
-CONTROLLER_ADDRESS, NODE_ADDRESS = "10.0.2.2", "10.0.2.15"
-"""Addresses in a node's private network, on both engines. The first maps to this machine's loopback."""
 KERNEL_PARAMETERS = (
     "net.ifnames=0",
     "loglevel=4",
@@ -45,44 +45,91 @@ class LocalProvider(folders.FolderProvider):
     name = "local"
     subfolder = "nodes"
     is_local = True
+    is_exporting = False
+    """Whether to check and prepare for :meth:`export`, which needs User-Mode Linux even with KVM."""
 
     @classmethod
     def is_default(cls) -> bool:
         """See :class:`lab.nodes.contract.Provider`."""
         return True
 
-    def check(self) -> None:
-        """Check that the required Debian packages are installed."""
-        if missing := find_missing_packages(self._cache, self._artifacts):
-            raise UsageError(f"local nodes need: apt-get install {' '.join(missing)}")
+    def _uses_user_mode(self) -> bool:
+        return self.is_exporting or self.engine() == USER_MODE
+
+    def _find_problems(self) -> list[Check]:
+        engine = USER_MODE if self._uses_user_mode() else KVM
+        tools: dict[str, str] = {}
+        if engine == KVM or not network.find_archive(self._artifacts):
+            tools |= network.EXPORT_TOOLS if self.is_exporting else TOOLS[engine]
+        if engine == USER_MODE and self._lacks_kernel():
+            tools |= kernel.TOOLS
+        if self._lacks_image():
+            tools |= image.build_tools()
+        problems = system.check_tools(tools)
+        if (
+            problems
+            and self._lacks_image()
+            and self._artifacts
+            and any(self._artifacts.glob(image.ARCHIVE.format("*")))
+        ):
+            state = f"the image in {self._artifacts} belongs to another version of the lab"
+            problems = [Check("artifacts", state, "run `lab fetch VERSIONS --to FOLDER` with this version")]
+        if not system.allows_execution(self._cache):
+            problems.append(Check("cache", f"{self._cache} is mounted noexec", "set LAB_CACHE to another file system"))
+        return problems
+
+    def _lacks_image(self) -> bool:
+        return not image.cached(self._cache).folder.exists() and image.find_archive(self._artifacts) is None
+
+    def _lacks_kernel(self) -> bool:
+        target, archive = kernel.find(self._cache, self._artifacts)
+        return archive is None and not target.exists()
 
     def builds(self) -> list[tuple[str, float]]:
         """See :class:`lab.nodes.contract.Provider`."""
         builds = []
-        if not image.cached(self._cache).folder.exists():
+        if self._lacks_image():
             builds.append(("the node's image from Debian packages", image.BUILD_CPU_S))
-        if _needs_kernel_build(self._cache, self._artifacts):
+        if self._uses_user_mode() and self._lacks_kernel():
             builds.append(("Linux from Debian's source package", kernel.BUILD_CPU_S))
         return builds
 
     def prepare(self) -> None:
         """See :class:`lab.nodes.contract.Provider`."""
-        image.ensure(self._cache, self._progress)
-        if choose_engine(self._cache) == USER_MODE:
-            kernel.ensure(self._cache, self._artifacts, self._progress)
+        image.ensure(self._cache, self._progress, self._artifacts)
+        if self._uses_user_mode():
+            self._ensure_kernel()
 
-    def engine(self) -> str | None:
+    def _ensure_kernel(self) -> Path:
+        target, archive = kernel.find(self._cache, self._artifacts)
+        if archive and not target.exists():
+            exported.verify(archive.parent, archive)
+        return kernel.ensure(self._cache, self._artifacts, self._progress)
+
+    def export(self, folder: Path) -> None:
+        """Add the components of a node to an artifacts folder, including those for machines without KVM."""
+        image.export(image.ensure(self._cache, self._progress, self._artifacts), folder)
+        network.export(self._artifacts, folder)
+        linux = self._ensure_kernel()
+        release = subprocess.run([linux, "--version"], capture_output=True, text=True, check=True).stdout.split()[-1]
+        # The name is the cache key on the other machine, so it includes the checksum.
+        with exported.add(folder, f"uml-v{release}+lab.{compute_sha256(linux)[:12]}-linux-amd64.xz") as target:
+            target.write_bytes(lzma.compress(linux.read_bytes(), preset=1))
+            for previous in folder.glob("uml-v*+lab.*-linux-amd64.xz"):
+                previous.unlink()
+
+    def engine(self) -> str:
         """See :class:`lab.nodes.contract.Provider`."""
-        return choose_engine(self._cache)
+        return choose_engine(self._cache, self._artifacts)
 
     @contextmanager
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
     ) -> Iterator[Node]:
         """See :class:`lab.nodes.contract.Provider`."""
-        disk = image.ensure(self._cache, self._progress)
+        disk = image.ensure(self._cache, self._progress, self._artifacts)
         # Check again: KVM can only be probed once the image exists.
-        self.check()
+        require(self._find_problems())
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None
             try:
@@ -98,7 +145,7 @@ class LocalProvider(folders.FolderProvider):
                         _remove(folder)
 
     def _boot(self, folder: Path, disk: Image, files: Mapping[str, Path]) -> Node:
-        engine, options = choose_engine(self._cache), self._options
+        engine, options = self.engine(), self._options
         host_key, login = KeyPair.make(), KeyPair.make()
         (port,) = find_free_ports(1)
         write_seed(folder, host_key, login, files)
@@ -107,8 +154,8 @@ class LocalProvider(folders.FolderProvider):
         if engine == KVM:
             running = [start_qemu(folder, disk, port, options)]
         else:
-            linux = kernel.ensure(self._cache, self._artifacts, self._progress)
-            running = start_user_mode(folder, disk, port, options, linux)
+            vde_plug = network.ensure(self._cache, self._artifacts)
+            running = start_user_mode(folder, disk, port, options, self._ensure_kernel(), vde_plug)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -127,7 +174,7 @@ class LocalProvider(folders.FolderProvider):
                 "image": disk.digest,
                 **({"swap_mib": str(options.swap_mib)} if options.swap_mib else {}),
             },
-            controller_address=CONTROLLER_ADDRESS,
+            controller_address=network.CONTROLLER_ADDRESS,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
         )
 
@@ -135,22 +182,20 @@ class LocalProvider(folders.FolderProvider):
         """See :class:`lab.nodes.contract.Provider`."""
         _remove(folders.find(self._folders, node_id))
 
-    def doctor(self) -> list[tuple[str, str, str]]:
+    def checks(self) -> list[Check]:
         """See :class:`lab.nodes.contract.Provider`."""
-        engine = choose_engine(self._cache)
-        packages = " ".join(find_missing_packages(self._cache, self._artifacts))
+        engine = self.engine()
         is_built = image.cached(self._cache).folder.exists()
         kvm = "KVM" if is_built else "KVM, if a guest boots with it (tested after the image is built)"
+        reason = system.explain_missing_kvm() or "KVM needs QEMU, a guest that boots with it, and LAB_ACCEL unset"
         checks = [
-            ("engine", kvm if engine == KVM else "User-Mode Linux (KVM is unavailable)", ""),
-            ("programs", "some are missing" if packages else "installed", packages and f"apt-get install {packages}"),
-            ("image", "built" if is_built else "will be built once, in about a minute", ""),
+            Check("engine", kvm if engine == KVM else f"User-Mode Linux ({reason})"),
+            *(self._find_problems() or [Check("programs", "installed")]),
+            Check("image", "will be built once, in about a minute" if self._lacks_image() else "built"),
         ]
         if engine == USER_MODE:
-            needs_build = _needs_kernel_build(self._cache, self._artifacts)
-            checks.append(
-                ("kernel", f"will be built {kernel.describe_build_time()}" if needs_build else "available", "")
-            )
+            state = f"will be built {kernel.describe_build_time()}" if self._lacks_kernel() else "available"
+            checks.append(Check("kernel", state))
         return checks
 
 
@@ -161,23 +206,7 @@ def _remove(folder: Path) -> None:
         shutil.rmtree(folder)
 
 
-def _needs_kernel_build(cache: Path, artifacts: Path | None) -> bool:
-    target, archive = kernel.find(cache, artifacts)
-    return choose_engine(cache) == USER_MODE and archive is None and not target.exists()
-
-
-def find_missing_packages(cache: Path, artifacts: Path | None) -> list[str]:
-    """Return the Debian packages to install before a node can be built and booted."""
-    tools = dict(TOOLS[choose_engine(cache)])
-    if not image.cached(cache).folder.exists():
-        tools |= image.build_tools()
-    missing = debian.find_missing_packages(tools)
-    if _needs_kernel_build(cache, artifacts):
-        missing += debian.find_missing_packages(kernel.TOOLS)
-    return missing
-
-
-def choose_engine(cache: Path) -> str:
+def choose_engine(cache: Path, artifacts: Path | None = None) -> str:
     """Return ``kvm`` if a guest boots with it, otherwise ``user-mode``. ``LAB_ACCEL`` overrides the choice.
 
     KVM is probed once per host boot with the image's kernel. Until the image exists, access to /dev/kvm decides.
@@ -185,12 +214,13 @@ def choose_engine(cache: Path) -> str:
     forced = os.environ.get("LAB_ACCEL")
     if forced and forced not in TOOLS:
         raise UsageError(f"LAB_ACCEL={forced}: use {' or '.join(TOOLS)}, or unset it")
-    # Some virtual machines have /dev/kvm but no nested virtualization.
-    has_virtualization = re.search(r"^flags.* (vmx|svm)\b", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
-    if forced or not has_virtualization or not os.access("/dev/kvm", os.R_OK | os.W_OK):
+    if forced or check_system(is_local=True).fix or system.explain_missing_kvm():
         return forced or USER_MODE
+    if debian.find_missing_packages(TOOLS[KVM]):
+        # An exported folder needs no installation. Otherwise, installing QEMU is faster than building a kernel.
+        return USER_MODE if network.find_archive(artifacts) else KVM
     disk = image.cached(cache)
-    if debian.find_missing_packages(TOOLS[KVM]) or not disk.folder.exists():
+    if not disk.folder.exists():
         return KVM
     boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
     result_file = disk.folder / f"engine-{boot_id}"
@@ -243,16 +273,16 @@ def start_qemu(folder: Path, disk: Image, port: int, options: NodeOptions, accel
 
 
 def start_user_mode(
-    folder: Path, disk: Image, port: int, options: NodeOptions, linux: Path
+    folder: Path, disk: Image, port: int, options: NodeOptions, linux: Path, vde_plug: Sequence[str] = ("vde_plug",)
 ) -> list[subprocess.Popen[bytes]]:
     """Boot User-Mode Linux, with ``vde_plug`` providing the same network as QEMU."""
     # The kernel command line is stored with results, so it must not contain local paths.
     (folder / "disk.raw").symlink_to(disk.disk.absolute())
     kernel_end, network_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with kernel_end, network_end:
-        slirp = f"slirp:///v4/tcpfwd=127.0.0.1:{port}:{NODE_ADDRESS}:22"
-        argv = ["vde_plug", f"seqpacket://{network_end.fileno()}", slirp]
-        network = processes.start(argv, folder=folder, log=folder / "network.log", pass_fds=(network_end.fileno(),))
+        slirp = f"slirp:///v4/tcpfwd=127.0.0.1:{port}:{network.NODE_ADDRESS}:22"
+        argv = [*vde_plug, f"seqpacket://{network_end.fileno()}", slirp]
+        plug = processes.start(argv, folder=folder, log=folder / "network.log", pass_fds=(network_end.fileno(),))
         argv = [
             str(linux), "ubd0=disk.cow,disk.raw", "ubd1r=seed.tar", "uml_dir=.", "root=/dev/ubda", "rw",
             f"mem={options.memory_mib}M", f"ncpus={options.vcpus}", "seccomp=on", "con=null", "con0=null,fd:1",
@@ -260,14 +290,14 @@ def start_user_mode(
         ]  # fmt: skip
         memory = {"TMPDIR": str(_choose_memory_folder(folder, options.memory_mib))}
         log = folder / "console.log"
-        return [processes.start(argv, folder=folder, log=log, pass_fds=(kernel_end.fileno(),), env=memory), network]
+        return [processes.start(argv, folder=folder, log=log, pass_fds=(kernel_end.fileno(),), env=memory), plug]
 
 
 def _choose_memory_folder(folder: Path, memory_mib: int) -> Path:
-    """Back the node's memory with /dev/shm if it has room. In a container it may have only 64 MiB."""
+    """Back the node's memory with /dev/shm if possible. In a container it may be noexec or have only 64 MiB."""
     shared = Path("/dev/shm")
     has_room = shared.is_dir() and shutil.disk_usage(shared).free > memory_mib << 20
-    return shared if has_room else folder
+    return shared if has_room and system.allows_execution(shared) else folder
 
 
 def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadline: Deadline) -> None:

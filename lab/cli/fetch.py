@@ -1,0 +1,58 @@
+"""`lab fetch` prepares the components of a local node in advance, and exports them for other machines."""
+
+from __future__ import annotations
+
+import shlex
+import tempfile
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from lab.cli import console
+from lab.cli.setup import Distro, get_cache_folder, make_cells
+from lab.core.model import UsageError
+
+
+def fetch(
+    versions: Annotated[str, typer.Argument(help="Comma-separated versions, such as v1.36.5,v1.37.1.")],
+    distro: Annotated[Distro, typer.Option("--distro", help="Kubernetes distribution.")] = "upstream",
+    artifacts: Annotated[
+        Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Folder with binaries.")
+    ] = None,
+    to: Annotated[
+        Path | None, typer.Option("--to", metavar="FOLDER", help="Export them for LAB_ARTIFACTS on another machine.")
+    ] = None,
+) -> None:
+    """Download the binaries and the local node image, so that later runs work offline."""
+    from lab.kubernetes import Kubernetes
+    from lab.kubernetes.export import export_binaries
+    from lab.nodes.contract import NodeOptions
+    from lab.nodes.local.provider import LocalProvider
+    from lab.runner.prebuild import build_missing
+
+    provider = LocalProvider(get_cache_folder(), artifacts, NodeOptions(), console.say)
+    provider.is_exporting = to is not None
+    provider.require_ready()
+    cells = make_cells(distro, versions, (), ())
+    if to:
+        _create_folder(to)
+    kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
+    build_missing(cells, kubernetes, provider, console.say)
+    for cell in cells:
+        kubernetes.prepare(cell, "local")
+    provider.prepare()
+    console.show(f"Cached: {', '.join(cell.label for cell in cells)}.")
+    if to:
+        console.say(f"exporting to {to}")
+        export_binaries(kubernetes.releases, cells, to)
+        provider.export(to)
+        console.show(f"Exported. On any x86-64 Linux, set LAB_ARTIFACTS={shlex.quote(str(to))}")
+
+
+def _create_folder(folder: Path) -> None:
+    try:
+        folder.mkdir(parents=True, exist_ok=True)
+        tempfile.TemporaryFile(dir=folder).close()
+    except OSError as error:
+        raise UsageError(f"--to {folder}: {error.strerror}; specify a writable folder") from error

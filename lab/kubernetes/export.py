@@ -1,0 +1,31 @@
+"""Copies cached binaries to an artifacts folder, in the layouts that :mod:`lab.kubernetes.releases` reads."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.core.model import Cell, UsageError
+from lab.kubernetes import distro
+from lab.kubernetes.releases import COMPONENTS, Releases
+from lab.nodes import artifacts
+from lab.nodes.host import compute_sha256
+
+
+def export_binaries(releases: Releases, cells: Sequence[Cell], folder: Path) -> None:
+    """Add the binaries that the cells need to an artifacts folder."""
+    products = {
+        product for cell in cells for product in distro(cell.distro)(releases, {}, lambda: "amd64").products(cell)
+    }
+    for product, version in products:
+        binaries = releases.get(product, version)
+        if product.binary in binaries.sha256:
+            paths = {product.binary: f"{product.binary}-{binaries.version}-linux-amd64"}
+        else:
+            paths = {name: f"{binaries.version}/{name}" for name in COMPONENTS}
+        for name, path in paths.items():
+            if compute_sha256(binaries[name]) != binaries.sha256[name]:
+                raise UsageError(f"{binaries[name]} has changed since it was cached; delete {binaries.folder}")
+            with artifacts.add(folder, path) as target:
+                shutil.copy(binaries[name], target)

@@ -1,0 +1,63 @@
+"""Checks whether this machine can build and boot local nodes. Importable on every operating system."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+from lab.nodes.local import debian
+from lab.nodes.preflight import Check
+
+USE_EXPORT = "set LAB_ARTIFACTS to a folder that `lab fetch VERSIONS --to FOLDER` wrote on Debian or Ubuntu 24.04"
+KVM_DEVICE = Path("/dev/kvm")
+SUBORDINATE_IDS = (Path("/etc/subuid"), Path("/etc/subgid"))
+
+
+def check_tools(tools: Mapping[str, str]) -> list[Check]:
+    """Check the tools, given with their Debian packages, and the configuration that they depend on."""
+    if packages := " ".join(debian.find_missing_packages(tools)):
+        if shutil.which("apt-get"):
+            return [Check("programs", "local nodes need more packages", f"apt-get install {packages}")]
+        return [Check("programs", f"this system has no APT to install {packages}", USE_EXPORT)]
+    problems = []
+    if debian.KEYRING in tools and debian.is_keyring_outdated():
+        problems.append(Check("keyring", debian.OLD_KEYRING, f"{debian.UPDATE_KEYRING}, or {USE_EXPORT}"))
+    if "newuidmap" in tools and not shutil.which("fakechroot") and not _has_subordinate_ids():
+        fix = "sudo usermod --add-subuids RANGE --add-subgids RANGE $USER, with an unused range such as 200000-265535"
+        problems.append(
+            Check("user", "building the image without root needs subordinate IDs", f"{fix}, or {USE_EXPORT}")
+        )
+    return problems
+
+
+def _has_subordinate_ids() -> bool:
+    import pwd
+
+    try:
+        owners = {str(os.geteuid()), pwd.getpwuid(os.geteuid()).pw_name}
+        return all(owners & {line.split(":")[0] for line in file.read_text().split()} for file in SUBORDINATE_IDS)
+    except (KeyError, FileNotFoundError):
+        return False
+
+
+def has_virtualization() -> bool:
+    """Check the CPU flags: some virtual machines have /dev/kvm but no nested virtualization."""
+    return re.search(r"^flags.* (vmx|svm)\b", Path("/proc/cpuinfo").read_text(), re.MULTILINE) is not None
+
+
+def explain_missing_kvm() -> str:
+    """Return why this user cannot use KVM, or an empty string."""
+    if not KVM_DEVICE.exists() or not has_virtualization():
+        return "KVM is unavailable"
+    if not os.access(KVM_DEVICE, os.R_OK | os.W_OK):
+        return f"no access to {KVM_DEVICE}; to use KVM, run `sudo usermod -aG kvm $USER` and log in again"
+    return ""
+
+
+def allows_execution(folder: Path) -> bool:
+    """Report whether a folder, which may not exist yet, is on a file system mounted without noexec."""
+    existing = next(path for path in (folder, *folder.parents) if path.exists())
+    return not os.statvfs(existing).f_flag & os.ST_NOEXEC
