@@ -29,7 +29,7 @@ from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, 
 from lab.kubernetes.settings import build_kubelet_config, check_gates_exist, format_gate_flags, resolve_gates
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, LocalHost, find_free_ports, put_texts, wait_until
-from lab.nodes.local import processes
+from lab.nodes.local import network, processes
 
 KUBELET_UNIT = "lab-kubelet"
 CREDENTIALS = "/etc/lab"
@@ -178,6 +178,8 @@ class Installation:
             ]
         self._start(
             "apiserver", self._binaries["kube-apiserver"], "--bind-address=127.0.0.1", f"--secure-port={self._port}",
+            # By default, the API server needs a default route to find its address.
+            f"--advertise-address={network.CONTROLLER_ADDRESS}",
             "--etcd-servers=unix://etcd:0", f"--client-ca-file={folder}/ca.crt",
             f"--tls-cert-file={folder}/apiserver.crt", f"--tls-private-key-file={folder}/apiserver.key",
             f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
@@ -194,12 +196,14 @@ class Installation:
         def probe() -> tuple[bool | None, str]:
             self.check_alive()
             try:
-                response = requests.get(
-                    f"https://127.0.0.1:{self._port}/readyz",
-                    verify=f"{folder}/ca.crt",
-                    cert=(f"{folder}/admin.crt", f"{folder}/admin.key"),
-                    timeout=5,
-                )
+                with requests.Session() as session:
+                    session.trust_env = False
+                    response = session.get(
+                        f"https://127.0.0.1:{self._port}/readyz",
+                        verify=f"{folder}/ca.crt",
+                        cert=(f"{folder}/admin.crt", f"{folder}/admin.key"),
+                        timeout=5,
+                    )
             except requests.RequestException as error:
                 return None, str(error)
             return (True if response.ok else None), response.text
@@ -225,6 +229,8 @@ class Installation:
         log = self._folder / f"{name}.log"
         # These processes are short-lived: trading memory for CPU time saves a fifth of the startup cost.
         env = {"GOGC": "400"}
+        # They only connect to each other and to the node.
+        env["NO_PROXY"] = "*"
         self._processes[name] = processes.start([str(binary), *args], folder=self.node.folder, log=log, env=env)
 
     def start_kubelet(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
