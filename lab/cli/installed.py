@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 from importlib.metadata import PackageNotFoundError, distribution
 from importlib.util import find_spec
+from typing import Any
+from urllib.parse import urlsplit
 
 NAME = "node-lab"
 
@@ -31,7 +33,17 @@ def format_bug_notice() -> str:
     return f"this is a bug in the lab: please report it, with the output above, {where}"
 
 
-def _read_origin() -> dict[str, str]:
+def find_pip_url() -> str:
+    """Return the URL from which another machine can install this commit, without credentials, or an empty string."""
+    origin = _read_origin()
+    url = urlsplit(origin.get("url", ""))
+    if url.scheme != "https":
+        return ""
+    address = f"https://{url.netloc.rpartition('@')[2]}{url.path}"
+    return f"git+{address}@{origin['vcs_info']['commit_id']}" if "vcs_info" in origin else address
+
+
+def _read_origin() -> dict[str, Any]:
     """Read pip's ``direct_url.json``. It is absent if the package came from an index or is not installed."""
     try:
         text = distribution(NAME).read_text("direct_url.json")

@@ -1,4 +1,4 @@
-"""Distribute cells to Dask workers or GitHub Actions jobs, each of which runs `lab run` for one cell."""
+"""Distribute cells to Dask workers, each of which runs `lab run` for one cell."""
 
 from __future__ import annotations
 
@@ -9,9 +9,7 @@ import tarfile
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
 
-import yaml
 from filelock import FileLock
 
 from lab.claims import history
@@ -118,46 +116,3 @@ def _pack(folder: Path, *names: str) -> bytes:
 def _unpack(archive: bytes, folder: Path) -> None:
     with tarfile.open(fileobj=io.BytesIO(archive)) as tar:
         tar.extractall(folder, filter="data")
-
-
-def render_workflow(plan: Plan, folder: Path) -> str:
-    """Return a GitHub Actions workflow with one job per cell and a job that merges the results."""
-
-    def build_setup_steps() -> list[dict[str, Any]]:
-        return [
-            {"run": "apt-get update && apt-get install -y git make python3-venv"},
-            # The checkout is not owned by the container's user.
-            {"run": 'git config --global --add safe.directory "*"'},
-            {"uses": "actions/checkout@v7", "with": {"fetch-depth": 0}},
-            {"run": "make setup"},
-        ]
-
-    machine = {"runs-on": "ubuntu-latest", "container": "debian:13"}
-    cells = [" ".join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
-    measure = f".venv/bin/lab run {folder} ${{{{ matrix.cell }}}} --provider local --results cell"
-    jobs = {
-        "measure": {
-            **machine,
-            "strategy": {"fail-fast": False, "matrix": {"cell": cells}},
-            "steps": [
-                *build_setup_steps(),
-                {"run": measure},
-                {"if": "always()", "uses": "actions/upload-artifact@v7",
-                 "with": {"name": "cell-${{ strategy.job-index }}", "path": "cell"}},
-            ],
-        },
-        "join": {
-            **machine,
-            "needs": "measure",
-            "if": "always()",
-            "steps": [
-                *build_setup_steps(),
-                {"uses": "actions/download-artifact@v8", "with": {"path": "cells"}},
-                {"run": f"for cell in cells/*; do .venv/bin/lab summary {folder} --add $cell; done"},
-                {"run": f'cat {folder}/results/summary.md >>"$GITHUB_STEP_SUMMARY"'},
-                {"uses": "actions/upload-artifact@v7", "with": {"name": "results", "path": f"{folder}/results"}},
-            ],
-        },
-    }  # fmt: skip
-    head = {"name": "node lab", "on": "workflow_dispatch", "permissions": {"contents": "read"}}
-    return yaml.safe_dump({**head, "jobs": jobs}, sort_keys=False, width=200)

@@ -1,19 +1,13 @@
-"""Results of other machines count as local ones; a workflow measures each cell as it would be measured here."""
+"""Results of other machines count as local ones."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-import yaml
-
 from lab.claims.history import ClaimFile
-from lab.cli.main import main
 from lab.core.model import Cell, Environment, Gate, Stamp
 from lab.results.store import Store
 from lab.runner import machines
-from lab.runner.run import Plan
-from lab.stages import by_name
-from lab.stages.contract import Options
 from tests.captures_helper import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
@@ -45,15 +39,3 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
         machines.import_results(tmp_path / "there", Store(tmp_path / name), other)
         (imported,) = Store(tmp_path / name).attempts()
         assert (imported.countable, imported.claim_digests) == (False, there.claim_digests)
-
-
-def test_a_workflow_has_the_words_of_every_cell(tmp_path, capsys):
-    options = Options(order="random")
-    stages = (by_name["class"], by_name["cpu"])
-    plan = Plan(run_id="run", cells=(CELL, replace(CELL, gates=())), stages=stages, options=options, seed=7)
-
-    jobs = yaml.safe_load(machines.render_workflow(plan, tmp_path))["jobs"]
-    first, second = jobs["measure"]["strategy"]["matrix"]["cell"]
-    assert "PodLevelResources=false" in first
-    assert "PodLevelResources" not in second
-    assert main(["run", "--dry-run", "--provider", "local", *first.split()]) == 0
