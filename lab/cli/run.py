@@ -216,6 +216,7 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=memory_mib, swap_mib=swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
     claimed = [claim.stage for claim in lab.claims.claims if claim.stage in all_stages.by_name]
+    runs_here = provider.is_local and not (flags.dask or flags.github)
     plan = Plan(
         run_id=new_run_id(),
         cells=cells,
@@ -224,7 +225,7 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
         seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
         keep=flags.keep,
         only_missing=flags.missing,
-        parallel=flags.parallel or (count_parallel_nodes(memory_mib) if provider.is_local else 1),
+        parallel=flags.parallel or (count_parallel_nodes(memory_mib) if runs_here else 1),
     )
     return limit_parallel(plan, lab), lab
 

@@ -83,7 +83,7 @@ class Experiment:
                 if unknown := {*to_tuple(getattr(settings, key))} - {*cases, *HELPERS}:
                     raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {', '.join(cases)}")
         loader = jinja2.FileSystemLoader([folder / "manifests", TEMPLATES])
-        templates = jinja2.Environment(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
+        templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
         templates.filters["flow"] = _format_flow
         templates.globals.update(data.get("defaults", {}))
         experiment = cls(
@@ -205,6 +205,12 @@ def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:
     """A load set by a stage replaces the whole load of the first container."""
     load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
     return build_command(Load(**load) if load else case)
+
+
+class _Templates(jinja2.Environment):
+    def __getstate__(self) -> dict[str, object]:
+        """Omit the compiled templates, which cannot be pickled for a spawned cell."""
+        return {**vars(self), "cache": {}}
 
 
 def _format_flow(value: Any) -> str:

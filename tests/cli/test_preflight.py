@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
+import subprocess
+import sys
 from types import SimpleNamespace
 
 import pytest
@@ -12,6 +16,8 @@ from lab.cli.provider_options import NodeFlags
 from lab.cli.run import Flags, make_plan
 from lab.nodes import preflight
 from lab.nodes.digitalocean.provider import TOKENS
+from lab.nodes.host import Deadline, wait_until
+from tests import platform_helper
 from tests.conftest import ROOT
 from tests.nodes import cloud as mock
 
@@ -90,6 +96,31 @@ def test_the_first_refusal_stops_the_run(cloud, capfd, path, status, message):
     assert main([*RUN, *ALLOW]) == 5
     assert len(cloud.errors["POST", path]) == 4
     assert read_output(capfd).count(message) == 1
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGHUP])
+def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
+    # The firewall is never applied, so the cell waits and does not try SSH.
+    cloud.unguarded = sys.maxsize
+    argv = ["env", "--default-signal", sys.executable, "-m", "lab", *RUN, *ALLOW]
+    env = {**os.environ, **platform_helper.simulate("mac")}
+    with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, start_new_session=True) as lab:
+        try:
+            wait_until("a droplet", lambda: (cloud.things["droplets"] or None, ""), Deadline.after(120), interval_s=0.1)
+        finally:
+            lab.stderr.close()
+            os.killpg(lab.pid, number)
+    assert not any(cloud.things.values())
+
+
+@pytest.mark.parametrize("system", ["mac", "windows"])
+def test_a_workflow_can_be_written_on_any_system(system):
+    assert "runs-on" in platform_helper.run_lab(system, "run", "--versions", "1.37", "--github")
+
+
+def test_windows_has_no_nodes(cloud):
+    assert "work here, but nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
+    assert not cloud.calls
 
 
 @pytest.mark.parametrize(("parallel", "in_use", "expected"), [(5, 0, 3), (5, 1, 2), (2, 0, 2)])
