@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import itertools
 import json
+import os
 import random
 import statistics
 import threading
@@ -21,6 +22,7 @@ from lab.core.model import Raw
 from lab.experiment import Experiment
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.node_facts import parse_node_facts
+from lab.nodes.contract import Node
 from lab.observe.pods import parse_lab_pods
 from lab.rules import cgroups
 from lab.stages.context import RunningPod, StageContext
@@ -96,6 +98,17 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     return list(parse_window(text, load, ctx.params)[1])
 
 
+def _read_host_load(node: Node) -> dict[str, Any]:
+    """Read the load of this machine, which matters only for a local node."""
+    if node.controller_address is None:
+        return {}
+    return {
+        "stat": Path("/proc/stat").read_text().split("\n", 1)[0],
+        "loadavg": Path("/proc/loadavg").read_text().strip(),
+        "free_cores": max(0, len(os.sched_getaffinity(0)) - int(node.facts["vcpus"])),
+    }
+
+
 @contextmanager
 def _sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
     """Sample the CPU usage of this machine, the node and the control plane every second."""
@@ -108,8 +121,7 @@ def _sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
                 "wall": time.time(),
                 "control_plane_s": dict(cluster.plane_cpu_s()),
                 "node_s": cluster.node.cpu_s(),
-                "stat": Path("/proc/stat").read_text().split("\n", 1)[0],
-                "loadavg": Path("/proc/loadavg").read_text().strip(),
+                **_read_host_load(cluster.node),
             }
         )
 
@@ -308,7 +320,7 @@ def _describe_load(loads: Sequence[MachineLoad]) -> list[str]:
     if not others or len(others) < len(loads):
         return []
     sums = [sum(filter(None, load.control_plane_cores.values())) for load in loads]
-    stolen = [load.stolen_cores for load in loads]
+    stolen = [load.stolen_cores for load in loads if load.stolen_cores is not None]
     return [
         f"load on this machine: control plane {min(sums):.3f}-{max(sums):.3f} cores, "
         f"other processes {max(0.0, min(others)):.3f}-{max(0.0, *others):.3f}, "

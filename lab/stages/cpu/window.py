@@ -19,6 +19,8 @@ MIN_RUNNING = 0.95
 MAX_STEAL = 0.01
 MAX_OTHER_WORK = 0.1
 """The maximum cores used on this machine by anything except the node and its control plane."""
+FREE_CORE_SHARE = 0.5
+"""The fraction of the free cores that other work may use in addition."""
 MAX_VCPU_WAIT = 0.1
 """The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
 MAX_OTHER_PODS = 0.02
@@ -38,14 +40,16 @@ class MachineLoad:
     """The load on this machine during a window, in cores.
 
     ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
-    steal time. A control plane process that exited during the window maps to None.
+    steal time. A control plane process that exited during the window maps to None. ``free_cores`` are those that the
+    node does not need; results that do not record them get no allowance for them.
     """
 
     seconds: float
     control_plane_cores: Mapping[str, float | None]
     node_cores: float | None
     other_cores: float | None
-    stolen_cores: float
+    stolen_cores: float | None
+    free_cores: int = 0
     vcpu_wait: float | None = None
 
 
@@ -164,6 +168,10 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
         name: rate(first["control_plane_s"].get(name), last["control_plane_s"].get(name))
         for name in sorted({*first["control_plane_s"], *last["control_plane_s"]})
     }
+    if "stat" not in first and first["node_s"] is None:
+        return MachineLoad(
+            seconds=round(seconds, 2), control_plane_cores=plane, node_cores=None, other_cores=None, stolen_cores=None
+        )
     spent = [
         (int(now) - int(then)) / TICKS / seconds
         for then, now in zip(first["stat"].split()[1:9], last["stat"].split()[1:9], strict=True)
@@ -183,6 +191,7 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
         node_cores=node,
         other_cores=None if node is None else round(sum(spent) - idle - waiting - stolen - node - known, 4),
         stolen_cores=round(stolen, 4),
+        free_cores=first.get("free_cores", 0),
         vcpu_wait=waited,
     )
 
@@ -218,7 +227,7 @@ def _find_load_problems(load: MachineLoad | None) -> list[str]:
     if load is None:
         return ["the load of this machine was not recorded for the whole window"]
     reasons = []
-    if (load.other_cores or 0) > MAX_OTHER_WORK:
+    if (load.other_cores or 0) > MAX_OTHER_WORK + FREE_CORE_SHARE * load.free_cores:
         reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
     if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
         reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")

@@ -275,3 +275,19 @@ def test_no_text_at_all_makes_a_window_that_counts_or_an_error(text, controller)
 @pytest.mark.parametrize("records", [{2: {"usage_usec": [1]}}, {6: {"usage_usec": None}}, {2: {"stat": 1}}])
 def test_values_of_another_type_do_not_count(records):
     assert parse_window(*texts(records=records), PARAMS)[1] != ()
+
+
+@pytest.mark.parametrize(("recorded", "is_valid"), [({}, False), ({"free_cores": 3}, False), ({"free_cores": 4}, True)])
+def test_other_work_may_use_half_of_the_recorded_free_cores(recorded, is_valid):
+    text, controller = texts()
+    snapshots = [
+        {**entry, **recorded, "node_s": 0, "control_plane_s": {}} for entry in json.loads(controller)["snapshots"]
+    ]
+    problems = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)[1]
+    assert problems == (() if is_valid else ("other work on this machine used 1.65 cores",))
+
+
+@pytest.mark.parametrize(("node_s", "is_valid"), [(None, True), (1.0, False)], ids=["remote", "local"])
+def test_only_a_local_node_needs_the_load_of_this_machine(node_s, is_valid):
+    snapshots = [{"wall": 1000.0 + wall, "control_plane_s": {}, "node_s": node_s} for wall in range(9)]
+    assert (parse_window(texts()[0], json.dumps({"snapshots": snapshots}), PARAMS)[1] == ()) == is_valid
