@@ -1,6 +1,6 @@
 """Progress on standard error: live rows on a terminal, plain lines in a pipe.
 
-Cells and builds run in forked processes. They send datagrams to one process that owns the terminal, so no lock or
+Cells and builds run in child processes. They send datagrams to one process that owns the terminal, so no lock or
 thread is shared across a fork. It redraws once a second, far below the load that invalidates a CPU window.
 """
 
@@ -14,6 +14,8 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
+from functools import partial
+from typing import Any
 
 from rich.console import Console
 from rich.table import Table
@@ -49,6 +51,19 @@ class Row:
 
     status: str = ""
     due: float | None = None
+
+
+class _Channel(socket.socket):
+    """A socket that a spawned process can receive."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        from multiprocessing.reduction import DupFd
+
+        return _restore_channel, (DupFd(self.fileno()),)
+
+
+def _restore_channel(descriptor: Any) -> _Channel:
+    return _Channel(socket.AF_UNIX, socket.SOCK_DGRAM, fileno=descriptor.detach())
 
 
 class TerminalDisplay(Display):
@@ -90,25 +105,31 @@ class TerminalDisplay(Display):
             self.pause(row, status)
 
     @contextmanager
-    def live(self) -> Iterator[None]:
+    def live(self, *, fork: bool = False) -> Iterator[None]:
         """See :class:`lab.core.progress.Display`."""
         import logging
-        from multiprocessing import get_context
+
+        from lab.core.children import Child
 
         is_logging = logging.getLogger("lab").isEnabledFor(logging.DEBUG)
         if self.quiet or is_logging or not sys.stderr.isatty() or not Console(stderr=True).is_interactive:
             yield
             return
-        sender, receiver = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
-        painter = get_context("fork").Process(target=_paint, args=(receiver, os.getpid(), self._started))
-        with receiver:
-            painter.start()
+        sender, receiver = (_Channel(fileno=end.detach()) for end in socket.socketpair(type=socket.SOCK_DGRAM))
+        # The defaults of macOS are 2 and 4 KiB.
+        sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, MAX_DATAGRAM)
+        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, MAX_DATAGRAM)
+        painter = Child(partial(_paint, receiver, os.getpid(), self._started), fork=fork)
         with sender:
             self._channel = sender
             try:
+                with receiver:
+                    painter.start()
                 yield
             finally:
-                self._send("end", "", "")
+                # On macOS, sending to a full buffer fails instead of blocking.
+                while not self._send("end", "", "") and painter.process.is_alive():
+                    painter.process.join(REDRAW_S)
                 self._channel = None
                 painter.join()
 
@@ -127,9 +148,6 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
     """Draw the rows until the parent ends the display or dies. Survives Ctrl-C, to show the cleanup."""
     from rich.live import Live
 
-    from lab.core.signals import ignore_signals
-
-    ignore_signals()
     receiver.settimeout(REDRAW_S)
     rows: dict[str, Row] = {}
     console = Console(stderr=True, highlight=False)

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
+import logging
 from contextlib import AbstractContextManager, nullcontext
 
 
-class Display:
-    """A display that shows nothing; the CLI subclasses it. Safe to use from forked processes."""
+def configure_logging(level: int) -> None:
+    """Write the lab's log records of at least this level to standard error."""
+    logging.basicConfig(level=logging.ERROR, format="%(asctime)s %(message)s")
+    logging.getLogger("lab").setLevel(level)
 
-    def live(self) -> AbstractContextManager[None]:
-        """Show the rows while the block runs."""
+
+class Display:
+    """A display that shows nothing; the CLI subclasses it. Safe to use from child processes."""
+
+    def live(self, *, fork: bool = False) -> AbstractContextManager[None]:
+        """Show the rows while the block runs. For ``fork``, see :class:`lab.core.children.Child`."""
         return nullcontext()
 
     def update(self, row: str, status: str, seconds_left: float | None = None) -> None:

@@ -10,7 +10,7 @@ from types import FrameType
 
 from lab.core.model import Interrupted
 
-SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 
 
 @contextmanager
@@ -21,10 +21,10 @@ def interrupt_on_signal() -> Iterator[None]:
         ignore_signals()
         raise Interrupted(f"stopped by {signal.Signals(number).name}")
 
-    # A signal that is already ignored (nohup, a background job) stays ignored.
-    handled = [number for number in SIGNALS if signal.getsignal(number) is not signal.SIG_IGN]
-    previous = {number: signal.signal(number, stop) for number in handled}
+    previous = {number: signal.signal(number, stop) for number in _list_handled()}
     try:
+        if hasattr(signal, "pthread_sigmask"):
+            signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
         yield
     finally:
         for number, handler in previous.items():
@@ -33,8 +33,23 @@ def interrupt_on_signal() -> Iterator[None]:
 
 def ignore_signals() -> None:
     """Ignore SIGINT, SIGTERM and SIGHUP from now on, so that they cannot abort a cleanup."""
-    for number in SIGNALS:
+    for number in _list_handled():
         signal.signal(number, lambda *_: None)
+
+
+def _list_handled() -> list[signal.Signals]:
+    """A signal that is already ignored (nohup, a background job) stays ignored."""
+    return [number for number in SIGNALS if signal.getsignal(number) is not signal.SIG_IGN]
+
+
+@contextmanager
+def defer_signals() -> Iterator[None]:
+    """Keep the signals pending during the block. Its child processes do so until :func:`interrupt_on_signal`."""
+    previous = signal.pthread_sigmask(signal.SIG_BLOCK, SIGNALS)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, previous)
 
 
 @contextmanager

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, nullcontext
-from multiprocessing import get_context
+from contextlib import AbstractContextManager, nullcontext, suppress
+from functools import partial
 
+from lab.core.children import Child
 from lab.core.model import Cell, Interrupted, LabError
 from lab.core.progress import Display
 from lab.core.signals import interrupt_on_signal
@@ -29,16 +30,16 @@ def build_missing(
     minutes = max(1, round(sum(needed.values()) / cpus / 60))
     log(f"one-time build: {', '.join(needed)}; about {minutes} min on {cpus} CPUs")
     display = display or Display()
-    process = get_context("fork").Process(target=_prepare, args=(provider, display))
-    process.start()
+    child = Child(partial(_prepare, provider, display), fork=provider.is_local)
     try:
+        child.start()
         for cell in cells:
             with _show_build(display, f"Kubernetes {cell.version}", kubernetes.builds(cell)):
                 kubernetes.prepare(cell, provider.name)
-        process.join()
+        child.join()
     finally:
-        process.terminate()
-        process.join()
+        child.stop()
+        child.join()
 
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:
@@ -49,10 +50,10 @@ def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]
 
 def _prepare(provider: Provider, display: Display) -> None:
     """Prepare the provider in a child process; a signal also stops its subprocesses."""
-    with interrupt_on_signal():
-        try:
-            with _show_build(display, "node image and kernel", provider.builds()):
-                provider.prepare()
-        except (LabError, Interrupted):
-            # The error recurs, and is reported, when a node boots.
-            return
+    # An error recurs, and is reported, when a node boots.
+    with (
+        suppress(LabError, Interrupted),
+        interrupt_on_signal(),
+        _show_build(display, "node image and kernel", provider.builds()),
+    ):
+        provider.prepare()

@@ -8,11 +8,12 @@ from __future__ import annotations
 import time
 import traceback
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict
-from multiprocessing import connection, get_context
-from multiprocessing.context import ForkProcess
+from dataclasses import asdict, dataclass
+from functools import partial
+from multiprocessing import connection
 
 from lab.claims.judge import PROBLEM
+from lab.core.children import Child
 from lab.core.model import (
     EXIT_BUG,
     EXIT_OK,
@@ -22,12 +23,14 @@ from lab.core.model import (
     Interrupted,
     LabError,
     NodeError,
+    ProviderRefusal,
     TransportError,
     combine_exit_codes,
 )
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
 from lab.kubernetes.contract import Cluster
+from lab.kubernetes.download import ChecksumError
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.reading import Reading, read
@@ -60,7 +63,8 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
         return
     progress = CellRun(cell, plan, lab.display, estimate_phases(cell, plan, lab))
     progress.report("install", "starting the node")
-    cells = [cell, *(upgrade.list_targets(lab.experiment, cell) if steps.STAGE in stages else ())]
+    has_steps = any(stage.name == steps.STAGE.name for stage in stages)
+    cells = [cell, *(upgrade.list_targets(lab.experiment, cell) if has_steps else ())]
     files = {path: file for target in cells for path, file in lab.kubernetes.prepare(target, lab.provider.name).items()}
     if lab.experiment.program:
         files |= lab.kubernetes.prepare_program(lab.experiment.program)
@@ -152,64 +156,88 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         return read(attempt.seal(), lab.claims)
 
 
+@dataclass(frozen=True, slots=True)
+class CellExit:
+    """How a cell ended. ``refusal`` is the message of an error that stops the run; the parent reports it."""
+
+    code: int
+    refusal: str = ""
+
+
 def run(plan: Plan, lab: Lab) -> int:
-    """Measure all cells and return the most severe exit code."""
-    with lab.display.live():
+    """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
+    with lab.display.live(fork=lab.provider.is_local):
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display)
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.
             lab.kubernetes.prepare_program(lab.experiment.program)
-        batches, codes = split_into_batches(plan, lab), []
+        batches, exits = split_into_batches(plan, lab), []
         for index, batch in enumerate(batches):
             remaining = sum(estimate_duration(later, lab) for later in batches[index:])
             lab.display.update("run", ", ".join(stage.name for stage in batch.stages), remaining)
-            codes.append(run_in_parallel(batch, lab))
-    return combine_exit_codes(codes)
+            exits += run_in_parallel(batch, lab)
+            if any(result.refusal for result in exits):
+                break
+    code = combine_exit_codes(result.code for result in exits)
+    if refusals := [result.refusal for result in exits if result.refusal]:
+        if len(refusals) == len(exits):
+            error = ProviderRefusal(refusals[0])
+            error.exit_code = code
+            raise error
+        lab.log(f"the remaining cells were not measured: {refusals[0]}")
+    return code
 
 
-def run_in_parallel(plan: Plan, lab: Lab) -> int:
+def run_in_parallel(plan: Plan, lab: Lab) -> list[CellExit]:
     """Run every cell in its own process. On a signal, terminate the processes and wait for their cleanup."""
-    waiting, codes = list(plan.cells), []
-    running: list[ForkProcess] = []
+    waiting, exits = list(plan.cells), []
+    running: dict[Child[CellExit], Cell] = {}
     for cell in waiting:
         lab.display.pause(cell.label, "waiting")
     try:
         while waiting or running:
             while waiting and len(running) < plan.parallel:
-                process = get_context("fork").Process(target=_measure_in_child, args=(waiting.pop(0), plan, lab))
-                process.start()
-                running.append(process)
-            connection.wait([process.sentinel for process in running])
-            for process in [process for process in running if not process.is_alive()]:
-                running.remove(process)
-                killed = process.exitcode is None or process.exitcode < 0
-                codes.append(NodeError.exit_code if killed else process.exitcode or EXIT_OK)
-    finally:
-        for process in running:
-            process.terminate()
-        for process in running:
-            process.join()
+                child = Child(partial(_measure_in_child, waiting[0], plan, lab), fork=lab.provider.is_local)
+                running[child] = waiting.pop(0)
+                child.start()
+            ended = connection.wait([child.process.sentinel for child in running])
+            for child in [child for child in running if child.process.sentinel in ended]:
+                if (result := child.join()) is None:
+                    lab.log(f"{running[child].label}: its process ended unexpectedly; run `lab gc` to delete its node")
+                    result = CellExit(NodeError.exit_code if (child.process.exitcode or 0) < 0 else EXIT_BUG)
+                exits.append(result)
+                del running[child]
+                if result.refusal:
+                    waiting.clear()
+    except BaseException:
+        for child in running:
+            child.stop()
+        exits += filter(None, [child.join() for child in running])
         # A leaked node may cost money, so this error takes precedence over the interruption.
-        if any(process.exitcode == CleanupError.exit_code for process in running):
-            raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them")
-    return combine_exit_codes(codes)
+        if CellExit(CleanupError.exit_code) in exits:
+            raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
+        raise
+    return exits
 
 
-def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> None:
+def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> CellExit:
     """Run :func:`measure` in a child process, converting errors to exit codes."""
     status = "stopped"
-    with interrupt_on_signal():
-        try:
+    try:
+        with interrupt_on_signal():
             measure(cell, plan, lab)
-            status = "done"
-        except (LabError, Interrupted) as error:
-            lab.log(f"{cell.label}: {error}")
-            raise SystemExit(error.exit_code) from None
-        except Exception:
-            lab.log(f"{cell.label}: {traceback.format_exc()}")
-            raise SystemExit(EXIT_BUG) from None
-        finally:
-            lab.display.pause(cell.label, status)
+        status = "done"
+        return CellExit(EXIT_OK)
+    except (ProviderRefusal, ChecksumError) as error:
+        return CellExit(error.exit_code, str(error))
+    except (LabError, Interrupted) as error:
+        lab.log(f"{cell.label}: {error}")
+        return CellExit(error.exit_code)
+    except Exception:
+        lab.log(f"{cell.label}: {traceback.format_exc()}")
+        return CellExit(EXIT_BUG)
+    finally:
+        lab.display.pause(cell.label, status)
 
 
 class CellRun:

@@ -6,34 +6,40 @@ import subprocess
 import sys
 from contextlib import suppress
 
+import pytest
+
 from tests.conftest import ROOT
+from tests.platform_helper import simulate
 
 PROGRAM = """
-import multiprocessing, sys
+import sys
 from lab.cli import console
+from lab.core.children import Child
 
-display = console.progress_display
+display, fork = console.progress_display, sys.argv[1] == "linux"
 
 def cell():
     display.update("v1.37.1", "eviction: repetition 2 of 3", 3599)
-    console.say("a warning \\x1b[2J")
+    display.say("a warning \\x1b[2J")
 
-with display.live():
+with display.live(fork=fork):
     with display.build("Kubernetes", 60):
         console.say("building: 40 %")
-    process = multiprocessing.get_context("fork").Process(target=cell)
-    process.start()
-    process.join()
+    child = Child(cell, fork=fork)
+    child.start()
+    child.join()
 console.print_error("left behind")
-sys.exit(6 + process.exitcode)
+sys.exit(6 + child.process.exitcode)
 """
 
 
-def start(stderr):
-    return subprocess.Popen([sys.executable, "-c", PROGRAM], cwd=ROOT, stderr=stderr, env={"TERM": "xterm"})
+@pytest.fixture(params=["linux", "mac"])
+def start(request):
+    argv, env = [sys.executable, "-c", PROGRAM, request.param], {"TERM": "xterm", **simulate(request.param)}
+    return lambda stderr: subprocess.Popen(argv, cwd=ROOT, stderr=stderr, env=env)
 
 
-def test_a_pipe_gets_plain_lines():
+def test_a_pipe_gets_plain_lines(start):
     lines = start(subprocess.PIPE).communicate()[1].decode().splitlines()
     assert [line.partition("] ")[2] or line for line in lines] == [
         "building: 40 %",
@@ -43,7 +49,7 @@ def test_a_pipe_gets_plain_lines():
     ]
 
 
-def test_a_terminal_gets_rows_from_forked_processes():
+def test_a_terminal_gets_rows_from_child_processes(start):
     reader, terminal = pty.openpty()
     process, output = start(terminal), b""
     os.close(terminal)
@@ -58,7 +64,7 @@ def test_a_terminal_gets_rows_from_forked_processes():
     assert output.count(b"a warning") == 1
 
 
-def test_a_closed_pipe_changes_no_exit_code():
+def test_a_closed_pipe_changes_no_exit_code(start):
     reader, writer = os.pipe()
     os.close(reader)
     process = start(writer)

@@ -28,6 +28,7 @@ class Half:
     """Kubernetes and provider in one: each half of the build ends only when the other has begun."""
 
     name = "local"
+    is_local = True
 
     def __init__(self, folder: Path, needed=(("Linux", 1200.0),), fails=False) -> None:
         self.folder, self.needed, self.fails = folder, needed, fails

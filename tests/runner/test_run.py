@@ -24,6 +24,7 @@ from lab.core.model import (
     Environment,
     Interrupted,
     NodeError,
+    ProviderRefusal,
     TransportError,
 )
 from lab.core.signals import interrupt_on_signal
@@ -199,6 +200,33 @@ def test_a_signal_in_the_middle_of_a_removal_does_not_stop_it(lab, notes):
     assert notes.read() == ["made", "gone"]
 
 
+@pytest.mark.parametrize("parallel", [1, 2])
+def test_a_refusal_starts_no_further_cell(lab, notes, parallel):
+    def refuse(*_, **__):
+        notes.add("requested")
+        raise ProviderRefusal("this size is restricted")
+
+    lab.provider.node = refuse
+    stages = replaying("class"), replaying("kernel", quiet=True)
+    with pytest.raises(ProviderRefusal, match="restricted"):
+        lifecycle.run(plan(*stages, cells=(OLD, NEW, cell_of("v1.36.5")), parallel=parallel), lab)
+    assert notes.read() == ["requested"] * parallel
+
+
+def test_a_refusal_does_not_hide_a_leaked_node(lab, notes):
+    def fail(*_, **__):
+        notes.add("requested")
+        raise CleanupError("droplet 104") if len(notes.read()) == 1 else ProviderRefusal("over the limit")
+
+    lab.provider.node = fail
+    assert lifecycle.run(plan(replaying("class"), cells=(OLD, NEW)), lab) == EXIT_LEFT_BEHIND
+
+
+def test_a_killed_cell_is_reported(lab, capfd):
+    assert lifecycle.run(plan(replaying("class", lambda: os.kill(os.getpid(), signal.SIGKILL))), lab) == EXIT_NODE
+    assert "lab gc" in capfd.readouterr().out
+
+
 def test_missing_measures_what_no_result_answers(lab, notes):
     works, fails = replaying("class"), replaying("kernel", raising(NodeError("once")))
     again = [replaying(name, lambda name=name: notes.add(name)) for name in ("class", "kernel")]
@@ -260,7 +288,9 @@ def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
         (signal.SIGINT, raising(CleanupError("droplet 104")), EXIT_LEFT_BEHIND),
     ],
 )
-def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removing, code):
+@pytest.mark.parametrize("is_local", [True, False], ids=["forked", "spawned"])
+def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removing, code, is_local):
+    lab.provider.is_local = is_local
     lab.provider.removing = removing
 
     def hang():

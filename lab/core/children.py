@@ -1,0 +1,70 @@
+"""Run a function in a child process that no signal can end before it is ready to clean up."""
+
+from __future__ import annotations
+
+import logging
+import pickle
+from collections.abc import Callable
+from contextlib import suppress
+from multiprocessing import Pipe, get_context, resource_tracker
+from multiprocessing.connection import Connection
+from typing import Any, Generic, TypeVar
+
+from lab.core.progress import configure_logging
+from lab.core.signals import defer_signals, ignore_signals
+
+T = TypeVar("T")
+
+
+class Child(Generic[T]):
+    """A child process. Its signals stay pending until it enters ``interrupt_on_signal``. Its result must be small.
+
+    A fork starts at once but is safe only on Linux. Otherwise, a new interpreter receives a copy of the function.
+    """
+
+    def __init__(self, function: Callable[[], T], *, fork: bool) -> None:
+        self._receiver, self._sender = Pipe(duplex=False)
+        args = (function if fork else _Pickled(function), self._sender, logging.getLogger("lab").level)
+        context = get_context("fork") if fork else get_context("spawn")
+        self.process = context.Process(target=_run, args=args)
+        if not fork:
+            # Spawning would start this helper, and that unblocks the signals.
+            resource_tracker.ensure_running()
+
+    def start(self) -> None:
+        """Start the process. Call this inside the ``try`` block whose cleanup stops it."""
+        with defer_signals(), self._sender:
+            self.process.start()
+
+    def stop(self) -> None:
+        """Send SIGTERM if the process is running."""
+        if self.process.is_alive():
+            self.process.terminate()
+
+    def join(self) -> T | None:
+        """Wait for the process and return its result; None if it crashed, was killed or never started."""
+        if self.process.pid is not None:
+            self.process.join()
+        with suppress(EOFError):
+            return self._receiver.recv() if self._receiver.poll() else None
+        return None
+
+
+class _Pickled:
+    """Arrives in the child as bytes. It is pickled during the start, when file descriptors can be passed."""
+
+    def __init__(self, function: Callable[[], object]) -> None:
+        self._function = function
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        import cloudpickle
+
+        return bytes, (cloudpickle.dumps(self._function),)
+
+
+def _run(function: Callable[[], object] | bytes, sender: Connection, log_level: int) -> None:
+    ignore_signals()
+    configure_logging(log_level)
+    result = (pickle.loads(function) if isinstance(function, bytes) else function)()
+    with suppress(BrokenPipeError):
+        sender.send(result)
