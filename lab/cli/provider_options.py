@@ -24,12 +24,14 @@ class NodeFlags:
     provider: str | None
     given: Mapping[str, Any]
 
-    def choose(self) -> type[Provider]:
-        """Select the provider: by `--provider`, else by a provider-specific flag, else by the environment."""
+    def choose(self, default: str = "") -> type[Provider]:
+        """Select the provider: by `--provider`, a provider-specific flag, ``default`` or the environment."""
         providers = [load_provider(name) for name in PROVIDERS]
         implied = [cls for cls in providers if cls.needs in self.given]
         if self.provider is None:
-            return next(iter(implied), None) or next(cls for cls in providers if cls.is_default())
+            return next(iter(implied), None) or next(
+                cls for cls in providers if (cls.name == default if default else cls.is_default())
+            )
         chosen = load_provider(self.provider)
         if chosen.needs and chosen not in implied:
             raise UsageError(f"--provider {chosen.name} needs --{chosen.needs}")
@@ -53,7 +55,7 @@ def with_provider_options(command: Callable[..., T]) -> Callable[..., T]:
     """Add `--provider` and the flags of all providers to a command, which receives them as ``nodes``."""
     classes = map(load_provider, PROVIDERS)
     flags = {name: flag for cls in classes for name, flag in _build_flags(cls.options).items()}
-    help_text = "Node provider (default: digitalocean if a token is set, otherwise local)."
+    help_text = "Node provider (default: local; except for `lab try`, digitalocean if a token is set)."
     names = Literal[tuple(PROVIDERS)]  # type: ignore[valid-type]
     flags = {"provider": _build_flag("provider", names, help_text), **flags}
 

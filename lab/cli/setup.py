@@ -14,6 +14,7 @@ import typer
 from lab.cli import console
 from lab.core.bundled import BUNDLED
 from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
+from lab.core.progress import configure_logging
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
@@ -27,8 +28,7 @@ VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every 
 
 def set_verbose(verbose: bool) -> None:
     """Apply ``--verbose``, which may appear before or after the subcommand."""
-    logging.basicConfig(level=logging.ERROR, format="%(asctime)s %(message)s")
-    logging.getLogger("lab").setLevel(logging.DEBUG if verbose else logging.ERROR)
+    configure_logging(logging.DEBUG if verbose else logging.ERROR)
 
 
 def is_verbose() -> bool:
@@ -45,9 +45,10 @@ def get_cache_folder() -> Path:
 
 def count_parallel_nodes(memory_mib: int) -> int:
     """Return how many local nodes fit in parallel: one per core, if memory allows."""
-    available = next(line for line in Path("/proc/meminfo").read_text().splitlines() if line.startswith("MemAvailable"))
-    by_memory, cores = int(available.split()[1]) // 1024 // (memory_mib + CONTROL_PLANE_MIB), os.cpu_count() or 1
-    return max(1, min(by_memory, cores))
+    import psutil
+
+    by_memory = int(psutil.virtual_memory().available >> 20) // (memory_mib + CONTROL_PLANE_MIB)
+    return max(1, min(by_memory, os.cpu_count() or 1))
 
 
 def make_lab(
@@ -63,9 +64,16 @@ def make_lab(
     cache, path = get_cache_folder(), experiment.folder / "CLAIM.md"
     folder = BUNDLED / "node-scripts"
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
+    backend = load_provider(provider)(cache, artifacts, nodes, console.say)
     return Lab(
-        provider=load_provider(provider)(cache, artifacts, nodes, console.say),
-        kubernetes=Kubernetes(cache=cache, artifacts=artifacts, node_scripts=scripts, progress=console.say),
+        provider=backend,
+        kubernetes=Kubernetes(
+            cache=cache,
+            artifacts=artifacts,
+            node_scripts=scripts,
+            progress=console.say,
+            architecture=lambda: backend.architecture(),
+        ),
         experiment=experiment,
         scripts=scripts,
         # `lab try` has no claims.

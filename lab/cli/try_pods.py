@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from lab.cli import console
+from lab.cli.provider_options import NodeFlags, with_provider_options
 from lab.cli.setup import count_parallel_nodes, get_cache_folder, make_cells, make_lab
 from lab.cli.why_tree import show_caveats, show_tree
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError, UsageError, combine_exit_codes
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, CleanupError, NodeError, UsageError, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import printable
 from lab.manifest.load import load_workloads
@@ -32,6 +33,7 @@ USED_MIB = 1000
 """The host memory that a node uses while its pods are idle."""
 
 
+@with_provider_options
 def try_pod(
     manifest: Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")],
     versions: Annotated[str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: the last two known).")] = "",
@@ -47,6 +49,8 @@ def try_pod(
     artifacts: Annotated[
         Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Directory with binaries.")
     ] = None,
+    *,
+    nodes: NodeFlags,
 ) -> int:
     """Run your pods on real nodes of several versions and compare their cgroups.
 
@@ -56,6 +60,7 @@ def try_pod(
     cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
     node_flags = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
     node_flags["--artifacts"] = artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", ""))
+    node_flags |= {"--provider": nodes.provider, **{f"--{name.replace('_', '-')}": True for name in nodes.given}}
     if unused := ", ".join(flag for flag, value in (node_flags if live else cluster_flags).items() if value):
         raise UsageError(
             f"--live uses your cluster and starts no node: remove {unused}"
@@ -73,7 +78,7 @@ def try_pod(
     if not workloads:
         return EXIT_OK
     with tempfile.TemporaryDirectory(prefix="lab-try-") as folder:
-        readings, code = _measure(workloads, Path(folder), versions, gate or (), cpu, results, artifacts)
+        readings, code = _measure(workloads, Path(folder), versions, gate or (), cpu, results, artifacts, nodes)
         if gate:
             console.show(f"With {', '.join(gate)}:")
         titles = _choose_titles(workloads)
@@ -97,10 +102,11 @@ def _measure(
     cpu: bool,
     results: Path | None,
     artifacts: Path | None,
+    nodes: NodeFlags,
 ) -> tuple[dict[str, list[Reading]], int]:
     """Run the pods on each version, even if a node fails. Return the readings by stage, and an exit code."""
     from lab.kubernetes import releases
-    from lab.nodes.contract import NodeOptions
+    from lab.nodes import preflight
     from lab.nodes.local import kernel
     from lab.nodes.local.provider import USER_MODE, choose_engine
     from lab.results.reading import read_all
@@ -110,8 +116,12 @@ def _measure(
     from lab.stages.contract import Options
     from lab.stages.cpu.check import compute_required_cpus
 
-    cells = make_cells("upstream", versions or ",".join(releases.KNOWN["upstream"][-2:]), gates, ())
-    is_user_mode = choose_engine(get_cache_folder()) == USER_MODE
+    # A token in the environment must not make a quick question cost money.
+    provider = nodes.choose(default="local")
+    preflight.require([preflight.check_system(provider.is_local)])
+    distro = "upstream" if provider.is_local else "k3s"
+    cells = make_cells(distro, versions or ",".join(releases.KNOWN[distro][-2:]), gates, ())
+    is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
     huge_pages = {} if is_user_mode else adhoc.count_huge_pages(workloads)
     experiment = adhoc.build_experiment(workloads, folder, {"hugepages": huge_pages})
     if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
@@ -119,15 +129,16 @@ def _measure(
     min_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
     cpus, memory_mib = adhoc.size_node(workloads, kernel.read_max_cpus() if is_user_mode else None, min_cpus)
     memory_mib += sum(count * parse_memory_bytes(size) for size, count in huge_pages.items()) >> 20
-    lab = make_lab(experiment, "local", NodeOptions(vcpus=cpus, memory_mib=memory_mib), results or folder, artifacts)
-    lab.provider.check()
+    options = nodes.options(provider, vcpus=cpus, memory_mib=memory_mib)
+    lab = make_lab(experiment, provider.name, options, results or folder, artifacts)
+    lab.provider.require_ready()
     plan = lifecycle.Plan(
         run_id=lifecycle.new_run_id(),
         cells=cells,
         stages=(adhoc.STAGE, *([by_name["cpu"]] if cpu else [])),
         options=Options(quick=True, reps=1),
         seed=0,
-        parallel=count_parallel_nodes(USED_MIB),
+        parallel=count_parallel_nodes(USED_MIB) if provider.is_local else 1,
     )
     with interrupt_on_signal():
         code = lifecycle.run(plan, lab)
@@ -139,7 +150,8 @@ def _measure(
             console.print_error(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
     valid = [reading for reading in readings if reading.observation is not None]
     if not any(reading.stage == "kernel" for reading in valid):
-        raise NodeError("the measurement failed on every version; see the errors above")
+        error = CleanupError if code == CleanupError.exit_code else NodeError
+        raise error("the measurement failed on every version; see the errors above")
     if len(valid) < len(cells) * len(plan.stages):
         code = combine_exit_codes([code, EXIT_NODE])
     return {stage.name: [reading for reading in valid if reading.stage == stage.name] for stage in plan.stages}, code

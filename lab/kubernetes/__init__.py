@@ -27,7 +27,10 @@ def distro(name: str) -> type[Distro]:
 
 
 class Kubernetes:
-    """Installs the versions of one run. ``node_scripts`` maps the file names of node scripts to their content."""
+    """Installs the versions of one run. ``node_scripts`` maps the file names of node scripts to their content.
+
+    ``architecture`` returns that of the nodes. It may connect to one, so it is called only when binaries are needed.
+    """
 
     def __init__(
         self,
@@ -36,13 +39,14 @@ class Kubernetes:
         artifacts: Path | None,
         node_scripts: Mapping[str, str],
         progress: Callable[[str], None],
+        architecture: Callable[[], str] = lambda: "amd64",
     ) -> None:
         # Imported lazily: reading stored results does not need its dependencies.
         from lab.kubernetes.releases import Releases
 
         self._cache, self._progress = cache.absolute(), progress
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
-        self._distros = {name: distro(name)(self.releases, node_scripts) for name in DISTROS}
+        self._distros = {name: distro(name)(self.releases, node_scripts, architecture) for name in DISTROS}
 
     def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:
         """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""

@@ -79,7 +79,8 @@ class Distro(ABC):
     """Whether API server and kubelet are separate processes, with their own feature gates and versions."""
     needs_local_node: ClassVar[bool] = False
 
-    def __init__(self, releases: Releases, scripts: Mapping[str, str]) -> None:
+    def __init__(self, releases: Releases, scripts: Mapping[str, str], architecture: Callable[[], str]) -> None:
+        self._architecture = architecture
         self._releases = releases
         self._scripts = scripts
 

@@ -32,6 +32,7 @@ RELEASE = Product(
 )
 UNIT = "k3s"
 BIN = f"{PROJECT_FOLDER}/bin"
+SCRIPTS = f"{PROJECT_FOLDER}/node-scripts"
 CREDENTIALS = f"{PROJECT_FOLDER}/credentials"
 DATA = "/var/lib/rancher/k3s"
 SOCKET = "/run/k3s/containerd/containerd.sock"
@@ -60,15 +61,20 @@ class K3s(Distro):
     }
     has_separate_components = False
 
+    @property
+    def _release(self) -> Product:
+        if (arch := self._architecture()) == "amd64":
+            return RELEASE
+        return replace(RELEASE, arch=arch, binary=f"k3s-{arch}", file=f"k3s-{arch}", hashes=f"sha256sum-{arch}.txt")
+
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        return [(RELEASE, cell.version)]
+        return [(self._release, cell.version)]
 
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
-        """Fetch k3s and busybox. k3s does not list its feature gates, so an unknown gate only fails at startup."""
+        """Fetch k3s. It does not list its feature gates, so an unknown gate only fails at startup."""
         self.check_gates(cell)
-        binaries = self._releases.get(RELEASE, cell.version)
-        return {f"{BIN}/k3s": binaries["k3s"], f"{BIN}/busybox": self._releases.busybox()}
+        return {f"{BIN}/k3s": self._releases.get(self._release, cell.version)[self._release.binary]}
 
     def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
@@ -81,14 +87,17 @@ class K3s(Distro):
         texts["/etc/rancher/k3s/config.yaml"] = (json.dumps({**CONFIG, **gates}), 0o600)
         texts[f"{DATA}/agent/etc/kubelet.conf.d/50-lab.conf"] = (json.dumps(drop_in), 0o600)
         put_texts(host, texts)
-        host.run(Command(argv=("sh", f"{PROJECT_FOLDER}/node-scripts/k3s_start.sh"), timeout_s=START_S))
+        host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S))
         kubectl = Kubectl(
             host=host,
             argv=(f"{BIN}/k3s", "kubectl", "--cache-dir=/run/lab/kubectl"),
             kubeconfig="/etc/rancher/k3s/k3s.yaml",
         )
+        host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_busybox.sh", f"{BIN}/busybox"), timeout_s=START_S))
         kubectl.wait_ready("", Deadline.after(START_S))
-        image = ("python3", "-B", f"{PROJECT_FOLDER}/node-scripts/busybox_image.py", f"{BIN}/busybox", f"{BIN}/ctr")
+        is_arm = self._architecture() == "arm64"
+        script = "arm64_image.py" if is_arm else "busybox_image.py"
+        image = ("python3", "-B", f"{SCRIPTS}/{script}", f"{BIN}/busybox", f"{BIN}/ctr")
         host.run(Command(argv=(*image, SOCKET), timeout_s=120))
         environment, raw_output = read_back(
             node,
@@ -98,8 +107,10 @@ class K3s(Distro):
             facts=collect_facts(node, "k3s_facts.sh"),
             credentials=CREDENTIALS,
             control_plane="in the k3s process",
-            binaries=self._releases.get(RELEASE, cell.version),
+            binaries=self._releases.get(self._release, cell.version),
         )
+        if is_arm:
+            environment = replace(environment, must_agree={**environment.must_agree, "architecture": "arm64"})
         version = split_sections(raw_output["node-facts.txt"])["k3s"].partition("\n")[0].removeprefix("k3s version ")
         return Cluster(
             node=node,

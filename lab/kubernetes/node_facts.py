@@ -51,11 +51,13 @@ def split_sections(text: str) -> dict[str, str]:
 
 def parse_node_facts(text: str) -> NodeFacts:
     """Parse the output of ``node_facts.sh``. Raise ParseError for a missing or malformed section."""
-    extract = partial(_extract, split_sections(text))
+    sections = split_sections(text)
+    extract = partial(_extract, sections)
     cgroup_type = extract("cgroup-type", r"^(\S+)$")
     return NodeFacts(
         kernel=extract("kernel", r"^(\S+)$"),
-        cpu_model=extract("cpu-model", r"^(.+)$"),
+        # On arm64, /proc/cpuinfo has no model name.
+        cpu_model="" if sections.get("cpu-model") == "" else extract("cpu-model", r"^(.+)$"),
         cpus=int(extract("cpus", r"^(\d+)$")),
         memory_kib=int(extract("memory-kib", r"^(\d+)$")),
         cgroup_mode="v2" if cgroup_type == "cgroup2fs" else cgroup_type,

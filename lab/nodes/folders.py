@@ -5,7 +5,6 @@ The kernel releases the lock when the process dies. `lab gc` deletes unlocked no
 
 from __future__ import annotations
 
-import fcntl
 import json
 import os
 import re
@@ -52,6 +51,8 @@ def generate_id(name: str) -> str:
 @contextmanager
 def create_locked(parent: Path, node_id: str) -> Iterator[Path]:
     """Create a node's folder and lock it until the block exits."""
+    import fcntl  # Windows lacks it, and imports the providers for `lab run --help`.
+
     folder = parent / node_id
     folder.mkdir(mode=0o700, parents=True)
     descriptor = os.open(folder, os.O_RDONLY)
@@ -69,6 +70,8 @@ def keep(folder: Path, until_s: float) -> None:
 
 def is_in_use(folder: Path) -> bool:
     """Report whether a process holds the folder's lock."""
+    import fcntl
+
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 import socket
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated
 
-from lab.core.model import CleanupError, NodeError, TransportError, UsageError
+from lab.core.model import CleanupError, NodeError, ProviderRefusal, TransportError, UsageError
 from lab.core.signals import uninterrupted
-from lab.nodes import folders
+from lab.nodes import folders, ssh_config
 from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.host import Command
+from lab.nodes.preflight import Check
 from lab.nodes.ssh import UPLOAD_S, Address, SshHost
 
 KUBERNETES_PATHS = (
@@ -25,13 +25,15 @@ KUBERNETES_PATHS = (
 """Paths that indicate an existing Kubernetes installation, including the lab's."""
 UNINSTALL_SCRIPT = Path(__file__).with_name("own_host_remove.sh")
 UNINSTALL_S = 420.0
+ARCHITECTURES = {"Linux x86_64": "amd64", "Linux aarch64": "arm64"}
+TOOLS = ("curl", "python3", "systemd-run", "tar")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class HostOptions(NodeOptions):
-    """SSH options. Without ``identity``, the SSH agent and the default key files are used."""
+    """SSH options. Without ``identity``, ~/.ssh/config, the SSH agent and the default key files are used."""
 
-    host: Annotated[str | None, "user@addr[:port]: a machine that can be reinstalled afterwards."] = None
+    host: Annotated[str | None, "user@addr[:port] or an SSH alias: a machine that can be reinstalled."] = None
     identity: Annotated[Path | None, "Private key for --host."] = None
 
 
@@ -44,17 +46,24 @@ class OwnHostProvider(folders.FolderProvider):
     needs = "host"
     several = False
     subfolder = "hosts"
+    _architecture = ""
 
-    def check(self) -> None:
-        """Validate `--host`."""
-        self._address()
+    def checks(self) -> list[Check]:
+        """Log in and check the host, without changing it."""
+        try:
+            return [Check("host", f"{self._options.host} ({self.architecture()})")]
+        except (NodeError, UsageError) as error:
+            return [Check("host", "not usable", str(error), type(error))]
+
+    def architecture(self) -> str:
+        """See :class:`lab.nodes.contract.Provider`."""
+        if not self._architecture:
+            with closing(_connect(self._address())) as host:
+                self._architecture = _inspect(host)
+        return self._architecture
 
     def _address(self) -> Address:
-        match = re.fullmatch(r"(?:([^@]+)@)?([^@:]+)(?::(\d+))?", self._options.host or "")
-        if match is None:
-            raise UsageError(f"--host {self._options.host or ''}: expected [user@]address[:port]")
-        identity = self._options.identity
-        return Address(host=match[2], port=int(match[3] or 22), user=match[1] or "root", identity=identity)
+        return ssh_config.resolve(self._options.host or "", self._options.identity)
 
     @contextmanager
     def node(
@@ -63,17 +72,11 @@ class OwnHostProvider(folders.FolderProvider):
         """See :class:`lab.nodes.contract.Provider`."""
         address = self._address()
         self._progress(
-            f"{address.host} will be modified: Kubernetes is installed, then removed after the run; "
+            f"{self._options.host} will be modified: Kubernetes is installed, then removed after the run; "
             "use a machine that you can reinstall"
         )
         host = _connect(address)
-        existing = _read_output(host, "ls", "-d", *KUBERNETES_PATHS).split()
-        if existing:
-            host.close()
-            raise NodeError(
-                f"{address.host}: Kubernetes is already installed ({', '.join(existing)}); nothing was changed. "
-                "Use another machine, or run `lab gc` if a previous run left it behind"
-            )
+        _require_no_kubernetes(host)
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             folders.save_address(folder, address)
             try:
@@ -98,15 +101,35 @@ def _connect(address: Address) -> SshHost:
         host.connect()
     except TransportError as error:
         if isinstance(error.__cause__, socket.gaierror):
-            raise UsageError(
-                f"--host {address.host}: cannot resolve the host name; use its address, "
-                "because aliases in ~/.ssh/config are not read"
-            ) from error
-        raise
+            raise UsageError(f"cannot resolve {address.host}: check --host and ~/.ssh/config") from error
+        raise TransportError(
+            f"{error}; check that `ssh` logs in as {address.user} with a key, and add an encrypted key with `ssh-add`"
+        ) from error
     if _read_output(host, "id", "-u") != "0":
         host.close()
         raise NodeError(f"{address.host}: {address.user} needs passwordless sudo; enable it, or log in as root")
     return host
+
+
+def _inspect(host: SshHost) -> str:
+    """Return the host's architecture. Raise NodeError if k3s cannot be installed on it."""
+    system = _read_output(host, "uname", "-sm")
+    if system not in ARCHITECTURES:
+        raise NodeError(f"{host.name} runs {system}: use Linux on x86-64 or arm64")
+    script = 'for tool; do command -v "$tool" >/dev/null || echo "$tool"; done'
+    if missing := _read_output(host, "sh", "-c", script, "sh", *TOOLS).split():
+        raise NodeError(f"install {', '.join(missing)} on {host.name}")
+    _require_no_kubernetes(host)
+    return ARCHITECTURES[system]
+
+
+def _require_no_kubernetes(host: SshHost) -> None:
+    if existing := _read_output(host, "ls", "-d", *KUBERNETES_PATHS).split():
+        host.close()
+        raise ProviderRefusal(
+            f"{host.name}: Kubernetes is already installed ({', '.join(existing)}); nothing was changed. "
+            "Use another machine, or run `lab gc` if a previous run left it behind"
+        )
 
 
 def _read_output(host: SshHost, *argv: str) -> str:
@@ -133,7 +156,7 @@ def _uninstall(folder: Path) -> None:
         script = Command(argv=("sh", "-s"), stdin=UNINSTALL_SCRIPT.read_text(), timeout_s=UNINSTALL_S, repeatable=True)
         host.run(script)
         host.close()
-    except NodeError as error:
+    except (NodeError, UsageError) as error:
         raise CleanupError(
             f"{address.host}: cleanup failed: {error}; retry with `lab down {folder.name}`. If the machine was "
             f"reinstalled, delete {folder}"

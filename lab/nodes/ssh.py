@@ -13,7 +13,7 @@ import shlex
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -31,7 +31,7 @@ logging.getLogger("paramiko").setLevel(logging.CRITICAL)
 
 CONNECT_S = 20.0
 TCP_TIMEOUT_S = 30
-"""The timeout for unacknowledged TCP data. paramiko does not detect a dead peer."""
+"""The timeout for unacknowledged TCP data on Linux. Elsewhere, the system's or the command's timeout applies."""
 UPLOAD_S = 1800.0
 """Long enough for 75 MB binaries on a slow link. The TCP timeout detects a dead link sooner."""
 RETRY_DELAYS_S = (1.0, 5.0, 15.0)
@@ -40,13 +40,20 @@ RETRY_DELAYS_S = (1.0, 5.0, 15.0)
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Address:
-    """The SSH address of a node. ``identity`` and ``known_hosts`` default to the user's own."""
+    """The SSH address of a node. ``identity`` and ``known_hosts`` default to the user's own.
+
+    The fields after them come from ~/.ssh/config.
+    """
 
     host: str
     port: int = 22
     user: str = "root"
     identity: Path | None = None
     known_hosts: Path | None = None
+    other_identities: Sequence[str] = ()
+    other_known_hosts: Sequence[str] = ()
+    host_key_alias: str = ""
+    checks_host_key: bool = True
 
     @property
     def known_as(self) -> str:
@@ -58,8 +65,13 @@ class Address:
         argv = ["ssh", "-p", str(self.port), "-o", "StrictHostKeyChecking=yes"]
         if self.identity is not None:
             argv += ["-i", str(self.identity), "-o", "IdentitiesOnly=yes"]
-        if self.known_hosts is not None:
-            argv += ["-o", f'UserKnownHostsFile="{self.known_hosts}"']
+        argv += [arg for file in self.other_identities for arg in ("-i", file)]
+        if files := [self.known_hosts] if self.known_hosts else self.other_known_hosts:
+            argv += ["-o", "UserKnownHostsFile=" + " ".join(f'"{file}"' for file in files)]
+        if self.host_key_alias:
+            argv += ["-o", f"HostKeyAlias={self.host_key_alias}"]
+        if not self.checks_host_key:
+            argv += ["-o", "NoHostAuthenticationForLocalhost=yes"]
         return [*argv, f"{self.user}@{self.host}"]
 
 
@@ -131,17 +143,23 @@ class SshHost:
             self._wait_booted()
             self._wait_booted = None
         address, client = self.address, paramiko.SSHClient()
-        client.load_system_host_keys(None if address.known_hosts is None else str(address.known_hosts))
-        client.set_missing_host_key_policy(_build_host_key_policy())
+        if address.checks_host_key:
+            for file in address.other_known_hosts or [address.known_hosts]:
+                client.load_system_host_keys(None if file is None else str(file))
+        policy = _build_host_key_policy() if address.checks_host_key else paramiko.AutoAddPolicy()
+        client.set_missing_host_key_policy(policy)
         try:
             sock = socket.create_connection((address.host, address.port), CONNECT_S)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
+            if hasattr(socket, "TCP_USER_TIMEOUT"):
+                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
             client.connect(
-                address.host,
-                address.port,
+                # With a socket, the name and port only select the host key.
+                address.host_key_alias or address.host,
+                22 if address.host_key_alias else address.port,
                 address.user,
-                key_filename=None if address.identity is None else str(address.identity),
-                allow_agent=address.identity is None,
+                key_filename=[str(address.identity)] if address.identity else list(address.other_identities),
+                # Nodes with a pinned host key are the lab's own, and accept only its key.
+                allow_agent=address.known_hosts is None,
                 look_for_keys=address.identity is None,
                 sock=sock,
                 timeout=CONNECT_S,

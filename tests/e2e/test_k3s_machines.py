@@ -1,4 +1,4 @@
-"""Whole runs where k3s is installed: on a droplet of a small local API, and on a host of one's own.
+"""Whole runs with k3s from a simulated Mac: on a droplet of a small local API, and on a host of one's own.
 
 Both machines are local nodes, the droplet with cloud-init. k3s is a stand-in, so nothing of this counts as a result.
 """
@@ -13,19 +13,18 @@ from pathlib import Path
 import pytest
 
 from lab.claims import history
-from lab.cli.main import main
-from lab.core.model import EXIT_OK
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Releases
 from lab.nodes.contract import NodeOptions
-from lab.nodes.digitalocean import provider as droplet
 from lab.nodes.host import Command, find_free_ports, pack, put_texts
 from lab.nodes.local import image, kernel, processes
 from lab.nodes.local import provider as local
 from lab.results.reading import read
 from lab.results.store import Store
+from tests.cli.conftest import POD
 from tests.conftest import ROOT
 from tests.nodes.cloud import TOKEN, Cloud, serving
+from tests.platform_helper import run_lab
 
 pytestmark = pytest.mark.e2e
 
@@ -45,7 +44,6 @@ def release(tmp_path_factory):
     folder = tmp_path_factory.mktemp("artifacts") / f"{VERSION}+k3s1"
     folder.mkdir()
     shutil.copy(ROOT / "tests" / "kubernetes" / "k3s_standin.py", folder / "k3s")
-    (folder.parent / "busybox").write_text("the stand-in takes that of its machine")
     return folder.parent
 
 
@@ -70,14 +68,14 @@ def standin(cache, artifacts):
 
 @pytest.fixture
 def run(cache, release, tmp_path, monkeypatch):
-    """What measures class and quota with some more words, and gives the verdicts."""
+    """A function that runs `lab run --quick` with more arguments and returns the verdicts."""
     monkeypatch.chdir(ROOT)
     monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
     monkeypatch.setenv("HOME", str(tmp_path))
 
     def measured(*words):
-        argv = ["run", "--versions", VERSION, "--stages", "class,quota", "--quick", "--artifacts", str(release)]
-        assert main([*argv, "--results", str(tmp_path / "results"), *words]) == EXIT_OK
+        argv = ["run", "--versions", VERSION, "--quick", "--artifacts", str(release)]
+        run_lab("mac", *argv, "--results", tmp_path / "results", *words)
         found = Store(tmp_path / "results").attempts(quick=True)
         assert {each.environment.must_agree["control_plane"] for each in found} == {"in the k3s process"}
         assert all(each.environment.invalid_reasons for each in found), (
@@ -92,7 +90,7 @@ def run(cache, release, tmp_path, monkeypatch):
     return measured
 
 
-def test_a_host_of_ones_own_is_clean_afterwards(run, cache, artifacts, standin, tmp_path):
+def test_a_host_of_ones_own_is_clean_afterwards(run, cache, artifacts, release, standin, tmp_path):
     texts, programs = standin
     provider = local.LocalProvider(cache, artifacts, NodeOptions(), print)
     with provider.node("own-host", expires_s=time.time() + 3600, files=programs, keep=lambda: False) as node:
@@ -102,9 +100,18 @@ def test_a_host_of_ones_own_is_clean_afterwards(run, cache, artifacts, standin, 
         shutil.copy(place.known_hosts, tmp_path / ".ssh" / "known_hosts")
         where = ("--host", f"root@{place.host}:{place.port}", "--identity", str(place.identity))
 
-        verdicts = run(*where, "--gate", "PodLevelResourcesFixKubeletQOSClass=false")
+        verdicts = run(*where, "--stages", "class,quota", "--gate", "PodLevelResourcesFixKubeletQOSClass=false")
 
         assert verdicts["class-empty-block"] == verdicts["quota-empty-block"] == "HELD", "the gate took the fix away"
+
+        config = f"Host vm\n HostName {place.host}\n Port {place.port}\n IdentityFile {place.identity}\n"
+        (tmp_path / ".ssh" / "config").write_text(config)
+        (tmp_path / "pod.yaml").write_text(POD)
+        output = run_lab(
+            "mac", "try", tmp_path / "pod.yaml", "--host", "vm", "--versions", VERSION, "--artifacts", release
+        )
+        assert "Burstable" in output
+        assert "cpu.weight" in output
         left = node.host.run(Command(argv=("ls", "/opt/lab", "/etc/rancher", "/var/lib/rancher"), check=False))
         assert left.stdout == ""
 
@@ -150,13 +157,12 @@ def cloud_image(cache, tmp_path_factory):
 
 def test_a_droplet_is_gone_afterwards(run, cache, artifacts, cloud_image, standin, tmp_path, monkeypatch):
     cloud = Machines(tmp_path, cloud_image, kernel.ensure(cache, artifacts, print), standin)
-    there = droplet.known_address
-    monkeypatch.setattr(droplet, "known_address", lambda *given: there(given[0], "127.0.0.1", cloud.port, *given[3:]))
+    monkeypatch.setenv("LAB_TEST_SSH_PORT", str(cloud.port))
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", TOKEN)
     try:
         with serving(cloud) as url:
             monkeypatch.setenv("LAB_DIGITALOCEAN_API", url)
-            verdicts = run("--allow-from", "127.0.0.1", "--max-cost", "1")
+            verdicts = run("--stages", "class,quota", "--allow-from", "127.0.0.1", "--max-cost", "1")
     finally:
         processes.kill_all(tmp_path)
     assert verdicts["class-fixed"] == verdicts["quota-fixed"] == "HELD"

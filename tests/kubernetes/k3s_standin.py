@@ -51,8 +51,6 @@ def serve():
     network = {"cniVersion": "1.0.0", "name": "standin", "plugins": [{"type": "loopback"}]}
     Path("/etc/cni/net.d/10.conflist").write_text(json.dumps(network))
     (HOME / "containerd.toml").write_text(CONTAINERD.format(socket=SOCKET, sandbox=config["pause-image"]))
-    # The tests bring none, as there may be none where they run.
-    shutil.copy("/bin/busybox", "/opt/lab/bin/busybox")
     kubelet = {
         "authentication": {"anonymous": {"enabled": False}, "x509": {"clientCAFile": f"{HOME}/ca.crt"}},
         "authorization": {"mode": "AlwaysAllow"},
@@ -66,7 +64,13 @@ def serve():
     (HOME / "kubelet.json").write_text(json.dumps(kubelet))
 
     subprocess.Popen(["containerd", f"--config={HOME}/containerd.toml"])
-    run("etcd", "--listen-client-urls=unix://etcd:0", "--advertise-client-urls=http://localhost:1", "--log-level=error")
+    run(
+        "etcd",
+        f"--data-dir={DATA}/server/db",
+        "--listen-client-urls=unix://etcd:0",
+        "--advertise-client-urls=http://localhost:1",
+        "--log-level=error",
+    )
     api = f"--kubeconfig={HOME}/admin.kubeconfig"
     run(
         "kube-apiserver", f"--bind-address={config['bind-address']}", "--etcd-servers=unix://etcd:0",

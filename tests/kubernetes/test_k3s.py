@@ -13,3 +13,20 @@ def test_a_gate_for_one_half_of_the_process_is_refused(tmp_path, scripts):
     gate = Gate.parse("PodLevelResourcesFixKubeletQOSClass=false@kubelet")
     with pytest.raises(UsageError, match="one process"):
         k3s.prepare(Cell(distro="k3s", version="v1.37.1", gates=(gate,)), "digitalocean")
+
+
+def test_each_architecture_gets_its_own_binary_from_one_cache(tmp_path, scripts):
+    cell = Cell(distro="k3s", version="v1.37.1+k3s1")
+    (tmp_path / cell.version).mkdir()
+    for arch, name in {"amd64": "k3s", "arm64": "k3s-arm64"}.items():
+        (tmp_path / cell.version / name).write_text(arch)
+        k3s = Kubernetes(
+            cache=tmp_path,
+            artifacts=tmp_path,
+            node_scripts=scripts,
+            progress=print,
+            architecture=lambda arch=arch: arch,
+        )
+        assert {path: file.read_text() for path, file in k3s.prepare(cell, "host").items()} == {
+            "/opt/lab/bin/k3s": arch
+        }

@@ -12,7 +12,7 @@ from tests.captures_helper import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]
 NEEDED = [
-    "kernel", "cpu-model", "cpus", "memory-kib", "cgroup-type", "containerd", "runc", "kubelet",
+    "kernel", "cpus", "memory-kib", "cgroup-type", "containerd", "runc", "kubelet",
     "kubelet-sha256",
 ]  # fmt: skip
 
@@ -36,6 +36,12 @@ def test_facts_and_gates_of_a_real_node(version):
         found = parse_feature_gates(text)
         assert len(found) == len(text.splitlines())
         assert found["PodLevelResources"] is True
+
+
+def test_arm64_has_no_cpu_model():
+    assert parse_node_facts(with_section("cpu-model", "")).cpu_model == ""
+    with pytest.raises(ParseError, match="cpu-model"):
+        parse_node_facts(with_section("cpu-model", "(exit 1)"))
 
 
 def test_every_cut_is_noticed():

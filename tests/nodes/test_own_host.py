@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 import signal
 import socket
+import subprocess
 import time
 from pathlib import Path
 from unittest.mock import Mock
@@ -18,10 +19,15 @@ from lab.nodes.host import Command, put_texts
 from lab.nodes.own_host import HostOptions, OwnHostProvider
 
 
-@pytest.fixture
-def lent(node, tmp_path, monkeypatch):
-    """Its provider, with the host's key in the user's known hosts."""
+@pytest.fixture(autouse=True)
+def home(tmp_path, monkeypatch):
     monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+
+
+@pytest.fixture
+def lent(node, tmp_path):
+    """Its provider, with the host's key in the user's known hosts."""
     (tmp_path / ".ssh").mkdir()
     shutil.copy(node.host.address.known_hosts, tmp_path / ".ssh" / "known_hosts")
     place = node.host.address
@@ -60,18 +66,47 @@ def test_a_host_with_kubernetes_is_refused_until_the_labs_own_is_collected(lent,
         pass
 
 
+@pytest.mark.skipif(not shutil.which("ssh-agent"), reason="OpenSSH is not installed")
+def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypatch):
+    (tmp_path / ".ssh").mkdir()
+    config = f"Host vm\nHostName 127.0.0.1\nPort {node.host.address.port}\n"
+    (tmp_path / ".ssh/config").write_text(config)
+    provider = OwnHostProvider(tmp_path, None, HostOptions(host="vm"), print)
+    assert "host key" in provider.checks()[0].fix
+    (tmp_path / ".ssh/config").write_text(f"{config}StrictHostKeyChecking no\nUserKnownHostsFile /dev/null\n")
+    assert "ssh-add" in provider.checks()[0].fix
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SSH_AUTH_SOCK", "agent")
+    with subprocess.Popen(["ssh-agent", "-D", "-a", "agent"], stdout=subprocess.PIPE) as agent:
+        try:
+            agent.stdout.readline()
+            subprocess.run(["ssh-add", node.host.address.identity], check=True)
+            assert provider.architecture() == "amd64"
+            with borrowed(provider) as mine:
+                subprocess.run([*provider.ssh_argv(mine.id), "true"], check=True)
+        finally:
+            agent.terminate()
+
+
+@pytest.mark.parametrize(("system", "result"), [("Linux aarch64", "(arm64)"), ("Darwin arm64", "use Linux")])
+def test_the_architecture_comes_from_the_host(tmp_path, monkeypatch, system, result):
+    monkeypatch.setattr(own_host, "_connect", Mock())
+    monkeypatch.setattr(own_host, "_read_output", lambda _, *argv: system if argv[0] == "uname" else "")
+    assert result in str(OwnHostProvider(tmp_path, None, HostOptions(host="vm"), print).checks())
+
+
 def test_an_address_that_is_none():
     with pytest.raises(UsageError, match="expected"):
-        OwnHostProvider(Path("/nowhere"), None, HostOptions(), print).check()
+        OwnHostProvider(Path("/nowhere"), None, HostOptions(), print).require_ready()
 
 
-def test_an_alias_of_ssh_is_no_address(tmp_path, monkeypatch):
+def test_an_unknown_name_is_a_usage_error(tmp_path, monkeypatch):
     def unknown(*_):
         raise socket.gaierror(-2, "Name or service not known")
 
     monkeypatch.setattr(socket, "create_connection", unknown)
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), print)
-    with pytest.raises(UsageError, match=r"--host lab: .*use its address"), borrowed(provider):
+    with pytest.raises(UsageError, match="cannot resolve lab"), borrowed(provider):
         pytest.fail("there is no node")
 
 

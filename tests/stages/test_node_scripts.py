@@ -250,8 +250,9 @@ def test_the_image_depends_on_the_program_alone(scripts):
     assert {member.mtime for member in members(first[0]).values()} == {0}
 
 
-def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts):
-    content, digest = scripts.oci_image.archive(BUSYBOX)
+@pytest.mark.parametrize(("script", "arch"), [("oci_image", "amd64"), ("arm64_image", "arm64")])
+def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts, script, arch):
+    content, digest = getattr(scripts, script).archive(BUSYBOX)
     blobs = {name.rpartition("/")[2]: file_of(content, name) for name in members(content) if name.startswith("blobs/")}
 
     def blob(entry: dict[str, Any]) -> bytes:
@@ -271,7 +272,7 @@ def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts):
     assert entry["mediaType"] == manifest["mediaType"] == "application/vnd.oci.image.manifest.v1+json"
     assert entry["annotations"]["io.containerd.image.name"] == "lab.local/busybox:1"
     assert config["rootfs"] == {"type": "layers", "diff_ids": [layer["digest"]]}
-    assert (config["os"], config["architecture"]) == ("linux", "amd64")
+    assert (config["os"], config["architecture"]) == ("linux", arch)
     assert len(blobs) == 3
     assert blob(layer) == scripts.oci_image.layer(BUSYBOX)
 
