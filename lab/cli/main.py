@@ -8,7 +8,6 @@ from __future__ import annotations
 import ast
 import io
 import os
-import signal
 import sys
 import traceback
 from functools import cache
@@ -24,6 +23,8 @@ from lab.cli import console, legacy
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
 
+EXIT_BROKEN_PIPE = 141
+"""As after SIGPIPE, which Windows does not define."""
 COMMANDS = {
     "Am I affected?": {"scan": "scan:scan", "cure": "cure:cure"},
     "What do my pods get?": {"why": "why:why", "try": "try_pods:try_pod"},
@@ -32,7 +33,7 @@ COMMANDS = {
         "summary": "results:summary", "diff": "results:diff", "export": "results:export", "judge": "results:judge",
     },
     "Nodes": {
-        "doctor": "doctor:doctor", "fetch": "doctor:fetch",
+        "doctor": "doctor:doctor", "fetch": "fetch:fetch",
         "nodes": "nodes:nodes", "ssh": "nodes:ssh", "down": "nodes:down", "gc": "nodes:gc",
     },
 }  # fmt: skip
@@ -90,18 +91,19 @@ def options(
     set_verbose(verbose)
 
 
-def start() -> None:
+def start(*prefix: str) -> None:
     """Run `lab` and exit."""
     for stream in (sys.stdout, sys.stderr):
-        # A pipe on Windows may use a legacy code page without box-drawing characters.
         if isinstance(stream, io.TextIOWrapper):
-            stream.reconfigure(errors="replace")
-    sys.exit(main())
+            # Windows would write redirected JSON, YAML and HTML in a legacy code page.
+            is_legacy = sys.platform == "win32" and "PYTHONIOENCODING" not in os.environ
+            stream.reconfigure(encoding="utf-8" if is_legacy else None, errors="replace")
+    sys.exit(main([*prefix, *sys.argv[1:]]))
 
 
 def kubectl_plugin() -> None:
     """Run ``kubectl check-pod-qos``, which scans the cluster of the current context."""
-    sys.exit(main(["scan", "--live", *sys.argv[1:]]))
+    start("scan", "--live")
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -131,7 +133,7 @@ def main(argv: list[str] | None = None) -> int:
         return EXIT_USAGE
     except SystemExit as error:
         # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
-        return 128 + signal.SIGPIPE if error.code else EXIT_OK
+        return EXIT_BROKEN_PIPE if error.code else EXIT_OK
     except Exception as error:
         from lab.cli import installed
 

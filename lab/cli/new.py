@@ -55,7 +55,7 @@ def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one withou
         raise UsageError(f"cannot create an experiment in {folder}: {error.strerror}; name another folder") from None
     for name, text in {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}.items():
         try:
-            with (folder / name).open("x", encoding="utf-8") as file:
+            with (folder / name).open("x", encoding="utf-8", newline="\n") as file:
                 file.write(text)
         except FileExistsError:
             console.show_line(f"{folder / name} already exists and was not changed. Add these lines to it:\n{text}")

@@ -13,6 +13,7 @@ import typer
 from lab.cli import console, legacy
 from lab.cli.progress import sanitize, write_stderr
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError, sha256_text
+from lab.core.texts import read_text
 
 if TYPE_CHECKING:
     from lab.claims.history import ClaimFile
@@ -119,8 +120,8 @@ def _write_reports(
 
     store.root.mkdir(parents=True, exist_ok=True)
     if upgrade := format_upgrades(selection.attempts, experiment):
-        (store.root / "upgrade.md").write_text(upgrade, encoding="utf-8")
-    (store.root / "summary.md").write_text(summary.render(findings, selection, _read_notes(store)), encoding="utf-8")
+        _write(store.root / "upgrade.md", upgrade)
+    _write(store.root / "summary.md", summary.render(findings, selection, _read_notes(store)))
     if junit and findings:
         _write(junit, ci.render_junit(findings[0]))
     return f"{format_conclusion(findings[0]) if findings else 'No results yet.'} More: {store.root / 'summary.md'}"
@@ -157,12 +158,12 @@ def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
 
 def _write(file: Path, text: str) -> None:
     file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(text, encoding="utf-8")
+    file.write_text(text, encoding="utf-8", newline="\n")
 
 
 def _read_notes(store: Store) -> str:
     notes = store.root / "notes.md"
-    return notes.read_text(encoding="utf-8") if notes.exists() else ""
+    return read_text(notes) if notes.exists() else ""
 
 
 def summary(
@@ -199,7 +200,7 @@ def summary(
     findings, selection = _read_findings(experiment, store, migrate=not check)
     if check:
         path = store.root / "summary.md"
-        is_current = path.exists() and path.read_text() == document.render(findings, selection, _read_notes(store))
+        is_current = path.exists() and read_text(path) == document.render(findings, selection, _read_notes(store))
         console.show(f"{path} is {'up to date' if is_current else 'out of date: run `lab summary`'}.")
         return EXIT_OK if is_current else EXIT_FALSIFIED
     if not findings:

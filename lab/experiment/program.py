@@ -45,4 +45,4 @@ class Program:
         if not self.is_module:
             return compute_sha256(self.path)
         files = sorted(path for path in self.path.rglob("*") if path.is_file())
-        return sha256_json({str(path.relative_to(self.path)): compute_sha256(path) for path in files})
+        return sha256_json({path.relative_to(self.path).as_posix(): compute_sha256(path) for path in files})

@@ -128,8 +128,12 @@ def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosi
 def _relativize(file: str) -> str:
     """Make a path under the working directory relative, as code scanning expects repository paths."""
     file = format_file_name(file)
-    path = os.path.relpath(file)
-    return file if path.startswith("..") else path
+    try:
+        path = os.path.relpath(file)
+    except ValueError:
+        # The file is on another Windows drive.
+        path = file
+    return (file if path.startswith("..") else path).replace(os.sep, "/")
 
 
 def _locate_finding(diagnosis: Diagnosis) -> JSON:

@@ -87,7 +87,9 @@ class Scan:
         minor = self.report.minor
         flags = [f"--values={path}" for path in values] + ([] if minor is None else [f"--kube-version=1.{minor}.0"])
         command = ["helm", "template", *flags, "--", "release", chart]
-        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+        result = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", errors="replace", check=False
+        )
         if result.returncode != 0:
             raise UsageError(f"helm cannot render {chart}: {result.stderr.strip()[-500:]}")
         self.add_text(result.stdout, f"helm:{chart}")
