@@ -44,6 +44,8 @@ class Experiment:
     kubelet: Mapping[str, Any]
     node: NodeSettings
     program: Program | None
+    images: Mapping[str, Path]
+    """Image archives by reference. Other images come from their registries."""
     presets: Mapping[str, Preset]
     step_tables: list[JSON]
     """The steps exactly as written: the stamp depends on their key order and omitted defaults."""
@@ -95,6 +97,7 @@ class Experiment:
             kubelet=file.kubelet,
             node=file.node,
             program=None if file.node.program is None else Program.find(folder, file.node.program),
+            images={reference: folder / archive for reference, archive in file.images.items()},
             presets=file.presets,
             step_tables=data.get("steps", []),
             templates=templates,

@@ -136,7 +136,7 @@ class StageSettings(Table, frozen=True):
 
 
 class NodeSettings(Table, frozen=True):
-    """``[node]``: the size of a local node, and a program to run on it."""
+    """``[node]``: the size and kernel parameters of a local node, and what runs on it."""
 
     cpus: Positive = 2
     memory_mib: Positive = 4096
@@ -144,6 +144,8 @@ class NodeSettings(Table, frozen=True):
     hugepages: dict[str, Positive] = field(default_factory=dict)
     """The number of huge pages to reserve, by page size."""
     program: str | None = None
+    real_images: bool = False
+    kernel_parameters: list[str] = field(default_factory=list)
 
 
 class Preset(Table, frozen=True):
@@ -163,6 +165,7 @@ class CasesFile(Table, frozen=True):
     presets: dict[str, Preset] = field(default_factory=dict)
     kubelet: JSON = field(default_factory=dict)
     node: NodeSettings = NodeSettings()
+    images: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
         _check_kubelet(self.kubelet)
