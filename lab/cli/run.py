@@ -24,6 +24,7 @@ from lab.cli.results import (
 from lab.cli.setup import Distro, VerboseOption, count_parallel_nodes, is_verbose, make_cells, make_lab, set_verbose
 from lab.core.model import EXIT_OK, Gate, ResultsError, UsageError, combine_exit_codes, get_exit_code
 from lab.core.signals import interrupt_on_signal
+from lab.nodes import preflight
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
@@ -174,7 +175,7 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     from lab import stages as all_stages
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
-    from lab.nodes import load_provider, preflight
+    from lab.nodes import load_provider
     from lab.runner.plan import limit_parallel
     from lab.runner.run import Plan, new_run_id
     from lab.stages.contract import Options
@@ -267,7 +268,8 @@ def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
     """Return a notice if nodes cost money only because a token is set."""
     if not cost.hourly_price or nodes.provider is not None:
         return []
-    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `--provider local` is free."]
+    free = "--host USER@ADDRESS" if preflight.check_system(is_local=True).fix else "--provider local"
+    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `{free}` is free."]
 
 
 def describe_cost(lab: Lab, cost: Estimate) -> str:

@@ -145,6 +145,8 @@ def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch
     simulate(monkeypatch, system, machine)
     assert main(["doctor", *ALLOW]) == 0
     assert "--quick --allow-from 198.51.100.4 It rents nodes, for $0.094 an hour" in read_output(capfd)
+    assert main(["plan", *RUN[1:]]) == 0
+    assert "`--host USER@ADDRESS` is free" in read_output(capfd)
     for name in TOKENS:
         monkeypatch.delenv(name, raising=False)
     pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": {"containers": [{"name": "a"}]}}
