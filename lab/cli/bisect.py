@@ -51,10 +51,10 @@ def bisect(
     chosen = _select_claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
     ends = make_cells("upstream", f"{first},{last}", (), ())
     releases, origin = list_releases(ends[0].version, ends[-1].version, artifacts)
-    console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
 
     flags = Flags(folder=folder, versions=releases, stages=[chosen.stage], quick=quick, missing=True, parallel=1)
     plan, lab = make_plan(replace(flags, results=results, artifacts=artifacts), nodes)
+    console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
     judge = _prepare(chosen, plan, lab, nodes, max_cost)
     cells = dict(zip(releases, plan.cells, strict=True))
     change = search(releases, lambda release: judge(cells[release]))

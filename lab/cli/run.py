@@ -181,6 +181,8 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     from lab.stages.contract import Options
 
     experiment = Experiment.find(flags.folder)
+    if experiment.node.real_images:
+        setup.warn_about_real_images(flags.artifacts)
     preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
     if flags.dask and flags.github:
         raise UsageError("--dask and --github are mutually exclusive: remove one")

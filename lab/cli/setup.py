@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import typer
 
 from lab.cli import console
+from lab.cli.progress import write_stderr
 from lab.core.bundled import BUNDLED
 from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
 from lab.core.progress import configure_logging
@@ -49,6 +50,17 @@ def count_parallel_nodes(memory_mib: int) -> int:
 
     by_memory = int(psutil.virtual_memory().available >> 20) // (memory_mib + CONTROL_PLANE_MIB)
     return max(1, min(by_memory, os.cpu_count() or 1))
+
+
+def warn_about_real_images(artifacts: Path | None) -> None:
+    """Warn, even with ``--quiet``, unless KVM is known to work. Call this before any other output."""
+    from lab.nodes.local import image
+    from lab.nodes.local.provider import KVM, choose_engine
+
+    cache = get_cache_folder()
+    # KVM can only be probed once the node image exists.
+    if choose_engine(cache, artifacts) != KVM or not image.cached(cache).folder.exists():
+        write_stderr("Run only images that you trust: without KVM, a node is not a security boundary.\n")
 
 
 def make_lab(

@@ -60,9 +60,17 @@ class Kubernetes:
         products = self._distros[cell.distro].products(cell)
         return [build for product in products if (build := self.releases.plan_build(*product))]
 
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any] = {}, *, user_access: bool = False) -> Cluster:
+    def install(
+        self,
+        node: Node,
+        cell: Cell,
+        kubelet: Mapping[str, Any] = {},
+        *,
+        user_access: bool = False,
+        isolated: bool = False,
+    ) -> Cluster:
         """See :meth:`lab.kubernetes.contract.Distro.install`."""
-        return self._distros[cell.distro].install(node, cell, kubelet, user_access=user_access)
+        return self._distros[cell.distro].install(node, cell, kubelet, user_access=user_access, isolated=isolated)
 
     def prepare_program(self, program: Program) -> Mapping[str, Path]:
         """Build an experiment's program if necessary. Return the local file by its path on the node."""

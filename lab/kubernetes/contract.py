@@ -109,11 +109,15 @@ class Distro(ABC):
         """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
 
     @abstractmethod
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
+    def install(
+        self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
+    ) -> Cluster:
         """Install a cell and wait until pods can be created. ``kubelet`` overrides the kubelet configuration.
 
         ``user_access`` prepares the cluster for clients other than the lab: the API server enforces RBAC and can reach
         the kubelet, which rejects the tokens of pods. k3s ignores it and keeps its own access control.
+
+        ``isolated`` prepares it for real images: RBAC, no privileged containers, and a firewall around the pods.
         """
 
 

@@ -76,8 +76,11 @@ class K3s(Distro):
         self.check_gates(cell)
         return {f"{BIN}/k3s": self._releases.get(self._release, cell.version)[self._release.binary]}
 
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
+    def install(
+        self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
+    ) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
+        assert not isolated, "real images are rejected for k3s before a node starts"
         host = node.host
         config = build_kubelet_config(cell, {"address": "127.0.0.1"}, kubelet)
         # k3s sets the cgroup driver with a flag, which takes precedence over a drop-in file.

@@ -18,7 +18,7 @@ from typing import Any
 import requests
 
 from lab.core.model import GATED_COMPONENTS, Cell, NodeError, WaitTimeout
-from lab.kubernetes import tunnel
+from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
@@ -44,8 +44,6 @@ version = 3
   [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
     SystemdCgroup = true
 """
-# Pods use the host's network, so containerd only needs to find some network plugin configured.
-CNI = json.dumps({"cniVersion": "1.0.0", "name": "lab", "plugins": [{"type": "loopback"}]})
 
 KUBELET: Mapping[str, Any] = {
     # Every authenticated client is authorized, so only the lab's certificates may authenticate, and no tokens.
@@ -89,14 +87,19 @@ class Upstream(Distro):
                 )
         return {locate_kubelet(cell): binaries["kubelet"].resolve()}
 
-    def install(self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False) -> Cluster:
+    def install(
+        self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
+    ) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
-        installation = Installation(node, self._releases, cell, kubelet, user_access=user_access)
+        user_access = user_access or isolated
+        installation = Installation(node, self._releases, cell, kubelet, user_access=user_access, isolated=isolated)
         installation.start_etcd()
         if user_access:
             installation.start_tunnel()
         installation.start_apiserver()
         # Set up the node while the API server starts.
+        if isolated:
+            pod_network.install_firewall(node.host)
         installation.start_kubelet({**place_scripts(self._scripts), **installation.render_node_files()})
         installation.start_controllers()
         return installation.cluster()
@@ -111,7 +114,14 @@ class Installation:
     """A control plane and its node. ``cells`` tracks the current configuration of API server and kubelet."""
 
     def __init__(
-        self, node: Node, releases: Releases, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False
+        self,
+        node: Node,
+        releases: Releases,
+        cell: Cell,
+        kubelet: Mapping[str, Any],
+        *,
+        user_access: bool = False,
+        isolated: bool = False,
     ) -> None:
         self.node = node
         self.cell = cell
@@ -119,6 +129,7 @@ class Installation:
         self._releases = releases
         self._settings = kubelet
         self._user_access = user_access
+        self._isolated = isolated
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._folder = node.folder / "control-plane"
         self._folder.mkdir(mode=0o700)
@@ -139,7 +150,7 @@ class Installation:
         config = keys.kubeconfig(f"https://{self.node.controller_address}:{self._port}", "kubelet")
         return {
             "/etc/containerd/config.toml": (CONTAINERD, 0o644),
-            "/etc/cni/net.d/10-lab.conflist": (CNI, 0o644),
+            "/etc/cni/net.d/10-lab.conflist": (pod_network.CNI, 0o644),
             f"{CREDENTIALS}/ca.crt": (keys.texts["ca.crt"], 0o644),
             f"{CREDENTIALS}/reader.crt": (keys.texts["kubelet.crt"], 0o644),
             f"{CREDENTIALS}/reader.key": (keys.texts["kubelet.key"], 0o600),
@@ -185,7 +196,7 @@ class Installation:
             f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
             f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
-            "--allow-privileged", "--anonymous-auth=false", *access, "--profiling=false",
+            f"--allow-privileged={not self._isolated}", "--anonymous-auth=false", *access, "--profiling=false",
             *format_gate_flags(self.cells["apiserver"], "apiserver"),
         )  # fmt: skip
 

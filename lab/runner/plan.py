@@ -8,7 +8,7 @@ from decimal import Decimal
 
 from lab.claims.language import Claim, find_referenced_attributes, find_referenced_keys
 from lab.core.model import UsageError
-from lab.experiment import HELPERS, NODE, POD, Experiment
+from lab.experiment import HELPERS, NODE, POD, Experiment, isolation
 from lab.experiment.schema import to_tuple
 from lab.nodes import hugepages
 from lab.observe.node import CONTAINER_NAMES, POD_NAMES
@@ -78,6 +78,7 @@ def explain_uncommitted(plan: Plan, lab: Lab) -> str:
 
 def validate(plan: Plan, lab: Lab) -> None:
     """Raise UsageError for invalid steps and claims, which would otherwise fail only after minutes on a node."""
+    isolation.validate(lab.experiment)
     node = lab.experiment.node if lab.provider.name == "local" else None
     if pages := lab.experiment.node.hugepages:
         hugepages.validate(pages, lab.provider.engine(), node.memory_mib if node else None)

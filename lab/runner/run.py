@@ -86,7 +86,13 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
     cluster = None
     try:
         hugepages.reserve(node.host, lab.experiment.node.hugepages)
-        cluster = lab.kubernetes.install(node, cell, lab.experiment.kubelet, user_access=plan.keep != "never")
+        cluster = lab.kubernetes.install(
+            node,
+            cell,
+            lab.experiment.kubelet,
+            user_access=plan.keep != "never",
+            isolated=lab.experiment.node.real_images,
+        )
         if lab.experiment.program:
             lab.kubernetes.start_program(lab.experiment.program, cluster)
         progress.end("install")

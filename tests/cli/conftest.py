@@ -132,7 +132,7 @@ class StandIn:
     def prepare(self, cell, provider):
         return {}
 
-    def install(self, node, cell, kubelet, *, user_access):
+    def install(self, node, cell, kubelet, *, user_access, isolated):
         return Cluster(
             node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
             environment=Environment(must_agree={"provider": self.name, "engine": "none"}), swap=None,

@@ -97,7 +97,7 @@ class Kubernetes:
     def prepare(self, cell, provider):
         return {}
 
-    def install(self, node, cell, kubelet, *, user_access):
+    def install(self, node, cell, kubelet, *, user_access, isolated):
         texts = {name: text for name, text in load(cell.version, "class").items() if name not in OWN}
         return Cluster(
             node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",

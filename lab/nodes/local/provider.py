@@ -34,6 +34,8 @@ KERNEL_PARAMETERS = (
     "systemd.show_status=1",
     "TERM=dumb",
 )
+NO_HOST_FILES = "hostfs=/dev/null"
+"""Confines hostfs mounts, if the kernel supports them. Unlike a directory, a device cannot be left with ``..``."""
 ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swapon /swap"
 BOOT_S = 180.0
 KVM_PROBE_S = 20.0
@@ -287,6 +289,7 @@ def start_user_mode(
             str(linux), "ubd0=disk.cow,disk.raw", "ubd1r=seed.tar", "uml_dir=.", "root=/dev/ubda", "rw",
             f"mem={options.memory_mib}M", f"ncpus={options.vcpus}", "seccomp=on", "con=null", "con0=null,fd:1",
             "ssl=null", f"vec0:transport=fd,fd={kernel_end.fileno()},mac=52:54:00:12:34:56", *KERNEL_PARAMETERS,
+            NO_HOST_FILES,
         ]  # fmt: skip
         memory = {"TMPDIR": str(_choose_memory_folder(folder, options.memory_mib))}
         log = folder / "console.log"
