@@ -188,6 +188,8 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
         raise UsageError("--dask and --github are mutually exclusive: remove one")
     if flags.dask or flags.github:
         _reject_local_flags(flags, nodes)
+        if experiment.node.real_images:
+            raise UsageError("real images need a node on this machine: remove --dask or --github")
         # Remote workers use their own local nodes.
         provider = load_provider("local")
     else:

@@ -76,6 +76,7 @@ def make_lab(
     cache, path = get_cache_folder(), experiment.folder / "CLAIM.md"
     folder = BUNDLED / "node-scripts"
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
+    nodes = replace(nodes, kernel_parameters=tuple(experiment.node.kernel_parameters))
     backend = load_provider(provider)(cache, artifacts, nodes, console.say)
     return Lab(
         provider=backend,

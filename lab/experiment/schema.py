@@ -10,6 +10,7 @@ from lab.core.model import GATE_PATTERN, JSON, canonical_json
 from lab.core.version import VERSION_PATTERN
 from lab.experiment.decode import Table
 from lab.experiment.files import find_quantity_error
+from lab.nodes import kernel_parameters
 
 POD = "pod.yaml.j2"
 NAMESPACE = "lab"
@@ -146,6 +147,10 @@ class NodeSettings(Table, frozen=True):
     program: str | None = None
     real_images: bool = False
     kernel_parameters: list[str] = field(default_factory=list)
+
+    def __post_init__(self) -> None:
+        if problem := kernel_parameters.find_error(self.kernel_parameters):
+            raise ValueError(f"kernel_parameters: {problem}")
 
 
 class Preset(Table, frozen=True):

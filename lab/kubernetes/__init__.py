@@ -42,10 +42,12 @@ class Kubernetes:
         architecture: Callable[[], str] = lambda: "amd64",
     ) -> None:
         # Imported lazily: reading stored results does not need its dependencies.
+        from lab.images.cache import ImageCache
         from lab.kubernetes.releases import Releases
 
         self._cache, self._progress = cache.absolute(), progress
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
+        self.images = ImageCache(self._cache, progress)
         self._distros = {name: distro(name)(self.releases, node_scripts, architecture) for name in DISTROS}
 
     def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:

@@ -25,6 +25,8 @@ class NodeOptions:
     memory_mib: int = 4096
     swap_mib: int = 0
     """Local nodes only."""
+    kernel_parameters: tuple[str, ...] = ()
+    """Local nodes only."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -13,6 +13,7 @@ from lab.experiment.schema import to_tuple
 from lab.nodes import hugepages
 from lab.observe.node import CONTAINER_NAMES, POD_NAMES
 from lab.results.store import Attempt
+from lab.runner import images
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import count_nodes, estimate_duration, estimate_phases, find_reusable_attempt
 from lab.stages import by_name, inside
@@ -91,6 +92,7 @@ def validate(plan: Plan, lab: Lab) -> None:
     for claim in lab.claims.claims:
         _check_names(claim, lab.experiment)
         _check_attributes(claim, lab.experiment)
+    images.prepare(plan, lab)
 
 
 def _check_names(claim: Claim, experiment: Experiment) -> None:

@@ -12,6 +12,8 @@ from lab.claims import history
 from lab.core.model import Cell, Stamp
 from lab.core.progress import Display
 from lab.experiment import Experiment
+from lab.experiment.images import list_sources
+from lab.images.cache import Image
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.results.store import Store
@@ -53,4 +55,11 @@ class Lab:
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""
-        return stage.stamp(self.experiment, self.scripts, options, distro(cell.distro).script_replacements)
+        stamp = stage.stamp(self.experiment, self.scripts, options, distro(cell.distro).script_replacements)
+        digests = {f"image/{image.reference}": image.digest for image in self.fetch_images()}
+        return Stamp(inputs={**stamp.inputs, **digests})
+
+    def fetch_images(self) -> list[Image]:
+        """Return the experiment's own images. Only the first call reads registries and archives."""
+        sources = list_sources(self.experiment)
+        return self.kubernetes.images.fetch(sources) if sources else []

@@ -29,11 +29,13 @@ from lab.core.model import (
 )
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
+from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.download import ChecksumError
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.reading import Reading, read
+from lab.runner import images
 from lab.runner.prebuild import build_missing
 from lab.runner.records import Lab, Plan, new_run_id
 from lab.runner.schedule import (
@@ -68,6 +70,7 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     files = {path: file for target in cells for path, file in lab.kubernetes.prepare(target, lab.provider.name).items()}
     if lab.experiment.program:
         files |= lab.kubernetes.prepare_program(lab.experiment.program)
+    files |= list_files(lab.fetch_images())
     expected_s = NODE_S + sum(stage.seconds(plan.options) for stage in plan.stages)
     expires_s = time.time() + SPARE_S + 3 * expected_s + (0 if plan.keep == "never" else KEPT_S)
     name = f"{cell.name.partition('+')[0]}-{plan.run_id}-{plan.cells.index(cell) + 1}".lower()
@@ -93,6 +96,9 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
             user_access=plan.keep != "never",
             isolated=lab.experiment.node.real_images,
         )
+        if own_images := lab.fetch_images():
+            progress.report("install", "importing images")
+            import_images(node.host, own_images)
         if lab.experiment.program:
             lab.kubernetes.start_program(lab.experiment.program, cluster)
         progress.end("install")
@@ -172,6 +178,7 @@ class CellExit:
 
 def run(plan: Plan, lab: Lab) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
+    images.prepare(plan, lab)
     with lab.display.live(fork=lab.provider.is_local):
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display)
         if lab.experiment.program:

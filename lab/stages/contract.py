@@ -107,6 +107,8 @@ class Stage(Generic[ObservationT]):
         inputs |= {f"param/{name}": value for name, value in self.params(options).items()}
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}
         inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}
+        if parameters := experiment.node.kernel_parameters:
+            inputs["kernel_parameters"] = " ".join(parameters)
         if program := experiment.program:
             inputs[f"program/{program.name}"] = program.digest()
         return Stamp(inputs=inputs)

@@ -14,7 +14,7 @@ from pathlib import Path
 from lab.core.model import NodeError, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import artifacts as exported
-from lab.nodes import folders
+from lab.nodes import folders, kernel_parameters
 from lab.nodes.contract import Node, NodeOptions
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports, pack, wait_until
 from lab.nodes.local import debian, image, kernel, network, processes, system
@@ -162,6 +162,8 @@ class LocalProvider(folders.FolderProvider):
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
         host = SshHost(address, folder.name, wait_booted=lambda: wait_booted(folder, running, deadline))
+        if options.kernel_parameters:
+            kernel_parameters.check_accepted(host, options.kernel_parameters)
         if options.swap_mib:
             host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=options.swap_mib))))
         return Node(
@@ -261,11 +263,12 @@ def start_qemu(folder: Path, disk: Image, port: int, options: NodeOptions, accel
     """Boot under QEMU, which forwards ``port`` to the node's SSH."""
     overlay = ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", str(disk.disk), "disk.qcow2"]
     subprocess.run(overlay, cwd=folder, check=True)
+    parameters = (*KERNEL_PARAMETERS, *options.kernel_parameters)
     argv = [
         "qemu-system-x86_64", "-name", folder.name, "-machine", "q35", "-accel", accel, "-cpu", "max",
         "-smp", str(options.vcpus), "-m", str(options.memory_mib),
         "-kernel", str(disk.folder / "vmlinuz"), "-initrd", str(disk.folder / "initrd"), "-append",
-        " ".join(["root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "psi=1", "panic=5", *KERNEL_PARAMETERS]),
+        " ".join(["root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "psi=1", "panic=5", *parameters]),
         "-drive", "file=disk.qcow2,format=qcow2,if=virtio,cache=unsafe",
         "-drive", "file=seed.tar,format=raw,if=virtio,readonly=on",
         "-netdev", f"user,id=net0,hostfwd=tcp:127.0.0.1:{port}-:22", "-device", "virtio-net-pci,netdev=net0",
@@ -289,6 +292,7 @@ def start_user_mode(
             str(linux), "ubd0=disk.cow,disk.raw", "ubd1r=seed.tar", "uml_dir=.", "root=/dev/ubda", "rw",
             f"mem={options.memory_mib}M", f"ncpus={options.vcpus}", "seccomp=on", "con=null", "con0=null,fd:1",
             "ssl=null", f"vec0:transport=fd,fd={kernel_end.fileno()},mac=52:54:00:12:34:56", *KERNEL_PARAMETERS,
+            *options.kernel_parameters,
             NO_HOST_FILES,
         ]  # fmt: skip
         memory = {"TMPDIR": str(_choose_memory_folder(folder, options.memory_mib))}

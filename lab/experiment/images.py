@@ -1,0 +1,38 @@
+"""The container images that an experiment needs, and where each comes from."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+from lab.core.model import JSON, UsageError
+from lab.experiment import Experiment
+from lab.images.reference import Reference
+
+BUILT_IN = Reference("lab.local/busybox", "1")
+
+
+def list_sources(experiment: Experiment) -> dict[Reference, Path | None]:
+    """Return the archive of every image that the pods use, or None if it comes from its registry."""
+    if not experiment.node.real_images:
+        if experiment.images:
+            raise UsageError("[images] has no effect without real_images = true in [node]: add that, or remove it")
+        return {}
+    names = (name for pod in experiment.pods for name in _list_names(experiment.render_spec(pod)))
+    # The API server reports a container without an image.
+    references = (Reference.parse(name) for name in names if name and isinstance(name, str))
+    sources: dict[Reference, Path | None] = {reference: None for reference in references if reference != BUILT_IN}
+    for name, archive in experiment.images.items():
+        reference = Reference.parse(name)
+        if reference not in sources:
+            used = ", ".join(map(str, sources)) or "only the lab's image"
+            raise UsageError(f"an archive is given for the image {name}, but the pods use {used}; correct the name")
+        if sources[reference] not in (None, archive):
+            raise UsageError(f"two archives are given for the image {reference}; remove one")
+        sources[reference] = archive
+    return sources
+
+
+def _list_names(spec: JSON) -> Iterator[object]:
+    for key in ("initContainers", "containers"):
+        yield from (container.get("image") for container in spec.get(key) or ())

@@ -1,0 +1,36 @@
+"""Puts images on a node: their blobs arrive with the node's other files, and containerd imports them in one call."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.images.cache import Image
+from lab.nodes.host import Command, Host
+
+LAYOUT = "/var/lib/lab-images"
+IMPORT_S = 1800.0
+IMPORT = f"""\
+cd {LAYOUT} && cat >index.json && echo '{{"imageLayoutVersion": "1.0.0"}}' >oci-layout &&
+tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.io images import --local - && sync
+"""
+
+
+def list_files(images: Sequence[Image]) -> dict[str, Path]:
+    """Return the blobs by their path on the node. A layer of several images is listed once."""
+    return {
+        f"{LAYOUT}/{blob.relative_to(image.layout)}": blob
+        for image in images
+        for blob in image.layout.glob("blobs/*/*")
+    }
+
+
+def import_images(host: Host, images: Sequence[Image]) -> None:
+    """Unpack the images under the references that the pods use."""
+    manifests = [
+        image.read_descriptor() | {"annotations": {"io.containerd.image.name": str(image.reference)}}
+        for image in images
+    ]
+    index = json.dumps({"schemaVersion": 2, "manifests": manifests})
+    host.run(Command(argv=("sh", "-c", IMPORT), stdin=index.encode(), timeout_s=IMPORT_S))

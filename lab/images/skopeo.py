@@ -1,0 +1,83 @@
+"""Runs skopeo. It reads the user's credentials and registries.conf itself, so the lab never handles them."""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import tarfile
+import zlib
+from contextlib import suppress
+from pathlib import Path
+
+from lab.core.model import UsageError
+from lab.images.reference import Reference
+
+INSPECT_S = 300
+COPY_S = 3600
+TAR_ERRORS = (tarfile.TarError, OSError, EOFError, zlib.error)
+_OCI_NAME = "org.opencontainers.image.ref.name"
+
+
+class SkopeoError(UsageError):
+    """skopeo could not read or copy an image."""
+
+
+def run(scratch: Path, *args: str, timeout_s: float = INSPECT_S) -> bytes:
+    """Return the output of skopeo, which keeps its temporary files in ``scratch``."""
+    if not shutil.which("skopeo"):
+        raise UsageError("skopeo is not installed; install it, for example with `apt-get install skopeo`")
+    argv = ["skopeo", "--override-os=linux", "--override-arch=amd64", f"--tmpdir={scratch}", *args]
+    try:
+        result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=timeout_s, check=False)
+    except subprocess.TimeoutExpired:
+        raise SkopeoError(f"skopeo timed out after {timeout_s:g} s") from None
+    if result.returncode:
+        message = extract_error(result.stderr.decode(errors="replace"))
+        raise SkopeoError(message or f"skopeo exited with status {result.returncode}")
+    return result.stdout
+
+
+def extract_error(log: str) -> str:
+    """Return the last message of a log, without the parts of URLs that can hold credentials."""
+    message = log.strip().rpartition("\n")[2].rpartition(' msg="')[2].removesuffix('"')
+    message = message.replace('\\"', '"').replace("\\n", " ")
+    return re.sub(r'(https?://)(?:[^/\s"]*@)?([^?\s"]*)[^\s"]*', r"\1\2", message).strip()
+
+
+def locate_in_archive(archive: Path, reference: Reference, scratch: Path) -> str:
+    """Return skopeo's name for the only image of an archive, or else for the one that has the reference."""
+    if not archive.is_file():
+        raise UsageError(f"the archive {archive} does not exist; build it or correct the path")
+    # skopeo ends a path at the first colon.
+    link = scratch / "archive"
+    link.symlink_to(archive.absolute())
+    try:
+        images = _list_images(link)
+    except (*TAR_ERRORS, ValueError, LookupError, TypeError, AttributeError):
+        raise UsageError(f"{archive} is not an OCI or Docker image archive; create it with `docker save`") from None
+    if len(images) == 1:
+        return next(iter(images))
+    for source, names in images.items():
+        for name in names:
+            with suppress(UsageError):
+                if name == reference.tag or Reference.parse(name) == reference:
+                    return source
+    raise UsageError(f"none of the {len(images)} images in {archive} has this name; save the image to its own archive")
+
+
+def _list_images(archive: Path) -> dict[str, list[str]]:
+    """Return the names of every image in an archive, by skopeo's name for it."""
+    with tarfile.open(archive) as tar:
+        indexes = {
+            name: json.load(file)
+            for member in tar
+            if (name := member.name.removeprefix("./")) in ("manifest.json", "index.json")
+            and (file := tar.extractfile(member))
+        }
+    if "manifest.json" in indexes:
+        entries = enumerate(indexes["manifest.json"])
+        return {f"docker-archive:{archive}:@{index}": entry.get("RepoTags") or [] for index, entry in entries}
+    names = [entry.get("annotations", {}).get(_OCI_NAME, "") for entry in indexes["index.json"]["manifests"]]
+    return {f"oci-archive:{archive}:{name}": [name] for name in names}
