@@ -38,7 +38,8 @@ def fetch(
     if to:
         _create_folder(to)
     kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
-    build_missing(cells, kubernetes, provider, console.say)
+    with console.progress_display.live(fork=True):
+        build_missing(cells, kubernetes, provider, console.say, console.progress_display)
     for cell in cells:
         kubernetes.prepare(cell, "local")
     provider.prepare()

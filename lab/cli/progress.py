@@ -76,8 +76,9 @@ class TerminalDisplay(Display):
         self._build_row = ""
 
     def say(self, text: str) -> None:
-        """Print a line that stays on the screen, with the elapsed time."""
-        if self.quiet or (self._build_row and self._send("update", self._build_row, text)):
+        """Print a line that stays on the screen, with the elapsed time. During a build, only warnings stay."""
+        is_status = self._build_row and not text.startswith("warning:")
+        if self.quiet or (is_status and self._send("update", self._build_row, text)):
             return
         line = f"[{_format_duration(time.monotonic() - self._started):>6}] {text}"
         if not self._send("line", "", line):

@@ -25,6 +25,7 @@ def cell():
 with display.live(fork=fork):
     with display.build("Kubernetes", 60):
         console.say("building: 40 %")
+        console.say("warning: no patch")
     child = Child(cell, fork=fork)
     child.start()
     child.join()
@@ -43,6 +44,7 @@ def test_a_pipe_gets_plain_lines(start):
     lines = start(subprocess.PIPE).communicate()[1].decode().splitlines()
     assert [line.partition("] ")[2] or line for line in lines] == [
         "building: 40 %",
+        "warning: no patch",
         "v1.37.1: eviction: repetition 2 of 3",
         "a warning \\x1b[2J",
         "error: left behind",
@@ -62,6 +64,7 @@ def test_a_terminal_gets_rows_from_child_processes(start):
     assert any("repetition 2 of 3" in line and " left" in line for line in lines)
     assert any("Kubernetes" in line and "40 %" in line for line in lines)
     assert output.count(b"a warning") == 1
+    assert b"] warning: no patch" in output
 
 
 def test_a_closed_pipe_changes_no_exit_code(start):
