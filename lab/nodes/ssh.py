@@ -144,8 +144,10 @@ class SshHost:
             self._wait_booted = None
         address, client = self.address, paramiko.SSHClient()
         if address.checks_host_key:
-            for file in address.other_known_hosts or [address.known_hosts]:
+            files: Sequence[str | Path | None] = address.other_known_hosts
+            for file in files or [address.known_hosts]:
                 client.load_system_host_keys(None if file is None else str(file))
+        keys = [str(address.identity)] if address.identity else address.other_identities
         policy = _build_host_key_policy() if address.checks_host_key else paramiko.AutoAddPolicy()
         client.set_missing_host_key_policy(policy)
         try:
@@ -157,7 +159,7 @@ class SshHost:
                 address.host_key_alias or address.host,
                 22 if address.host_key_alias else address.port,
                 address.user,
-                key_filename=[str(address.identity)] if address.identity else list(address.other_identities),
+                key_filename=keys,  # type: ignore[arg-type]  # The stubs lack the documented list.
                 # Nodes with a pinned host key are the lab's own, and accept only its key.
                 allow_agent=address.known_hosts is None,
                 look_for_keys=address.identity is None,

@@ -19,6 +19,9 @@ real_open, real_connection = io.open, socket.create_connection
 
 
 class Sys(type(sys)):
+    def __reduce__(self):
+        return __import__, ("sys",)
+
     @property
     def platform(self):
         """Only the lab sees the other system: libraries would import its native modules."""
