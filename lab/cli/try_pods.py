@@ -14,14 +14,23 @@ import typer
 
 from lab.cli import console
 from lab.cli.provider_options import NodeFlags, with_provider_options
-from lab.cli.setup import count_parallel_nodes, get_cache_folder, make_cells, make_lab
+from lab.cli.setup import count_parallel_nodes, get_cache_folder, make_cells, make_lab, warn_about_real_images
 from lab.cli.why_tree import show_caveats, show_tree
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, CleanupError, NodeError, UsageError, combine_exit_codes
+from lab.core.model import (
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_UNKNOWN,
+    JSON,
+    CleanupError,
+    NodeError,
+    UsageError,
+    combine_exit_codes,
+)
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import printable
 from lab.manifest.load import load_workloads
 from lab.manifest.pods import build_pod, make_pod_name
-from lab.manifest.workloads import NAMESPACED_KINDS, Workload
+from lab.manifest.workloads import CONFIG_KINDS, NAMESPACED_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 
 if TYPE_CHECKING:
@@ -41,6 +50,19 @@ def try_pod(
         list[str] | None, typer.Option("--gate", help="NAME=false; NAME=false@kubelet or @apiserver for one.")
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
+    real_images: Annotated[
+        bool, typer.Option("--real-images", help="Run the pods' own images and watch them.")
+    ] = False,
+    duration: Annotated[
+        int | None,
+        typer.Option("--duration", min=1, max=86400, metavar="SECONDS", help="For --real-images (default: 30)."),
+    ] = None,
+    image: Annotated[
+        list[str] | None, typer.Option("--image", help="For --real-images: REFERENCE=ARCHIVE, instead of a registry.")
+    ] = None,
+    kernel_parameter: Annotated[
+        list[str] | None, typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.")
+    ] = None,
     live: Annotated[bool, typer.Option("--live", help="Get the class from a dry run on your cluster.")] = False,
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="For --live.")] = None,
     context: Annotated[str | None, typer.Option("--context", help="For --live.")] = None,
@@ -56,9 +78,12 @@ def try_pod(
 
     LimitRanges, ResourceQuotas, RuntimeClasses and PriorityClasses in the input are applied. Values that differ from
     `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node failed.
+    With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
     """
     cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
-    node_flags = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
+    node_flags: JSON = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
+    image_flags = {"--duration": duration, "--image": image}
+    node_flags |= {"--real-images": real_images, "--kernel-parameter": kernel_parameter, **image_flags}
     node_flags["--artifacts"] = artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", ""))
     node_flags |= {"--provider": nodes.provider, **{f"--{name.replace('_', '-')}": True for name in nodes.given}}
     if unused := ", ".join(flag for flag, value in (node_flags if live else cluster_flags).items() if value):
@@ -67,21 +92,39 @@ def try_pod(
             if live
             else f"only --live uses your cluster: add it, or remove {unused}"
         )
-    workloads = load_workloads(manifest, lambda note: console.show_line(f"Skipped {printable(note)}"))
+    settings: JSON = {"node": {"real_images": real_images, "kernel_parameters": kernel_parameter or []}}
+    if real_images:
+        from lab.cli import try_images
+        from lab.nodes import preflight
+
+        if cpu:
+            raise UsageError("--cpu replaces the pods' commands with a busy loop: remove it, or --real-images")
+        settings |= try_images.build_settings(duration, image or ())
+        preflight.require([preflight.check_system(is_local=True)])
+        warn_about_real_images(artifacts)
+    elif unused := ", ".join(flag for flag, value in image_flags.items() if value):
+        raise UsageError(f"only --real-images runs your images: add it, or remove {unused}")
+    kinds = CONFIG_KINDS if real_images else ()
+    workloads = load_workloads(manifest, lambda note: console.show_line(f"Skipped {printable(note)}"), kinds)
     if live:
         return _dry_run(workloads, [f"{flag}={value}" for flag, value in cluster_flags.items() if value])
     # Invalid pods are reported without booting a node.
     for workload in workloads:
         if errors := "; ".join(find_validation_errors(workload.spec)):
             console.show(f"{printable(workload.title)}\nRejected: {printable(errors)}.", "red")
-    workloads = [workload for workload in workloads if not any(find_validation_errors(workload.spec))]
-    if not workloads:
-        return EXIT_OK
+    valid = [workload for workload in workloads if not any(find_validation_errors(workload.spec))]
+    rejected = EXIT_UNKNOWN if real_images and len(valid) < len(workloads) else EXIT_OK
+    if not (workloads := valid):
+        return rejected
     with tempfile.TemporaryDirectory(prefix="lab-try-") as folder:
-        readings, code = _measure(workloads, Path(folder), versions, gate or (), cpu, results, artifacts, nodes)
+        readings, code = _measure(
+            workloads, Path(folder), settings, versions, gate or (), cpu, results, artifacts, nodes
+        )
         if gate:
             console.show(f"With {', '.join(gate)}:")
         titles = _choose_titles(workloads)
+        if real_images:
+            return combine_exit_codes([code, rejected, try_images.show(workloads, titles, readings["watch"])])
         codes = [
             code,
             *(_show(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads),
@@ -97,6 +140,7 @@ def try_pod(
 def _measure(
     workloads: Sequence[Workload],
     folder: Path,
+    settings: JSON,
     versions: str,
     gates: Sequence[str],
     cpu: bool,
@@ -112,7 +156,8 @@ def _measure(
     from lab.results.reading import read_all
     from lab.rules.quantities import parse_memory_bytes
     from lab.runner import run as lifecycle
-    from lab.stages import adhoc, by_name
+    from lab.runner.plan import validate
+    from lab.stages import adhoc, by_name, select
     from lab.stages.contract import Options
     from lab.stages.cpu.check import compute_required_cpus
 
@@ -123,33 +168,42 @@ def _measure(
     cells = make_cells(distro, versions or ",".join(releases.KNOWN[distro][-2:]), gates, ())
     is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
     huge_pages = {} if is_user_mode else adhoc.count_huge_pages(workloads)
-    experiment = adhoc.build_experiment(workloads, folder, {"hugepages": huge_pages})
+    node = settings["node"] | {"hugepages": huge_pages}
+    experiment = adhoc.build_experiment(workloads, folder, **settings | {"node": node})
+    real_images = experiment.node.real_images
     if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
         raise UsageError("--cpu needs pods with the same LimitRanges and ResourceQuotas: try one namespace at a time")
     min_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
-    cpus, memory_mib = adhoc.size_node(workloads, kernel.read_max_cpus() if is_user_mode else None, min_cpus)
+    max_cpus = kernel.read_max_cpus() if is_user_mode else None
+    limit_cpus, limit_mib = adhoc.measure_limits(workloads) if real_images else (0, 0)
+    cpus, memory_mib = adhoc.size_node(workloads, max_cpus, max(min_cpus, min(limit_cpus, max_cpus or limit_cpus)))
+    memory_mib = max(memory_mib, limit_mib + adhoc.SYSTEM_MIB)
     memory_mib += sum(count * parse_memory_bytes(size) for size, count in huge_pages.items()) >> 20
     options = nodes.options(provider, vcpus=cpus, memory_mib=memory_mib)
     lab = make_lab(experiment, provider.name, options, results or folder, artifacts)
-    lab.provider.require_ready()
     plan = lifecycle.Plan(
         run_id=lifecycle.new_run_id(),
         cells=cells,
-        stages=(adhoc.STAGE, *([by_name["cpu"]] if cpu else [])),
+        stages=select(None, experiment) if real_images else (adhoc.STAGE, *([by_name["cpu"]] if cpu else [])),
         options=Options(quick=True, reps=1),
         seed=0,
-        parallel=count_parallel_nodes(USED_MIB) if provider.is_local else 1,
+        parallel=count_parallel_nodes(USED_MIB + limit_mib) if provider.is_local else 1,
     )
+    if real_images or experiment.node.kernel_parameters:
+        validate(plan, lab)
+    lab.provider.require_ready()
     with interrupt_on_signal():
         code = lifecycle.run(plan, lab)
     attempts = [attempt for attempt in lab.store.attempts(quick=True) if attempt.run_id == plan.run_id]
     readings = read_all(attempts, lab.claims)
     readings.sort(key=lambda reading: cells.index(reading.cell))
     for reading in readings:
-        if reading.observation is None:
+        if reading.observation is None or (real_images and reading.problem):
             console.print_error(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
-    valid = [reading for reading in readings if reading.observation is not None]
-    if not any(reading.stage == "kernel" for reading in valid):
+    valid = [
+        reading for reading in readings if reading.observation is not None and not (real_images and reading.problem)
+    ]
+    if not any(reading.stage == plan.stages[0].name for reading in valid):
         error = CleanupError if code == CleanupError.exit_code else NodeError
         raise error("the measurement failed on every version; see the errors above")
     if len(valid) < len(cells) * len(plan.stages):

@@ -19,13 +19,14 @@ from lab.core.texts import read_text
 from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
+from lab.experiment.draft import Substituted
 from lab.experiment.files import read_folder
 from lab.experiment.loads import build_command
 from lab.experiment.plain import render_objects, render_pod
 from lab.experiment.program import Program
 from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
-from lab.experiment.substitution import NODE, Substituted, substitute
-from lab.manifest.workloads import get_mapping
+from lab.experiment.substitution import NODE, substitute
+from lab.manifest.workloads import CONFIG_KINDS, get_mapping
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]
 
@@ -81,6 +82,8 @@ class Experiment:
         if reserved := cases.keys() & HELPERS:
             raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
         for stage, settings in file.stages.items():
+            if stage != "watch" and (keys := converted["stages"][stage].keys() & {"duration_s", "sequential"}):
+                raise UsageError(f"stages.{stage}.{min(keys)}: only the watch stage has this key; remove it")
             for key in ("pods", "objects", "compare", "neighbour"):
                 if unknown := {*to_tuple(getattr(settings, key))} - {*cases, *HELPERS}:
                     raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {', '.join(cases)}")
@@ -167,16 +170,19 @@ class Experiment:
         if not case.spec:
             return None
         objects = self.index_objects(self.cases[name].namespace)
-        return substitute(case, _choose_command(case, changes), objects, self.program is not None)
+        return substitute(
+            case, _choose_command(case, changes), objects, self.program is not None, self.node.real_images
+        )
 
     def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
-        """Return the objects other than pods by kind and name, without the ResourceQuotas of other namespaces."""
+        """Return the objects other than pods by kind and name, without those that only affect other namespaces."""
+        scoped = ("ResourceQuota", *(CONFIG_KINDS if self.node.real_images else ()))
         return {
             (str(obj.get("kind")), obj.get("metadata", {}).get("name")): obj
             for name, case in self.cases.items()
             if case.template != POD and name not in HELPERS
             for obj in case.objects or [yaml.safe_load(self.render(name))]
-            if isinstance(obj, dict) and (obj.get("kind") != "ResourceQuota" or case.namespace == namespace)
+            if isinstance(obj, dict) and (obj.get("kind") not in scoped or case.namespace == namespace)
         }
 
     def render_spec(self, name: str) -> JSON:

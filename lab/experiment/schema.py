@@ -132,8 +132,10 @@ class StageSettings(Table, frozen=True):
     pods: Names | None = None
     objects: Names | None = None
     compare: Names | None = None
-    neighbour: str = "neighbour"
+    neighbour: str | None = None
     files: Names | None = None
+    duration_s: Annotated[float, Meta(ge=1, le=86400, description="a number of seconds from 1 to 86400")] = 30.0
+    sequential: bool = False
 
 
 class NodeSettings(Table, frozen=True):

@@ -4,91 +4,20 @@ from __future__ import annotations
 
 import json
 import posixpath
-from collections.abc import Callable, Iterator, Mapping
-from copy import deepcopy
-from dataclasses import dataclass, field
+from collections.abc import Callable
 from typing import Any
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.cases import Case
+from lab.experiment.draft import Draft, Substituted, Substitution, apply_rows
 from lab.experiment.loads import build_command, build_init_command
+from lab.experiment.real_rows import REAL_ROWS
 from lab.experiment.schema import Load
-from lab.manifest.workloads import drop_nulls, get_mapping
+from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
 IMAGE = "lab.local/busybox:1"
-BUILT_IN = (
-    ("ServiceAccount", "default"),
-    ("ConfigMap", "kube-root-ca.crt"),
-    ("PriorityClass", "system-cluster-critical"),
-    ("PriorityClass", "system-node-critical"),
-)
 DEFAULTS = {"automountServiceAccountToken": False, "enableServiceLinks": False, "terminationGracePeriodSeconds": 0}
-_REFERENCES = {
-    **dict.fromkeys(("configMap", "configMapRef", "configMapKeyRef"), "ConfigMap"),
-    **dict.fromkeys(("secret", "secretRef", "secretKeyRef"), "Secret"),
-}
-
-
-@dataclass(frozen=True, kw_only=True)
-class Draft:
-    """A pod that is being edited. ``objects`` holds the other objects of the input by kind and name."""
-
-    case: Case
-    command: list[str]
-    """The command of the first container."""
-    objects: Mapping[tuple[str, str], JSON]
-    has_driver: bool
-    metadata: JSON
-    spec: JSON
-    required: list[JSON] = field(default_factory=list)
-    errors: list[str] = field(default_factory=list)
-
-    @property
-    def containers(self) -> list[JSON]:
-        """The containers and init containers."""
-        return [*self.spec["containers"], *self.spec.get("initContainers", ())]
-
-    def exists(self, kind: str, name: str) -> bool:
-        """Return whether the cluster will have this object."""
-        return (kind, name) in BUILT_IN or (kind, name) in self.objects
-
-    def has_quota(self, resource: str) -> bool:
-        """Return whether a ResourceQuota limits the requests for a resource."""
-        quotas = (get_mapping(obj, "spec") for (kind, _), obj in self.objects.items() if kind == "ResourceQuota")
-        return any(f"requests.{resource}" in get_mapping(quota, "hard") for quota in quotas)
-
-    def resolves(self, source: JSON) -> bool:
-        """Return whether the ConfigMaps and Secrets of a variable or volume exist or are optional."""
-        return all(
-            reference.get("optional") or self.exists(kind, reference.get("name", reference.get("secretName")))
-            for key, kind in _REFERENCES.items()
-            if (reference := source.get(key))
-        )
-
-    def find_owners(self, path: str) -> list[JSON]:
-        """Return the mappings that can hold a field such as ``container.ports``."""
-        return {"metadata": [self.metadata], "spec": [self.spec], "container": self.containers}[path.partition(".")[0]]
-
-    def read(self, path: str) -> list[Any]:
-        """Return a copy of the values of a field."""
-        return [deepcopy(owner.get(path.partition(".")[2])) for owner in self.find_owners(path)]
-
-    def to_pod(self) -> JSON:
-        """Return a copy of the Pod in its current state."""
-        return deepcopy({"apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec})
-
-
-@dataclass(frozen=True, kw_only=True)
-class Substitution:
-    """A row of the table. ``edit`` may change only the fields in ``edits``. A ``routine`` row applies to every pod."""
-
-    name: str
-    reason: str
-    removes: tuple[str, ...] = ()
-    edits: tuple[str, ...] = ()
-    edit: Callable[[Draft], None] = lambda draft: None
-    routine: bool = False
 
 
 def _retain(owner: JSON, key: str, keep: Callable[[Any], Any]) -> None:
@@ -267,6 +196,7 @@ BEFORE_DRY_RUN = (
         edits=("container.image",),
         edit=_edit_missing_image,
         routine=True,
+        real_images=False,
     ),
     Substitution(
         name="ServiceAccount",
@@ -290,6 +220,7 @@ BEFORE_DRY_RUN = (
 """Without these, the API server would reject the original for a reason that does not apply in the user's cluster."""
 
 AFTER_DRY_RUN = (
+    *REAL_ROWS,
     Substitution(
         name="image and command",
         reason="containers sleep, or run their load, in the lab's image",
@@ -297,6 +228,7 @@ AFTER_DRY_RUN = (
         edits=_fields("container", "image imagePullPolicy command"),
         edit=_edit_program,
         routine=True,
+        real_images=False,
     ),
     Substitution(
         name="defaults",
@@ -304,6 +236,7 @@ AFTER_DRY_RUN = (
         edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
         edit=_edit_defaults,
         routine=True,
+        real_images=False,
     ),
     Substitution(
         name="restart policy",
@@ -311,6 +244,7 @@ AFTER_DRY_RUN = (
         edits=("spec.restartPolicy",),
         edit=_edit_restart_policy,
         routine=True,
+        real_images=False,
     ),
     Substitution(
         name="probes and hooks",
@@ -318,12 +252,14 @@ AFTER_DRY_RUN = (
         removes=_fields("container", "livenessProbe readinessProbe startupProbe"),
         edits=("container.lifecycle",),
         edit=_edit_hooks,
+        real_images=False,
     ),
     Substitution(
         name="variables",
         reason="PATH and those from unavailable ConfigMaps, Secrets or files are removed",
         edits=_fields("container", "env envFrom"),
         edit=_edit_variables,
+        real_images=False,
     ),
     Substitution(
         name="volumes",
@@ -331,6 +267,7 @@ AFTER_DRY_RUN = (
         removes=("container.volumeDevices",),
         edits=("spec.volumes", "container.volumeMounts"),
         edit=_edit_volumes,
+        real_images=False,
     ),
     Substitution(
         name="network",
@@ -338,18 +275,21 @@ AFTER_DRY_RUN = (
         removes=("container.ports", "spec.hostnameOverride"),
         edits=("spec.hostUsers", "container.securityContext"),
         edit=_edit_network,
+        real_images=False,
     ),
     Substitution(
         name="network sysctls",
         reason="removed; your kubelet rejects the pod if one is unsafe and not in its allowedUnsafeSysctls",
         edits=("spec.securityContext",),
         edit=_edit_sysctls,
+        real_images=False,
     ),
     Substitution(
         name="user",
         reason="runAsNonRoot gets user 65534, because the lab's image names no user",
         edits=("container.securityContext",),
         edit=_edit_user,
+        real_images=False,
     ),
     Substitution(
         name="security profiles",
@@ -388,34 +328,25 @@ def substitute_object(obj: JSON) -> JSON:
     return {key: value for key, value in obj.items() if key != "scheduling"} | {"handler": "runc"}
 
 
-@dataclass(frozen=True, kw_only=True)
-class Substituted:
-    """The pod for the dry run, the pod that runs, the objects that both need, and the changed fields by row."""
-
-    original: JSON
-    pod: JSON
-    required: list[JSON]
-    changes: dict[Substitution, list[str]]
-    errors: list[str]
-    """Rows that failed on a malformed field. The dry run of the original is expected to reject it by name."""
-
-    def describe(self) -> list[str]:
-        """Return a line for every substitution that was made."""
-        return [
-            f"{row.name}{f' ({names})' if (names := ', '.join(fields)) and not row.routine else ''}: {row.reason}"
-            for row, fields in self.changes.items()
-        ]
-
-
-def substitute(case: Case, command: list[str], objects: dict[tuple[str, str], JSON], has_driver: bool) -> Substituted:
+def substitute(
+    case: Case, command: list[str], objects: dict[tuple[str, str], JSON], has_driver: bool, real_images: bool = False
+) -> Substituted:
     """Apply the table to the manifest of a case. ``has_driver`` keeps devices, which a node program may provide."""
     # The round trip separates values that share a YAML anchor, and turns dates back into strings.
     metadata, spec = drop_nulls(json.loads(json.dumps([case.metadata, case.spec], default=str)))
     metadata = {"name": case.name, "namespace": case.namespace, **metadata}
-    draft = Draft(case=case, command=command, objects=objects, has_driver=has_driver, metadata=metadata, spec=spec)
-    changes = dict(_apply(BEFORE_DRY_RUN, draft))
+    draft = Draft(
+        case=case,
+        command=command,
+        objects=objects,
+        has_driver=has_driver,
+        real_images=real_images,
+        metadata=metadata,
+        spec=spec,
+    )
+    changes = dict(apply_rows(BEFORE_DRY_RUN, draft))
     original = draft.to_pod()
-    changes |= _apply(AFTER_DRY_RUN, draft)
+    changes |= apply_rows(AFTER_DRY_RUN, draft)
     runtime = objects.get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
     if substitute_object(runtime) != runtime:
         changes[HANDLER] = [str(runtime.get("handler"))]
@@ -423,18 +354,3 @@ def substitute(case: Case, command: list[str], objects: dict[tuple[str, str], JS
     return Substituted(
         original=original, pod=draft.to_pod(), required=draft.required, changes=changes, errors=draft.errors
     )
-
-
-def _apply(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
-    for row in rows:
-        before, count = {path: draft.read(path) for path in (*row.removes, *row.edits)}, len(draft.required)
-        for path in row.removes:
-            for owner in draft.find_owners(path):
-                owner.pop(path.partition(".")[2], None)
-        try:
-            row.edit(draft)
-        except (AttributeError, KeyError, TypeError) as error:
-            draft.errors.append(f"{row.name}: {error!r}")
-        changed = [path.partition(".")[2] for path, values in before.items() if draft.read(path) != values]
-        if changed or len(draft.required) > count:
-            yield row, list(dict.fromkeys(changed))

@@ -21,6 +21,8 @@ class Loader:
     context: list[Object] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
     fragments: dict[Fragment, None] = field(default_factory=dict)
+    extra_kinds: tuple[str, ...] = ()
+    """Further kinds to keep as context."""
 
     def stream(self, entries: Entries) -> Iterator[Workload]:
         """Yield numbered workloads. They have no context, which may come later in the input."""
@@ -38,7 +40,7 @@ class Loader:
                     yield replace(part, number=number)
 
     def _split(self, item: Item, splitter: Splitter) -> Iterator[Workload | Fragment | Problem]:
-        if (kind := item.value.get("kind") or item.kind) in (*NAMESPACED_KINDS, *CLUSTER_KINDS):
+        if (kind := item.value.get("kind") or item.kind) in (*NAMESPACED_KINDS, *CLUSTER_KINDS, *self.extra_kinds):
             self.context.append({**item.value, "kind": kind})
             return
         try:
@@ -47,9 +49,11 @@ class Loader:
             yield Problem(item.file, item.first_line, str(error))
 
 
-def load_workloads(path: str, warn: Callable[[str], None] | None = None) -> list[Workload]:
+def load_workloads(
+    path: str, warn: Callable[[str], None] | None = None, extra_kinds: tuple[str, ...] = ()
+) -> list[Workload]:
     """Load a file, a directory tree, or standard input for ``-``. See :func:`collect_workloads`."""
-    return collect_workloads(read_paths([path]), "<stdin>" if path == "-" else path, warn)
+    return collect_workloads(read_paths([path]), "<stdin>" if path == "-" else path, warn, extra_kinds)
 
 
 def parse_workloads(text: str, file: str) -> list[Workload]:
@@ -57,9 +61,11 @@ def parse_workloads(text: str, file: str) -> list[Workload]:
     return collect_workloads(read_manifest(text, file), file)
 
 
-def collect_workloads(entries: Entries, source: str, warn: Callable[[str], None] | None = None) -> list[Workload]:
+def collect_workloads(
+    entries: Entries, source: str, warn: Callable[[str], None] | None = None, extra_kinds: tuple[str, ...] = ()
+) -> list[Workload]:
     """Return the workloads and ``warn`` of fragments. Raise UsageError if there is none or a part is unreadable."""
-    loader = Loader()
+    loader = Loader(extra_kinds=extra_kinds)
     workloads = list(loader.stream(entries))
     if errors := [str(problem) for problem in loader.problems if not problem.harmless]:
         raise UsageError("\n".join(errors))

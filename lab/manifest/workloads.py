@@ -8,6 +8,7 @@ from lab.manifest.read import Item, KeyPath
 
 Object = Mapping[str, Any]
 NAMESPACED_KINDS = ("LimitRange", "ResourceQuota")
+CONFIG_KINDS = ("ConfigMap", "Secret")
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")
 
 
@@ -116,6 +117,7 @@ def get_namespace(obj: Object) -> str | None:
 def select_context(objects: Sequence[Object], namespace: str | None) -> tuple[Object, ...]:
     """Select the objects that apply in a namespace. A pod without one joins the only namespace that they name."""
     names = {get_namespace(obj) for obj in objects if obj["kind"] in NAMESPACED_KINDS} - {None}
+    names = names or {get_namespace(obj) for obj in objects if obj["kind"] in CONFIG_KINDS} - {None}
     if namespace is None and len(names) == 1:
         namespace = names.pop()
     return tuple(obj for obj in objects if obj["kind"] in CLUSTER_KINDS or get_namespace(obj) in (None, namespace))

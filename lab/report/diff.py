@@ -272,6 +272,8 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], key: Key, unit: str 
 def _is_sampled(key: Key) -> bool:
     """Return whether a quantity varies between runs. For all others, any difference is a change."""
     stage, _, quantity = key
+    if stage == "watch":
+        return quantity.endswith((" run_s", " peak_mib", " throttled_periods"))
     # oom_score follows the memory usage of the process.
     return stage in ("cpu", "eviction", "eviction-priority") or "oom_score" in quantity.split()
 

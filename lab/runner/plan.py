@@ -19,6 +19,7 @@ from lab.runner.schedule import count_nodes, estimate_duration, estimate_phases,
 from lab.stages import by_name, inside
 from lab.stages.contract import Setup
 from lab.stages.steps.observation import CONTAINER_OVER_TIME, POD_OVER_TIME
+from lab.stages.watch import observation as watch
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,7 +110,7 @@ def _check_names(claim: Claim, experiment: Experiment) -> None:
 
 
 def _check_attributes(claim: Claim, experiment: Experiment) -> None:
-    if claim.stage not in ("kernel", "steps"):
+    if claim.stage not in ("kernel", "steps", "watch"):
         return
     over_time = claim.stage == "steps"
     files = [name.replace(".", "_") for name in to_tuple(experiment.get_settings(claim.stage).files)]
@@ -117,6 +118,8 @@ def _check_attributes(claim: Claim, experiment: Experiment) -> None:
         "pods": {*POD_NAMES, *(POD_OVER_TIME if over_time else ())},
         "containers": {*CONTAINER_NAMES, *files, *(CONTAINER_OVER_TIME if over_time else ())},
     }
+    if claim.stage == "watch":
+        known = {"pods": {*watch.POD_NAMES}, "containers": {*watch.CONTAINER_NAMES}}
     for record, attributes in known.items():
         if unknown := sorted(find_referenced_attributes(claim, record) - attributes):
             raise UsageError(

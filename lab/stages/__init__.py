@@ -13,8 +13,10 @@ from lab.stages.cpu import stage as cpu
 from lab.stages.eviction import stage as eviction
 from lab.stages.steps import stage as steps
 from lab.stages.steps.observation import Timeline
+from lab.stages.watch import stage as watch
+from lab.stages.watch.observation import Watched
 
-Observation = NodeSnapshot | quota.Answers | cpu.Shares | eviction.Evictions | Timeline
+Observation = NodeSnapshot | quota.Answers | cpu.Shares | eviction.Evictions | Timeline | Watched
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,
@@ -24,6 +26,7 @@ STAGES: tuple[Stage, ...] = (
     eviction.STAGE,
     eviction.PRIORITY_STAGE,
     steps.STAGE,
+    watch.STAGE,
 )
 
 by_name: Mapping[str, Stage] = {stage.name: stage for stage in STAGES}
@@ -32,11 +35,16 @@ by_name: Mapping[str, Stage] = {stage.name: stage for stage in STAGES}
 def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequence[str] = ()) -> tuple[Stage, ...]:
     """Return the named stages in execution order; raise UsageError for an unknown name.
 
-    The default is ``[stages]``, or else the stages of the claims plus either steps or class and kernel.
+    The default is ``[stages]``, or else the stages of the claims plus steps, watch, or class and kernel.
     """
     if names is None:
-        names = list(experiment.stages) or [*claimed, *(["steps"] if experiment.steps else ["class", "kernel"])]
+        usual = ["watch"] if experiment.node.real_images else ["class", "kernel"]
+        names = list(experiment.stages) or [*claimed, *(["steps"] if experiment.steps else usual)]
     unknown = sorted(set(names) - set(by_name))
     if unknown:
         raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
+    if experiment.node.real_images:
+        if others := ", ".join(name for name in dict.fromkeys(names) if name != "watch"):
+            raise UsageError(f"real_images works only with the watch stage: move {others} to another experiment")
+        return (watch.configure(experiment),)
     return tuple(stage for stage in STAGES if stage.name in names)

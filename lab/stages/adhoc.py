@@ -16,9 +16,10 @@ from pathlib import Path
 from lab.core.model import JSON, LabError, Raw, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
+from lab.experiment.needs import find_references
 from lab.manifest.pods import build_pod, make_pod_name, select_metadata
-from lab.manifest.workloads import Object, Workload, drop_nulls, get_mapping
-from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.manifest.workloads import CONFIG_KINDS, Object, Workload, drop_nulls, get_mapping
+from lab.rules.defaults import aggregate, apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
@@ -54,9 +55,24 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least_cpus: 
     advice = "lower the requests, or use `lab why`, which needs no node"
     if most_cpus is not None and vcpus > most_cpus:
         raise UsageError(f"{subject} {float(cpus):g} CPUs, but without KVM a node has {most_cpus} at most: {advice}")
-    if memory_mib > MAX_OVERCOMMIT * (os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20):
+    if memory_mib > MAX_OVERCOMMIT * _read_host_mib():
         raise UsageError(f"{subject} {float(memory / 1024):g} GiB of memory, too much for a node here: {advice}")
     return vcpus, memory_mib
+
+
+def measure_limits(workloads: Sequence[Workload]) -> tuple[int, int]:
+    """Return the CPUs and MiB that real programs may use within their limits, up to the size of this machine."""
+    cpus = memory = Fraction(0)
+    for workload in workloads:
+        with suppress(LabError):
+            pod = apply_defaults(workload.spec, Behaviour.FIXED.defaults, workload.get_context("LimitRange"))
+            limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
+            cpus, memory = max(cpus, limits.get("cpu", cpus)), memory + limits.get("memory", 0)
+    return min(math.ceil(cpus), os.cpu_count() or 1), min(math.ceil(memory / (1 << 20)), _read_host_mib())
+
+
+def _read_host_mib() -> int:
+    return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
 
 
 def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:
@@ -69,10 +85,11 @@ def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:
     return dict(+pages)
 
 
-def build_experiment(workloads: Sequence[Workload], folder: Path, node: JSON) -> Experiment:
-    """Return an experiment in which workloads with the same LimitRanges and ResourceQuotas share a namespace."""
+def build_experiment(workloads: Sequence[Workload], folder: Path, node: JSON, **tables: JSON) -> Experiment:
+    """Return an experiment in which workloads with the same context objects share a namespace."""
     cases: dict[str, Case] = {}
     contexts: list[tuple[Object, ...]] = []
+    used = {(kind, name) for workload in workloads for kind, name, _ in find_references(workload.spec)}
     for workload in workloads:
         index = [*contexts, workload.context].index(workload.context)
         namespace = f"{NAMESPACE}-try-{index}" if index else NAMESPACE
@@ -81,11 +98,12 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, node: JSON) ->
             objects = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}}]
             for number, obj in enumerate(workload.context):
                 name = get_mapping(obj, "metadata").get("name") or f"unnamed-{number}"
-                objects.append(drop_nulls({**obj, "metadata": {"name": name}, "status": None}))
+                if obj["kind"] not in CONFIG_KINDS or (obj["kind"], str(name)) in used:
+                    objects.append(drop_nulls({**obj, "metadata": {"name": name}, "status": None}))
             cases[f"{namespace}.objects"] = Case(template="", namespace=namespace, objects=tuple(objects))
         pod, name = build_pod(workload), make_pod_name(workload)
         cases[name] = Case(name=name, namespace=namespace, spec=pod["spec"], metadata=select_metadata(pod))
-    return Experiment.from_cases(folder, {"node": node}, cases)
+    return Experiment.from_cases(folder, {"node": node, **tables}, cases)
 
 
 def collect(ctx: StageContext) -> None:

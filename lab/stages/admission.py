@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import asdict, dataclass
 
 from lab.core.model import JSON, NodeError, Raw
-from lab.experiment.substitution import Substituted
+from lab.experiment.draft import Substituted
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
 

@@ -124,9 +124,9 @@ class StageContext:
         pods = self.list_pods()
         self.delete_pods([name for name in pods if name not in cases or summarize_pod(pods[name]) != "Running"])
 
-    def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
-        """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
-        failures, existing = {}, self._find_pods(cases)
+    def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
+        """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
+        failures, existing = {}, self.find_pods(cases)
         for name in (name for name in cases if name not in existing):
             try:
                 if rejection := self._admit(name, changes):
@@ -135,6 +135,11 @@ class StageContext:
                     self.kubectl.apply(self.experiment.render(name, **changes))
             except (admission.SubstitutionError, CommandError) as error:
                 failures[name] = str(error)
+        return failures
+
+    def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
+        """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
+        failures = self.create_pods(cases, **changes)
         pods, stuck = self._wait_started([name for name in cases if name not in failures])
         running = {
             name: RunningPod(
@@ -166,7 +171,8 @@ class StageContext:
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None
 
-    def _find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
+    def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
+        """Return the existing pods of these cases, from any namespace."""
         items = self.kubectl.get("pods", "-A")["items"]
         pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
         return {name: pods[key] for name in cases if (key := (self.experiment.cases[name].namespace, name)) in pods}
@@ -174,7 +180,7 @@ class StageContext:
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
         deadline, watch, reported = Deadline.after(POD_START_S), StartWatch(self.kubectl), set[str]()
         while True:
-            pods = self._find_pods(cases)
+            pods = self.find_pods(cases)
             stuck = watch.find_stuck(pods) | {name: "was deleted or preempted" for name in cases if name not in pods}
             for name in stuck.keys() - reported:
                 reported.add(name)

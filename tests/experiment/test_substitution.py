@@ -29,7 +29,7 @@ def test_only_what_cannot_run_is_removed(tmp_path):
     assert [variable["name"] for variable in container["env"]] == ["LIMIT"]
     assert list(container["resources"]["limits"]) == ["cpu", "memory", "ephemeral-storage"]
     assert [(obj["kind"], obj["value"]) for obj in result.required] == [("PriorityClass", 1000)]
-    unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes}
+    unused = {row.name for row in (*TABLE, HANDLER) if row not in result.changes and not row.real_images}
     assert unused == {"missing image", "RuntimeClass", "restart policy", "device quota"}
 
 

@@ -14,6 +14,11 @@ from lab.rules.qos import Behaviour
 from lab.stages.contract import Setup
 
 
+def select_neighbour(experiment: Experiment) -> str:
+    """Return the busy neighbour: by default, the built-in one."""
+    return experiment.get_settings("cpu").neighbour or "neighbour"
+
+
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
     """Return the pods to compare, the baseline first."""
     return to_tuple(experiment.get_settings("cpu").compare, experiment.pods)
@@ -21,9 +26,7 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
 
 def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
     """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
-    reserved = _compute_request(experiment, experiment.get_settings("cpu").neighbour) + _compute_request(
-        experiment, "critical"
-    )
+    reserved = _compute_request(experiment, select_neighbour(experiment)) + _compute_request(experiment, "critical")
     return {name: math.ceil(reserved + _compute_request(experiment, name)) for name in select_pods(experiment)}
 
 

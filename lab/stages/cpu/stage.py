@@ -27,7 +27,7 @@ from lab.observe.pods import parse_lab_pods
 from lab.rules import cgroups
 from lab.stages.context import RunningPod, StageContext
 from lab.stages.contract import FAINT, Columns, Labels, Options, Stage, Value, label_pods
-from lab.stages.cpu.check import select_pods, validate
+from lab.stages.cpu.check import select_neighbour, select_pods, validate
 from lab.stages.cpu.window import NEIGHBOURS, MachineLoad, Usage, parse_window
 
 TRIES = 3
@@ -36,7 +36,7 @@ TRIES = 3
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the busy neighbour, the busy pods and the built-in cases that the stage needs."""
-    neighbour = experiment.get_settings("cpu").neighbour
+    neighbour = select_neighbour(experiment)
     return {
         neighbour: experiment.render(neighbour, busy=NEIGHBOURS),
         **{name: experiment.render(name, busy=1) for name in select_pods(experiment)},
@@ -57,7 +57,7 @@ def collect(ctx: StageContext) -> None:
     """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
     ctx.ensure_critical()
     ctx.apply_objects("cpu")
-    name = ctx.experiment.get_settings("cpu").neighbour
+    name = select_neighbour(ctx.experiment)
     neighbour = ctx.ensure_pods([name], busy=max(NEIGHBOURS, int(ctx.cluster.node.facts["vcpus"])))[name]
     names = select_pods(ctx.experiment)
     orders = [order_pods(names, pair, ctx.params["order"], ctx.seed) for pair in range(ctx.params["pairs"])]
@@ -89,7 +89,7 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     }
     limit = ctx.params["warmup_s"] + ctx.params["window_s"] + 60
     argv = [f"{name}={value}" for name, value in settings.items()]
-    with _sample_load(ctx.cluster) as snapshots:
+    with sample_load(ctx.cluster) as snapshots:
         text, problem = ctx.measure("cpu_window.py", f"window-{label}.jsonl", *argv, timeout_s=limit)
     load = json.dumps({"snapshots": snapshots}) + "\n"
     ctx.save(f"controller-{label}.json", load)
@@ -110,7 +110,7 @@ def _read_host_load(node: Node) -> dict[str, Any]:
 
 
 @contextmanager
-def _sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
+def sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
     """Sample the CPU usage of this machine, the node and the control plane every second."""
     snapshots: list[dict[str, Any]] = []
     stop = threading.Event()
@@ -306,7 +306,7 @@ def notes(shares: Shares) -> list[str]:
     loads = [window.usage.controller for window in select_valid(shares) if window is not None]
     return [
         f"order {shares.order}, seed {shares.seed}: {orders}",
-        *_describe_load([load for load in loads if load is not None]),
+        *describe_load([load for load in loads if load is not None]),
         *(
             f"pair {window.pair} {window.pod} try {window.number} is invalid: {'; '.join(window.problems)}"
             for window in shares.windows
@@ -315,7 +315,8 @@ def notes(shares: Shares) -> list[str]:
     ]
 
 
-def _describe_load(loads: Sequence[MachineLoad]) -> list[str]:
+def describe_load(loads: Sequence[MachineLoad]) -> list[str]:
+    """Return a note on the load of this machine, if it is known for every window."""
     others = [load.other_cores for load in loads if load.other_cores is not None]
     if not others or len(others) < len(loads):
         return []

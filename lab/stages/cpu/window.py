@@ -220,10 +220,11 @@ def find_problems(usage: Usage, params: Mapping[str, Any]) -> tuple[str, ...]:
     too_short = usage.seconds < params["window_s"] - params["interval_s"] / 2
     if too_short or usage.longest_gap_s > MAX_GAP * params["interval_s"]:
         reasons.append(f"sampled {usage.seconds} s with a gap of {usage.longest_gap_s} s")
-    return (*reasons, *_find_load_problems(usage.controller))
+    return (*reasons, *find_load_problems(usage.controller))
 
 
-def _find_load_problems(load: MachineLoad | None) -> list[str]:
+def find_load_problems(load: MachineLoad | None) -> list[str]:
+    """Return the reasons why the load of this machine invalidates a measurement."""
     if load is None:
         return ["the load of this machine was not recorded for the whole window"]
     reasons = []

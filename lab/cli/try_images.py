@@ -1,0 +1,145 @@
+"""`lab try --real-images`: turn its flags into experiment settings, and print how the containers fared."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from pathlib import Path
+
+from rich.text import Text
+
+from lab.cli import console
+from lab.cli.why_tree import show_caveats
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, JSON, UsageError, combine_exit_codes
+from lab.core.texts import printable
+from lab.experiment.real_rows import NEEDS
+from lab.kubernetes.node_facts import parse_node_facts
+from lab.manifest.pods import make_pod_name
+from lab.manifest.workloads import Workload
+from lab.results.reading import Reading
+from lab.rules.expected import CONTAINER
+from lab.stages.admission import format_substitutions, read_admissions
+from lab.stages.watch import stage
+from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
+
+LOG_LINES = 8
+LOG_COLUMNS = 200
+_NEEDS = tuple(row.name for row in NEEDS)
+
+
+def build_settings(duration_s: int | None, images: Sequence[str]) -> JSON:
+    """Return the tables of ``cases.toml`` that correspond to the flags."""
+    archives = {}
+    for text in images:
+        reference, _, path = text.partition("=")
+        if not reference or not path:
+            raise UsageError(f"--image {text!r} is not REFERENCE=ARCHIVE, such as app:1=app.tar")
+        if reference in archives:
+            raise UsageError(f"--image names {reference} twice: remove one")
+        archives[reference] = str(Path(path).expanduser().absolute())
+    return {"images": archives, "stages": {"watch": {"duration_s": duration_s} if duration_s else {}}}
+
+
+def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Sequence[Reading]) -> int:
+    """Print every pod with a column per version, then the limits of the answer. Return an exit code."""
+    watched = {run.cell.version: run.observation for run in readings if isinstance(run.observation, Watched)}
+    admissions = {run.cell.version: read_admissions(run.raw()) for run in readings}
+    first, codes, substitutions = next(iter(watched.values())), list[int](), {}
+    for workload in workloads:
+        name = make_pod_name(workload)
+        pods = {version: observation.runs[0][name] for version, observation in watched.items()}
+        remarks = {version: stage.list_remarks(pod) for version, pod in pods.items()}
+        for version, by_pod in admissions.items():
+            if (admission := by_pod.get(name)) and admission.qos:
+                remarks[version] += [f"API server warning: {text}" for text in admission.warnings]
+                remarks[version] += [line for line in admission.substitutions if line.startswith(_NEEDS)]
+                substitutions[titles[name]] = [line for line in admission.substitutions if not line.startswith(_NEEDS)]
+        console.show(f"\n{printable(titles[name])}", "bold")
+        show_caveats(workload)
+        _show_grouped(((version, text) for version in pods for text in remarks[version]), len(pods), "yellow")
+        _show_pod({version: pod for version, pod in pods.items() if pod.qos}, first.is_user_mode)
+        codes += map(choose_exit_code, pods.values())
+    console.show("")
+    for line in format_substitutions(substitutions):
+        console.show(printable(line), "dim")
+    facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
+    node = f"{facts.cpus} CPU{'s' * (facts.cpus > 1)}, {facts.memory_kib / (1 << 20):.1f} GiB and Linux {facts.kernel}"
+    console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, without Services or DNS.", "dim")
+    if first.is_user_mode:
+        console.show(f"* {stage.UNREPRESENTATIVE}", "dim")
+    failures = (
+        (version, f"{titles[name]}: container {key} {_describe_failure(container)}.")
+        for version, observation in watched.items()
+        for name, pod in observation.runs[0].items()
+        for key, container in pod.containers.items()
+        if container.has_failed
+    )
+    _show_grouped(failures, len(watched), "bold red")
+    return combine_exit_codes(codes)
+
+
+def choose_exit_code(pod: WatchedPod) -> int:
+    """Return 1 if a container failed, 0 if all are ready or have completed, and otherwise 3."""
+    containers = pod.containers.values()
+    if any(container.has_failed for container in containers):
+        return EXIT_FALSIFIED
+    is_healthy = all(container.ready or container.exit_code is not None for container in containers)
+    return EXIT_OK if is_healthy and not pod.problem else EXIT_UNKNOWN
+
+
+def _describe_failure(container: WatchedContainer) -> str:
+    if container.reason == "OOMKilled" or container.usage.oom_kills:
+        return f"was OOM-killed (peak: {stage.format_memory(container.usage)})"
+    return f"exited with code {container.exit_code}" if container.exit_code else "restarted"
+
+
+def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> None:
+    """Print every text once, with its versions unless it applies to all."""
+    by_text: dict[str, dict[str, None]] = {}
+    for version, text in lines:
+        by_text.setdefault(text, {})[version] = None
+    for text, versions in by_text.items():
+        console.show(printable(text if len(versions) == total else f"{' and '.join(versions)}: {text}"), style)
+
+
+def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
+    if not any(container.reason for pod in pods.values() for container in pod.containers.values()):
+        return
+    for name, container in next(iter(pods.values())).containers.items():
+        columns = [_format_column(pod, pod.containers[name], "*" * is_user_mode) for pod in pods.values()]
+        keys = [key for key in columns[0] if any(column[key] for column in columns)]
+        title = f"container {name}" if container.kind == CONTAINER else f"{container.kind} {name}"
+        console.show_table([title, *pods], [[f"  {key}", *(column[key] or "-" for column in columns)] for key in keys])
+        _show_logs({version: pod.containers[name] for version, pod in pods.items()})
+
+
+def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
+    has_ended = container.exit_code is not None
+    values = {
+        "ready": "yes" if container.ready else "no",
+        "restarts": str(container.restarts),
+        "last exit": f"{container.reason}, code {container.exit_code}" if has_ended else "",
+        f"run time{mark}": "" if container.run_s is None else f"{container.run_s:.2f} s",
+        "peak memory": stage.format_memory(container.usage),
+        "peak of the pod": stage.format_memory(pod.usage) if pod.usage.limit_mib else "",
+        f"throttled periods{mark}": stage.format_throttling(container.usage),
+        f"pod throttled{mark}": stage.format_throttling(pod.usage) if pod.is_cpu_shared else "",
+    }
+    return {"state": container.state or "not started", **(values if container.reason else dict.fromkeys(values, ""))}
+
+
+def _show_logs(containers: Mapping[str, WatchedContainer]) -> None:
+    logs: dict[tuple[str, ...], list[str]] = {}
+    for version, container in containers.items():
+        if container.reason:
+            is_previous = container.state == "Running" and container.exit_code is not None
+            absent = "(not available)" if container.tail is None else "(empty)"
+            key = ("log before the last exit" if is_previous else "log", *(container.tail or [absent])[-LOG_LINES:])
+            logs.setdefault(key, []).append(version)
+    output = console.output()
+    for (title, *lines), versions in logs.items():
+        console.show(f"  {title} on {' and '.join(versions)}:", "dim")
+        for line in lines:
+            text = Text(printable(line.rstrip("\r").expandtabs(4)))
+            text.truncate(LOG_COLUMNS, overflow="ellipsis")
+            for part in text.wrap(output, max(output.width - 4, 20)):
+                console.show(f"  │ {part.plain}")

@@ -1,0 +1,1 @@
+"""The stage that runs pods with their own images."""

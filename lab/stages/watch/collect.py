@@ -1,0 +1,107 @@
+"""Run the pods and save what happened. A window is one group of pods in one repetition."""
+
+from __future__ import annotations
+
+import json
+import time
+from collections.abc import Sequence
+
+from lab.core.model import JSON, CommandError, ParseError
+from lab.experiment.secrets import Masker
+from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.nodes.host import Command, Deadline
+from lab.stages.context import POD_START_S, StageContext, describe_failures
+from lab.stages.cpu.stage import order_pods, sample_load
+from lab.stages.cpu.window import NEIGHBOURS
+from lab.stages.startup import StartWatch
+from lab.stages.watch.check import build_masker, select_pods
+
+SCRIPT = "pod_watch.py"
+OUTPUT = "/run/lab-watch.jsonl"
+START = (
+    "systemd-run", "--quiet", "--collect", "--unit=lab-watch", "--slice=lab.slice", "--service-type=notify",
+    f"--property=StandardOutput=truncate:{OUTPUT}", "--property=StandardError=journal",
+    "python3", f"{PROJECT_FOLDER}/node-scripts/{SCRIPT}",
+)  # fmt: skip
+STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT}")
+
+
+def collect(ctx: StageContext) -> None:
+    """Start the neighbour, then run every window."""
+    settings, masker = ctx.experiment.get_settings("watch"), build_masker(ctx.experiment)
+    names = [name for name in select_pods(ctx.experiment) if name != settings.neighbour]
+    windows: list[JSON] = []
+    for index in range(ctx.params["repetitions"]):
+        order = order_pods(names, index, ctx.params["order"], ctx.seed)
+        groups = [[name] for name in order] if settings.sequential else [order]
+        windows += [{"repetition": index + 1, "pods": group} for group in groups]
+    plan = {
+        "windows": windows,
+        "containers": {name: list(ctx.experiment.cases[name].containers) for name in names},
+        "neighbour": settings.neighbour,
+        "duration_s": settings.duration_s,
+        "engine": ctx.cluster.node.facts["engine"],
+    }
+    ctx.save("plan.json", json.dumps(plan) + "\n")
+    try:
+        ctx.apply_objects("watch")
+    except CommandError as error:
+        raise CommandError(masker.mask(str(error))) from None
+    ctx.wait_healthy()
+    load = {"busy": max(NEIGHBOURS, int(ctx.cluster.node.facts["vcpus"]))} if settings.neighbour == "neighbour" else {}
+    if settings.neighbour and (failures := ctx.start_pods([settings.neighbour], **load)[1]):
+        raise CommandError(masker.mask(describe_failures(failures)))
+    for number, window in enumerate(windows, start=1):
+        ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
+        _run_window(ctx, number, window["pods"], masker)
+        if number < len(windows):
+            ctx.delete_pods(window["pods"])
+            ctx.wait_healthy()
+
+
+def _run_window(ctx: StageContext, number: int, names: Sequence[str], masker: Masker) -> None:
+    ctx.host.run(Command(argv=START, timeout_s=120))
+    failures = ctx.create_pods(names)
+    with sample_load(ctx.cluster) as snapshots:
+        _wait(ctx, [name for name in names if name not in failures])
+    pods = json.dumps(ctx.kubectl.get("pods", "-A"))
+    output = ctx.host.run(Command(argv=STOP, timeout_s=150)).stdout
+    events = ctx.kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning")
+    ctx.save(f"pods-{number}.json", masker.mask_json(pods, "message", indent=1))
+    ctx.save(f"events-{number}.json", masker.mask_json(events, "message"))
+    ctx.save(f"controller-{number}.json", json.dumps({"not_created": failures, "snapshots": snapshots}) + "\n")
+    try:
+        ctx.save(f"watch-{number}.jsonl", "".join(masker.mask_json(line, "text") for line in output.splitlines()))
+    except ValueError as error:
+        raise ParseError(f"the output of {SCRIPT} cannot be masked, so it is not stored", str(error)) from None
+
+
+def _wait(ctx: StageContext, names: Sequence[str]) -> None:
+    """Wait for the duration after the last container's first start, or until no pod can run any more."""
+    duration_s = ctx.experiment.get_settings("watch").duration_s
+    startup, end = Deadline.after(POD_START_S), Deadline.after(0)
+    watch, seen = StartWatch(ctx.kubectl), set[tuple[str, str]]()
+    while True:
+        pods = ctx.find_pods(names)
+        active = {name: pod for name, pod in pods.items() if pod["status"].get("phase") not in ("Succeeded", "Failed")}
+        started = {(name, container) for name, pod in active.items() for container in _list_started(pod)}
+        if started - seen:
+            seen, end = seen | started, Deadline.after(duration_s)
+        starting = {name: pod for name, pod in active.items() if _is_starting(pod)}
+        is_starting = starting and starting.keys() - watch.find_stuck(starting).keys() and startup.remaining_s()
+        if not is_starting and not (started and end.remaining_s()):
+            return
+        ctx.cluster.check_kubelet()
+        time.sleep(0.5)
+
+
+def _list_started(pod: JSON) -> list[str]:
+    statuses = [*pod["status"].get("initContainerStatuses", ()), *pod["status"].get("containerStatuses", ())]
+    return [status["name"] for status in statuses if status.get("containerID")]
+
+
+def _is_starting(pod: JSON) -> bool:
+    """Return whether the pod waits for the node, rather than for one of its init containers."""
+    started, inits = _list_started(pod), pod["status"].get("initContainerStatuses", ())
+    is_blocked = any(status["name"] in started and not status.get("ready") for status in inits)
+    return not is_blocked and any(container["name"] not in started for container in pod["spec"]["containers"])

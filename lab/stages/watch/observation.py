@@ -1,0 +1,254 @@
+"""Parse the raw output of the watch stage, and present it to claims."""
+
+from __future__ import annotations
+
+import json
+import re
+import statistics
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+from lab.core.model import JSON, Raw
+from lab.experiment.secrets import MASK
+from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.rules.expected import CONTAINER, SIDECAR
+from lab.rules.quantities import parse_memory_bytes
+from lab.stages.cpu.window import MachineLoad, compute_load, find_load_problems
+from lab.stages.startup import explain_stuck
+
+POD_NAMES = ("containers", "peak_mib", "qos")
+CONTAINER_NAMES = ("ready", "restarts", "reason", "exit_code", "run_s", "peak_mib", "throttled_periods", "log")
+_ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
+_NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
+_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Usage:
+    """The counters of a pod, or of all instances of a container. Unless ``is_exact``, they are lower bounds."""
+
+    limit_mib: float | None = None
+    peak_mib: float | None = None
+    throttled_periods: int | None = None
+    periods: int | None = None
+    oom_kills: int | None = None
+    is_exact: bool = False
+    source: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WatchedContainer:
+    """A container. Reason, exit code, run time and log are those of its last termination, if it had one."""
+
+    kind: str = CONTAINER
+    state: str | None = None
+    ready: bool | None = None
+    restarts: int | None = None
+    reason: str | None = None
+    exit_code: int | None = None
+    message: str = ""
+    run_s: float | None = None
+    usage: Usage = Usage()
+    log: Mapping[str, float | str | None] | None = None
+    tail: Sequence[str] | None = None
+    sources: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether it was killed, failed or restarted. A sidecar is killed whenever its pod completes."""
+        is_killed = self.reason == "OOMKilled" or self.usage.oom_kills
+        return bool(is_killed or self.restarts or (self.exit_code and self.kind != SIDECAR))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WatchedPod:
+    """A pod in one repetition. ``problem`` says why it does not run; ``invalid`` why its timings do not count."""
+
+    containers: Mapping[str, WatchedContainer]
+    qos: str | None = None
+    is_cpu_shared: bool = False
+    """Whether it has a pod-level CPU limit."""
+    usage: Usage = Usage()
+    problem: str = ""
+    events: Sequence[str] = ()
+    invalid: Sequence[str] = ()
+
+    def view(self) -> JSON:
+        """Return the values for claims. A lower bound is missing, and so is whatever may be an invalid timing."""
+        containers = {}
+        for name, container in self.containers.items():
+            exact = container.usage if container.usage.is_exact else Usage()
+            timings = {"run_s": container.run_s, "throttled_periods": exact.throttled_periods, "log": container.log}
+            containers[name] = {
+                **{key: getattr(container, key) for key in ("ready", "restarts", "reason", "exit_code")},
+                "peak_mib": exact.peak_mib,
+                **(dict.fromkeys(timings) if self.invalid else timings),
+            }
+        peak_mib = self.usage.peak_mib if self.usage.is_exact else None
+        return {"containers": containers, "qos": self.qos, "peak_mib": peak_mib}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watched:
+    """The pods of every repetition. ``loads`` has this machine's load in every window with a neighbour."""
+
+    runs: Sequence[Mapping[str, WatchedPod]]
+    duration_s: float
+    is_user_mode: bool
+    loads: Sequence[MachineLoad]
+
+
+def parse(raw: Raw) -> Watched:
+    """Parse every window. A pod that was not measured has containers without values."""
+    plan, loads = json.loads(raw["plan.json"]), []
+    runs: dict[int, dict[str, WatchedPod]] = {}
+    for number, entry in enumerate(plan["windows"], start=1):
+        run = runs.setdefault(entry["repetition"], {})
+        window = _Window(raw, number, plan["neighbour"]) if f"watch-{number}.jsonl" in raw else None
+        loads += [window.load] if window and window.load else []
+        for name in entry["pods"]:
+            problem = window.not_created.get(name, "was deleted or preempted") if window else "not measured"
+            absent = WatchedPod(containers=dict.fromkeys(plan["containers"][name], WatchedContainer()), problem=problem)
+            run[name] = window.read_pod(name) if window and name in window.pods else absent
+    is_user_mode = plan["engine"] == "user-mode"
+    return Watched(runs=list(runs.values()), duration_s=plan["duration_s"], is_user_mode=is_user_mode, loads=loads)
+
+
+class _Window:
+    def __init__(self, raw: Raw, number: int, neighbour: str | None) -> None:
+        self._file, pods_file = f"watch-{number}.jsonl", f"pods-{number}.json"
+        self._records = parse_records(raw[self._file], "pod-watch")
+        self._items = json.loads(raw[pods_file])["items"]
+        self._events = json.loads(raw[f"events-{number}.json"])["items"]
+        self.pods = {pod.name: pod for pod in parse_pod_list(raw[pods_file], pods_file) if pod.is_measured}
+        controller = json.loads(raw[f"controller-{number}.json"])
+        self.not_created, snapshots = controller["not_created"], controller["snapshots"]
+        self.load = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"]) if neighbour else None
+        self._invalid = []
+        if neighbour:
+            self._invalid = find_load_problems(self.load)
+            pod = self.pods.get(neighbour)
+            if not pod or pod.restarts or not all(item.running for item in pod.containers if item.kind == CONTAINER):
+                self._invalid.append("the neighbour did not run throughout")
+
+    def read_pod(self, name: str) -> WatchedPod:
+        pod = self.pods[name]
+        ordered = sorted(pod.containers, key=lambda container: container.kind == CONTAINER)
+        containers = {container.name: self._read_container(pod, container) for container in ordered}
+        problem = f"{pod.reason}: {pod.message}" if pod.reason else ""
+        if not problem and not any(container.id for container in pod.containers):
+            problem = explain_stuck(self._items[pod.position], self._events) or "did not start in time"
+        events = {
+            (event["reason"], event.get("message", "").partition(":")[0]): event.get("message", "").strip(": \n")
+            for event in self._events
+            if event["involvedObject"].get("uid") == pod.uid and event["reason"] not in _ROUTINE_EVENTS
+        }
+        return WatchedPod(
+            containers=containers,
+            qos=pod.status_class,
+            is_cpu_shared="cpu" in pod.spec.get("resources", {}).get("limits", {}),
+            usage=self._read_usage(pod, pod.spec, 1),
+            problem=problem,
+            events=list(events.values()),
+            invalid=self._invalid,
+        )
+
+    def _select(self, kind: str, **fields: str) -> list[Record]:
+        return [record for record in filter_by_kind(self._records, kind) if fields.items() <= record.items()]
+
+    def _locate(self, record: Record) -> str:
+        return f"{self._file}:{record['line']}"
+
+    def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
+        limit = parse_memory_bytes(spec.get("resources", {}).get("limits", {}).get("memory", "0"))
+        usage = Usage(limit_mib=round(limit / (1 << 20), 1) if limit else None)
+        cgroups = self._select("cgroup", uid=pod.uid, container=spec.get("name", ""))
+        records = [record for record in cgroups if "peak" in record]
+        if not records:
+            return usage
+
+        def add(key: str) -> int | None:
+            counts = [record[key] for record in records]
+            return None if None in counts else sum(counts)
+
+        highest = max(records, key=lambda record: record["peak"])
+        return replace(
+            usage,
+            peak_mib=round(highest["peak"] / (1 << 20), 1),
+            throttled_periods=add("nr_throttled"),
+            periods=add("nr_periods"),
+            oom_kills=add("oom_kill"),
+            is_exact=len(records) >= instances and all(record["final"] for record in records),
+            source=self._locate(highest),
+        )
+
+    def _read_container(self, pod: ListedPod, container: Container) -> WatchedContainer:
+        prefix = "container" if container.kind == CONTAINER else "initContainer"
+        statuses = self._items[pod.position]["status"].get(f"{prefix}Statuses")
+        if not statuses:
+            return WatchedContainer(kind=container.kind)
+        status, path = statuses[container.position], ("status", f"{prefix}Statuses", container.position)
+        spec = next(spec for spec in pod.spec[f"{prefix}s"] if spec["name"] == container.name)
+        key = "state" if "terminated" in status["state"] else "lastState"
+        ended, waiting = status.get(key, {}).get("terminated", {}), status["state"].get("waiting", {})
+        state = "Running" if container.running else waiting.get("reason", "Terminated")
+        instance_id = (ended or status).get("containerID", "").rpartition("//")[2]
+        instance = next(iter(self._select("instance", id=instance_id)), None)
+        lines, usage = self._select("log", id=instance_id), self._read_usage(pod, spec, container.restarts + 1)
+        sources = {
+            "ready": pod.source(*path, "ready"),
+            "restarts": pod.source(*path, "restartCount"),
+            "reason": pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state"),
+            "exit_code": pod.source(*path, key, "terminated", "exitCode"),
+            "run_s": self._locate(instance) if instance else "",
+            **dict.fromkeys(("peak_mib", "throttled_periods"), usage.source),
+        }
+        log = {}
+        for line in lines:
+            if match := _ASSIGNMENT.match(line["text"]):
+                log[match[1]], sources[f"log {match[1]}"] = _parse_value(match[2].strip()), self._locate(line)
+        run_s = None
+        if ended and instance and 0 < (instance["started_ns"] or 0) < (instance["finished_ns"] or 0):
+            run_s = round((instance["finished_ns"] - instance["started_ns"]) / 1e9, 3)
+        return WatchedContainer(
+            kind=container.kind,
+            state=state,
+            ready=status["ready"],
+            # A container that never started must not satisfy `restarts == 0`.
+            restarts=container.restarts if container.ids else None,
+            reason=ended.get("reason", state) if container.ids or ended else None,
+            exit_code=ended.get("exitCode"),
+            message=(ended or waiting).get("message", ""),
+            run_s=run_s,
+            usage=usage,
+            log=log if instance else None,
+            tail=[line["text"] for line in lines if line["tail"]] if instance else None,
+            sources=sources,
+        )
+
+
+def _parse_value(text: str) -> float | str | None:
+    if MASK in text or text.endswith("…"):
+        return None
+    if match := _NUMBER.fullmatch(text):
+        return float(text) if match.lastindex else int(text)
+    return text
+
+
+def view(watched: Watched) -> JSON:
+    """Return ``runs[i].pods``, and ``pods``, which combines the repetitions."""
+    runs = [{"pods": {name: pod.view() for name, pod in run.items()}} for run in watched.runs]
+    return {**_combine(runs), "runs": runs}
+
+
+def _combine(values: Sequence[Any], name: str = "") -> Any:
+    """Return the median of quantities, and any other value only if all repetitions agree."""
+    if all(isinstance(value, dict) for value in values):
+        keys = dict.fromkeys(key for value in values for key in value)
+        return {key: _combine([value.get(key) for value in values], key) for key in keys}
+    if all(value == values[0] for value in values):
+        return values[0]
+    is_quantity = name != "exit_code" and all(type(value) in (int, float) for value in values)
+    return statistics.median(values) if is_quantity else None

@@ -1,0 +1,174 @@
+"""The watch stage: run pods with their own images, and report how their containers fare."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from typing import Any
+
+from lab.core.model import JSON, canonical_json
+from lab.core.texts import printable
+from lab.experiment import Experiment
+from lab.experiment.plain import render_objects
+from lab.experiment.secrets import strip_values
+from lab.stages.contract import BAD, FAINT, GOOD, Columns, Labels, Options, Stage, Value, draw_table, label_pods
+from lab.stages.cpu.stage import describe_load
+from lab.stages.watch.check import select_pods, validate
+from lab.stages.watch.collect import SCRIPT, collect
+from lab.stages.watch.observation import Usage, Watched, WatchedPod, parse, view
+
+UNREPRESENTATIVE = (
+    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
+    "25 times more, and the threads of a process share one CPU."
+)
+UNITS = {"run_s": "s", "peak_mib": "MiB"}
+WINDOW_OVERHEAD_S = 10.0
+_DNS_ERROR = re.compile(
+    r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
+    r"(not|n't) (resolve|translate) host|lookup \S+ on |host not found"
+)
+
+
+def manifests(experiment: Experiment) -> dict[str, str]:
+    """Render the inputs for the stamp, without the values of Secrets."""
+    settings, pods = experiment.get_settings("watch"), select_pods(experiment)
+    texts = experiment.render_stage("watch", *pods)
+    for name in texts:
+        if (case := experiment.cases[name]).objects:
+            texts[name] = render_objects(map(strip_values, case.objects), case.namespace)
+    inputs = [pods, settings.neighbour, float(settings.duration_s), settings.sequential]
+    return texts | {"[stages.watch]": canonical_json(inputs)}
+
+
+def params(options: Options) -> JSON:
+    """Return the sampling parameters."""
+    return {"repetitions": 1 if options.quick else options.reps, "order": options.order}
+
+
+def configure(experiment: Experiment) -> Stage:
+    """Return the stage with the duration and the need for a quiet machine that follow from its settings."""
+    settings = experiment.get_settings("watch")
+    windows = len(set(select_pods(experiment)) - {settings.neighbour}) if settings.sequential else 1
+    seconds = windows * (settings.duration_s + WINDOW_OVERHEAD_S)
+    return replace(
+        STAGE, quiet=bool(settings.neighbour), seconds=lambda options: seconds * params(options)["repetitions"]
+    )
+
+
+def format_memory(usage: Usage) -> str:
+    """Return a text such as ``255.8 of 256 MiB``."""
+    if usage.peak_mib is None:
+        return "not measured"
+    limit = f" of {usage.limit_mib:g}" if usage.limit_mib else ""
+    return f"{'' if usage.is_exact else 'at least '}{usage.peak_mib:g}{limit} MiB"
+
+
+def format_throttling(usage: Usage) -> str:
+    """Return the throttled periods, out of all periods if there is a CPU limit."""
+    if usage.throttled_periods is None:
+        return "not measured"
+    if not usage.is_exact:
+        return f"at least {usage.throttled_periods}"
+    return f"{usage.throttled_periods} of {usage.periods}" if usage.periods else "0"
+
+
+def list_remarks(pod: WatchedPod) -> list[str]:
+    """List what explains the values of a pod."""
+    remarks = [pod.problem] if pod.problem else []
+    for name, container in pod.containers.items():
+        if container.exit_code != 0 and container.message not in pod.problem:
+            remarks.append(f"{name}: {container.message.strip()}")
+        if container.usage.oom_kills and container.reason != "OOMKilled":
+            remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
+        if any(map(_DNS_ERROR.search, container.tail or ())):
+            remarks.append(f"{name} logged a failed name lookup: lab nodes have no Services or DNS")
+    if not pod.problem and any(
+        item.has_failed or not (item.ready or item.exit_code == 0) for item in pod.containers.values()
+    ):
+        remarks += pod.events
+    remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
+    return list(map(printable, remarks))
+
+
+def _flatten(container: JSON) -> JSON:
+    values = {key: value for key, value in container.items() if key != "log"}
+    values |= {f"log {name}": value for name, value in (container["log"] or {}).items()}
+    values["ready"] = {True: "true", False: "false"}.get(values["ready"])
+    return {key: printable(value) if isinstance(value, str) else value for key, value in values.items()}
+
+
+def row(watched: Watched, labels: Labels) -> dict[str, str]:
+    """Return the values of every container, with all repetitions where they differ."""
+    points: dict[str, list[str]] = {}
+    for value in values(watched):
+        is_timing = watched.is_user_mode and value.quantity.split()[1] in ("run_s", "throttled_periods")
+        title = f"{labels.get(value.pod, value.pod)}: {value.quantity}{' (unrepresentative)' * is_timing}"
+        texts = points.setdefault(title, ["-"] * len(watched.runs))
+        texts[value.repetition - 1] = "-" if value.value is None else str(value.value)
+    return {title: ", ".join(texts) if len(set(texts)) > 1 else texts[0] for title, texts in points.items()}
+
+
+def notes(watched: Watched) -> list[str]:
+    """List the limits of the measurement and the remarks on every pod."""
+    lines = [*[UNREPRESENTATIVE] * watched.is_user_mode, *describe_load(watched.loads)]
+    for number, run in enumerate(watched.runs, start=1):
+        for name, pod in run.items():
+            bounds = [
+                f"the peak of {key} was {format_memory(container.usage)}"
+                for key, container in pod.containers.items()
+                if container.usage.peak_mib is not None and not container.usage.is_exact
+            ]
+            lines += [f"{name}, repetition {number}: {text}" for text in (*list_remarks(pod), *bounds)]
+    return lines
+
+
+def values(watched: Watched) -> list[Value]:
+    """Return the values of every container in every repetition, and the peak of pods with a pod-level limit."""
+    measurements = []
+    for number, run in enumerate(watched.runs, start=1):
+        for name, pod in run.items():
+            seen = pod.view()
+            entries = [("(pod)", "peak_mib", seen["peak_mib"], pod.usage.source)] if pod.usage.limit_mib else []
+            for owner, container in pod.containers.items():
+                flat = _flatten(seen["containers"][owner])
+                entries += [(owner, key, value, container.sources.get(key, "")) for key, value in flat.items()]
+            for owner, key, value, source in entries:
+                entry = Value(pod=name, quantity=f"{owner} {key}", value=value, repetition=number, source=source)
+                measurements.append(replace(entry, unit=UNITS.get(key, "")))
+    return measurements
+
+
+def draw(axes: Any, columns: Columns, labels: Labels) -> None:
+    """Draw a table of the containers' outcomes."""
+
+    def format_cell(watched: Watched, path: str) -> tuple[str, str]:
+        pod, _, name = path.partition("/")
+        found = [run[pod].containers[name] for run in watched.runs if pod in run and name in run[pod].containers]
+        text = " / ".join(dict.fromkeys(container.reason or "-" for container in found))
+        is_good = found and all(container.ready or container.exit_code == 0 for container in found)
+        return text, BAD if any(container.has_failed for container in found) else GOOD if is_good else FAINT
+
+    pods = {name: pod for _, watched in columns for name, pod in watched.runs[0].items()}
+    names = label_pods(pods, labels)
+    rows = [(f"{pod}/{name}", f"{label}: {name}") for pod, label in names for name in pods[pod].containers]
+    draw_table(axes, columns, rows, format_cell)
+
+
+STAGE: Stage = Stage(
+    name="watch",
+    title="Containers with their own images",
+    version=1,
+    scripts=("labnode.py", SCRIPT, "oci_image.py", "node_facts.sh"),
+    pods=select_pods,
+    manifests=manifests,
+    params=params,
+    seconds=lambda options: WINDOW_OVERHEAD_S,
+    validate=validate,
+    collect=collect,
+    parse=parse,
+    view=view,
+    row=row,
+    notes=notes,
+    values=values,
+    draw=draw,
+)
