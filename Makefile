@@ -1,6 +1,6 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
 .DEFAULT_GOAL := help
-.PHONY: help setup packages run article summary test e2e lint confirm-k3s clean
+.PHONY: help setup packages test-packages run article summary test e2e lint confirm-k3s clean
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
@@ -24,10 +24,12 @@ PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1: /p' Makefile
 
-setup: packages .venv/.tools ## install missing Debian packages, and create .venv with the lab and the development tools
+setup: packages test-packages .venv/.tools $(BIN)/docker-registry ## install missing Debian packages, and create .venv with the lab and the development tools
 
 # Install only missing packages, so that root is not needed once they are present.
-packages:
+test-packages: private PACKAGES := skopeo $(if $(shell command -v busybox),,busybox-static)
+test-packages: | packages
+packages test-packages:
 	@missing=$$(for each in $(PACKAGES); do dpkg --status $$each >/dev/null 2>&1 || echo $$each; done); \
 	[ -z "$$missing" ] || { \
 		echo "setup: installing Debian packages:" $$missing; \
@@ -44,6 +46,15 @@ packages:
 .venv/.tools: .venv/.installed
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch $@
+
+# Only the binary: installing the package would start a registry on all network interfaces.
+$(BIN)/docker-registry: | .venv/.installed
+	mkdir -p .venv/registry
+	cd .venv/registry && { apt-get download -qq docker-registry || { \
+		$$([ "$$(id -u)" -eq 0 ] || echo sudo) apt-get update -qq && apt-get download -qq docker-registry; }; }
+	dpkg-deb --extract .venv/registry/*.deb .venv/registry
+	mv .venv/registry/usr/bin/docker-registry $@
+	rm -r .venv/registry
 
 run: packages .venv/.installed ## show the finding in a quick run: v1.37.1 with and without the fix, one repetition per stage
 	$(BIN)/lab run --quick --stages $(STAGES) --versions $(VERSIONS) --gate-leg $(GATE_LEG) \
@@ -67,7 +78,8 @@ lint: setup ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 	$(BIN)/lint-imports --no-cache
-	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run
+	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run \
+		experiments/*.sh experiments/*/images/*.sh
 
 confirm-k3s: setup ## check the assumptions in docs/k3s.md on a droplet (costs money) or on HOST=user@addr
 	LAB=$(CURDIR)/$(BIN)/lab sh tests/e2e/confirm_k3s.sh

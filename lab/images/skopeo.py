@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 import re
 import shutil
@@ -50,11 +51,8 @@ def locate_in_archive(archive: Path, reference: Reference, scratch: Path) -> str
     """Return skopeo's name for the only image of an archive, or else for the one that has the reference."""
     if not archive.is_file():
         raise UsageError(f"the archive {archive} does not exist; build it or correct the path")
-    # skopeo ends a path at the first colon.
-    link = scratch / "archive"
-    link.symlink_to(archive.absolute())
     try:
-        images = _list_images(link)
+        images = _list_images(_stage(archive, scratch / "archive"))
     except (*TAR_ERRORS, ValueError, LookupError, TypeError, AttributeError):
         raise UsageError(f"{archive} is not an OCI or Docker image archive; create it with `docker save`") from None
     if len(images) == 1:
@@ -65,6 +63,17 @@ def locate_in_archive(archive: Path, reference: Reference, scratch: Path) -> str
                 if name == reference.tag or Reference.parse(name) == reference:
                     return source
     raise UsageError(f"none of the {len(images)} images in {archive} has this name; save the image to its own archive")
+
+
+def _stage(archive: Path, target: Path) -> Path:
+    """Link or decompress an archive: skopeo ends a path at the first colon, and 1.9 fails on some gzip files."""
+    with archive.open("rb") as file:
+        if file.peek().startswith(b"\x1f\x8b"):
+            with gzip.open(file) as content, target.open("wb") as out:
+                shutil.copyfileobj(content, out)
+        else:
+            target.symlink_to(archive.absolute())
+    return target
 
 
 def _list_images(archive: Path) -> dict[str, list[str]]:

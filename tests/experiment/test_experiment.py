@@ -16,6 +16,7 @@ from hypothesis import strategies as st
 
 from lab.core.model import Stamp, UsageError
 from lab.experiment import Experiment
+from lab.experiment.images import list_sources
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.stages import STAGES, by_name
@@ -308,4 +309,6 @@ def test_stored_results_have_todays_stamps(folder):
             taken = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
         stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, Options(**options))
 
-        assert stamp.difference(Stamp(inputs=stored["inputs"])) == [], path
+        # The runner adds the digests of images, whose archives are not in the repository.
+        images = sorted(f"image/{reference}" for reference in list_sources(experiment))
+        assert stamp.difference(Stamp(inputs=stored["inputs"])) == images, path
