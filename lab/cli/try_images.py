@@ -32,9 +32,9 @@ def build_settings(duration_s: int | None, images: Sequence[str]) -> JSON:
     for text in images:
         reference, _, path = text.partition("=")
         if not reference or not path:
-            raise UsageError(f"--image {text!r} is not REFERENCE=ARCHIVE, such as app:1=app.tar")
+            raise UsageError(f"--image-archive {text!r} is not REFERENCE=ARCHIVE, such as app:1=app.tar")
         if reference in archives:
-            raise UsageError(f"--image names {reference} twice: remove one")
+            raise UsageError(f"--image-archive names {reference} twice: remove one")
         archives[reference] = str(Path(path).expanduser().absolute())
     return {"images": archives, "stages": {"watch": {"duration_s": duration_s} if duration_s else {}}}
 

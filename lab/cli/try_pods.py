@@ -57,8 +57,9 @@ def try_pod(
         int | None,
         typer.Option("--duration", min=1, max=86400, metavar="SECONDS", help="For --real-images (default: 30)."),
     ] = None,
-    image: Annotated[
-        list[str] | None, typer.Option("--image", help="For --real-images: REFERENCE=ARCHIVE, instead of a registry.")
+    image_archive: Annotated[
+        list[str] | None,
+        typer.Option("--image-archive", help="For --real-images: REFERENCE=ARCHIVE, instead of a registry."),
     ] = None,
     kernel_parameter: Annotated[
         list[str] | None, typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.")
@@ -82,7 +83,7 @@ def try_pod(
     """
     cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
     node_flags: JSON = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
-    image_flags = {"--duration": duration, "--image": image}
+    image_flags = {"--duration": duration, "--image-archive": image_archive}
     node_flags |= {"--real-images": real_images, "--kernel-parameter": kernel_parameter, **image_flags}
     node_flags["--artifacts"] = artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", ""))
     node_flags |= {"--provider": nodes.provider, **{f"--{name.replace('_', '-')}": True for name in nodes.given}}
@@ -99,7 +100,7 @@ def try_pod(
 
         if cpu:
             raise UsageError("--cpu replaces the pods' commands with a busy loop: remove it, or --real-images")
-        settings |= try_images.build_settings(duration, image or ())
+        settings |= try_images.build_settings(duration, image_archive or ())
         preflight.require([preflight.check_system(is_local=True)])
         warn_about_real_images(artifacts)
     elif unused := ", ".join(flag for flag, value in image_flags.items() if value):

@@ -1,0 +1,50 @@
+"""`lab try --real-images`."""
+
+from pathlib import Path
+
+import pytest
+
+from lab.cli.main import main
+from lab.results.store import Store
+from lab.stages.watch.observation import parse, view
+from tests.conftest import NEWEST
+from tests.image_helper import build_shell_image
+
+MANIFEST = str(Path(__file__).with_name("real_images.yaml"))
+
+
+@pytest.mark.parametrize(
+    ("flags", "message"),
+    [
+        ("--duration 5", "remove --duration"),
+        ("--image-archive a=b", "remove --image-archive"),
+        ("--real-images --cpu", "busy loop"),
+        ("--real-images --live", "remove --real-images"),
+        ("--real-images --image-archive a.tar", "REFERENCE=ARCHIVE"),
+        ("--real-images --image-archive a=b --image-archive a=c", "twice"),
+    ],
+)
+def test_invalid_flags(flags, message, capsys):
+    assert main(["try", "absent.yaml", *flags.split()]) == 2
+    assert message in capsys.readouterr().err
+
+
+def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    image, results = build_shell_image(tmp_path / "shell.tar"), tmp_path / "results"
+    flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
+
+    code = main(["try", MANIFEST, "--real-images", "--duration=12", "--versions", NEWEST, *flags])
+
+    output = " ".join(capsys.readouterr().out.split())
+    assert code == 1
+    for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
+        assert text in output
+    assert "\x1b" not in output
+    assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
+    pods = view(parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
+    web, hog = pods["web-1"]["containers"], pods["hog-2"]["containers"]["app"]
+    assert (web["app"]["ready"], web["app"]["log"]) == (True, {"workers": 7, "password": None})
+    assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)
+    assert 30 < hog["peak_mib"] < 33
+    assert hog["run_s"] is not None

@@ -1,0 +1,126 @@
+"""Substitutions, Secrets and validation for pods with their own images."""
+
+import json
+
+import pytest
+
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.experiment.cases import Case
+from lab.experiment.needs import find_hosts
+from lab.experiment.secrets import Masker
+from lab.manifest.load import load_workloads
+from lab.manifest.workloads import CONFIG_KINDS
+from lab.stages import select
+from lab.stages.adhoc import build_experiment, measure_limits
+from lab.stages.contract import Setup
+from lab.stages.watch.stage import manifests
+from tests.conftest import ROOT
+
+MANIFEST = ROOT / "tests" / "cli" / "real_images.yaml"
+
+
+def build(tmp_path, text, **tables):
+    (tmp_path / "pods.yaml").write_text(text)
+    workloads = load_workloads(str(tmp_path / "pods.yaml"), extra_kinds=CONFIG_KINDS)
+    return build_experiment(workloads, tmp_path, {"real_images": True}, **tables)
+
+
+def build_masker(**fields):
+    return Masker([{"kind": "Secret", "metadata": {"name": "login"}, **fields}])
+
+
+def test_the_program_stays_and_its_needs_are_named(tmp_path):
+    result = build(tmp_path, MANIFEST.read_text()).substitute("web-1")
+    spec, expected = result.pod["spec"], result.original["spec"]["containers"][0]
+    expected["envFrom"][2]["configMapRef"]["optional"] = True
+
+    assert spec["containers"] == [expected | {"imagePullPolicy": "Never"}]
+    assert spec["volumes"] == [{"name": "data", "emptyDir": {}}]
+    assert "hostNetwork" not in spec
+    assert [names for row, names in result.changes.items() if not row.routine] == [
+        ["data"], ["ConfigMap absent"], ["postgres"]
+    ]  # fmt: skip
+
+
+def test_secrets_belong_to_their_namespace(tmp_path):
+    text = MANIFEST.read_text().replace("metadata: {name: web", "metadata: {namespace: a, name: web")
+    for name in ("login", "hog"):
+        text = text.replace(f"metadata: {{name: {name}", f"metadata: {{namespace: b, name: {name}")
+    assert "(Secret login, ConfigMap absent)" in str(build(tmp_path, text).substitute("web-1").describe())
+
+
+def test_other_commands_do_not_keep_secrets():
+    workloads = load_workloads(str(MANIFEST))
+    assert [workload.context for workload in workloads] == [(), ()]
+    assert measure_limits(workloads) == (0, 32)
+
+
+def test_the_stamp_covers_settings_but_no_secret_values(tmp_path):
+    text = MANIFEST.read_text()
+    inputs = manifests(build(tmp_path, text))
+    assert inputs == manifests(build(tmp_path, text.replace("hunter2", "changed")))
+    assert inputs != manifests(build(tmp_path, text.replace('"7"', '"8"')))
+    assert inputs != manifests(build(tmp_path, text, stages={"watch": {"duration_s": 5}}))
+
+
+def test_hosts():
+    args = [
+        "pg://user:pw@db/x",
+        "--cache=redis:6379",
+        "nc api.prod.svc 80",
+        "http://localhost",
+        "tcp://me:pw@127.0.0.1",
+    ]
+    assert find_hosts([{"args": args}], []) == ["api.prod.svc", "db", "redis"]
+
+
+@pytest.mark.parametrize(
+    ("value", "text", "masked"),
+    [
+        ('a"b/c', 'a"b/c a\\"b/c a%22b%2Fc YSJiL2M=', "*** *** *** ***"),
+        ("first\nsecond\n", "got second", "got ***"),
+        ("1", "count=1", "count=1"),
+        ("token" * 900, "." * 995 + "token" * 200, "." * 995 + "***…"),
+    ],
+    ids=["encodings", "lines", "short", "truncated"],
+)
+def test_masking(value, text, masked):
+    assert build_masker(stringData={"key": value}).mask(text) == masked
+
+
+def test_masking_keeps_a_document_intact():
+    text = build_masker(data={"key": "dHJ1ZQ=="}).mask_json('{"ready": true, "message": "true"}', "message")
+    assert json.loads(text) == {"ready": True, "message": "***"}
+
+
+@pytest.mark.parametrize("value", ["not 12345!", 12345])
+def test_a_malformed_secret_is_not_quoted(value):
+    with pytest.raises(UsageError, match=r"^Secret login: data.key is not (?!.*12345)"):
+        build_masker(data={"key": value})
+
+
+@pytest.mark.parametrize(
+    ("tables", "message"),
+    [
+        ({"cases": {"web": {"busy": 1}}}, "a load would replace"),
+        ({"stages": {"cpu": {}}}, "only with the watch stage"),
+        ({"stages": {"cpu": {"duration_s": 5}}}, "only the watch stage has"),
+        ({"stages": {"watch": {"neighbour": "web"}}}, "besides the neighbour"),
+        ({"stages": {"watch": {}}, "node": {}}, "set real_images"),
+    ],
+)
+def test_invalid_settings(tmp_path, tables, message):
+    def validate():
+        cases = {"web": Case(name="web", spec={"containers": [{"name": "app"}]})}
+        experiment = Experiment.from_cases(tmp_path, {"node": {"real_images": True}} | tables, cases)
+        select(None, experiment)[0].validate(Setup(experiment=experiment, cells=()))
+
+    with pytest.raises(UsageError, match=message):
+        validate()
+
+
+@pytest.mark.parametrize("settings", [{}, {"neighbour": "neighbour"}])
+def test_a_neighbour_needs_a_quiet_machine(tmp_path, settings):
+    (stage,) = select(None, build(tmp_path, MANIFEST.read_text(), stages={"watch": settings}))
+    assert stage.quiet is bool(settings)
