@@ -18,14 +18,11 @@ PLATFORM, MACHINE = {"mac": ("darwin", "arm64"), "windows": ("win32", "AMD64"), 
 real_open, real_connection = io.open, socket.create_connection
 
 
-class Sys(type(sys)):
-    def __reduce__(self):
-        return __import__, ("sys",)
-
-    @property
-    def platform(self):
-        """Only the lab sees the other system: libraries would import its native modules."""
-        return PLATFORM if sys._getframe(1).f_globals.get("__name__", "").startswith("lab.") else "linux"
+def get_platform(name):
+    """Only the lab sees the other system: libraries would import its native modules."""
+    if name != "platform":
+        raise AttributeError(name)
+    return PLATFORM if sys._getframe(1).f_globals.get("__name__", "").startswith("lab.") else "linux"
 
 
 def audit(event, args):
@@ -52,7 +49,8 @@ def open_on_windows(file, mode="r", buffering=-1, encoding=None, errors=None, ne
     return real_open(file, mode, buffering, encoding, errors, newline, *args, **kwargs)
 
 
-sys.__class__ = Sys
+del sys.platform
+sys.__getattr__ = get_platform
 sys.addaudithook(audit)
 platform.machine = lambda: MACHINE
 socket.create_connection = connect
