@@ -20,7 +20,7 @@ PLATFORM = "linux/amd64"
 MAX_BYTES = 5 << 30
 """Keeps a local node's disk below the kubelet's thresholds for image garbage collection and eviction."""
 BLOCK_BYTES = 4096
-USE_ARCHIVE = "name an archive with --image REFERENCE=ARCHIVE (`lab try`) or in [images] (cases.toml)"
+USE_ARCHIVE = "name an archive with --image-archive REFERENCE=ARCHIVE (`lab try`) or in [images] (cases.toml)"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
