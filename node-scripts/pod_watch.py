@@ -88,7 +88,8 @@ class Watcher:
                 os.read(self._inotify, 65536)
                 self.discover()
         for folder in self._folders.values():
-            self.records[folder].update(sample(folder, True))
+            populated = keyed(read(f"{folder}/cgroup.events"), "populated")
+            self.records[folder].update(sample(folder, True), populated=populated)
 
     def _update(self, descriptor: int) -> None:
         folder = self._folders[descriptor]

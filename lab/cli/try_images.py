@@ -16,7 +16,7 @@ from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
-from lab.rules.expected import CONTAINER
+from lab.rules.expected import INIT
 from lab.stages.admission import format_substitutions, read_admissions
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
@@ -89,6 +89,8 @@ def choose_exit_code(pod: WatchedPod) -> int:
 def _describe_failure(container: WatchedContainer) -> str:
     if container.reason == "OOMKilled" or container.usage.oom_kills:
         return f"was OOM-killed (peak: {stage.format_memory(container.usage)})"
+    if container.reason == "StartError":
+        return "could not start"
     return f"exited with code {container.exit_code}" if container.exit_code else "restarted"
 
 
@@ -102,12 +104,12 @@ def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> N
 
 
 def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
-    if not any(container.reason for pod in pods.values() for container in pod.containers.values()):
+    if not any(container.was_created for pod in pods.values() for container in pod.containers.values()):
         return
     for name, container in next(iter(pods.values())).containers.items():
         columns = [_format_column(pod, pod.containers[name], "*" * is_user_mode) for pod in pods.values()]
         keys = [key for key in columns[0] if any(column[key] for column in columns)]
-        title = f"container {name}" if container.kind == CONTAINER else f"{container.kind} {name}"
+        title = f"init container {name}" if container.kind == INIT else f"{container.kind} {name}"
         console.show_table([title, *pods], [[f"  {key}", *(column[key] or "-" for column in columns)] for key in keys])
         _show_logs({version: pod.containers[name] for version, pod in pods.items()})
 
@@ -124,13 +126,16 @@ def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> d
         f"throttled periods{mark}": stage.format_throttling(container.usage),
         f"pod throttled{mark}": stage.format_throttling(pod.usage) if pod.is_cpu_shared else "",
     }
-    return {"state": container.state or "not started", **(values if container.reason else dict.fromkeys(values, ""))}
+    return {
+        "state": container.state or "not started",
+        **(values if container.was_created else dict.fromkeys(values, "")),
+    }
 
 
 def _show_logs(containers: Mapping[str, WatchedContainer]) -> None:
     logs: dict[tuple[str, ...], list[str]] = {}
     for version, container in containers.items():
-        if container.reason:
+        if container.was_created:
             is_previous = container.state == "Running" and container.exit_code is not None
             absent = "(not available)" if container.tail is None else "(empty)"
             key = ("log before the last exit" if is_previous else "log", *(container.tail or [absent])[-LOG_LINES:])

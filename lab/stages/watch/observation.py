@@ -19,10 +19,21 @@ from lab.stages.cpu.window import MachineLoad, compute_load, find_load_problems
 from lab.stages.startup import explain_stuck
 
 POD_NAMES = ("containers", "peak_mib", "qos")
-CONTAINER_NAMES = ("ready", "restarts", "reason", "exit_code", "run_s", "peak_mib", "throttled_periods", "log")
+CONTAINER_NAMES = (
+    "ready",
+    "restarts",
+    "reason",
+    "exit_code",
+    "run_s",
+    "peak_mib",
+    "oom_kills",
+    "throttled_periods",
+    "log",
+)
 _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
-_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff")
+_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff", "Failed")
+"""Events that every pod has, or that repeat its status."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -56,6 +67,11 @@ class WatchedContainer:
     sources: Mapping[str, str] = field(default_factory=dict)
 
     @property
+    def was_created(self) -> bool:
+        """Whether the runtime has created it."""
+        return self.restarts is not None
+
+    @property
     def has_failed(self) -> bool:
         """Whether it was killed, failed or restarted. A sidecar is killed whenever its pod completes."""
         is_killed = self.reason == "OOMKilled" or self.usage.oom_kills
@@ -84,6 +100,7 @@ class WatchedPod:
             containers[name] = {
                 **{key: getattr(container, key) for key in ("ready", "restarts", "reason", "exit_code")},
                 "peak_mib": exact.peak_mib,
+                "oom_kills": exact.oom_kills,
                 **(dict.fromkeys(timings) if self.invalid else timings),
             }
         peak_mib = self.usage.peak_mib if self.usage.is_exact else None
@@ -194,6 +211,9 @@ class _Window:
         key = "state" if "terminated" in status["state"] else "lastState"
         ended, waiting = status.get(key, {}).get("terminated", {}), status["state"].get("waiting", {})
         state = "Running" if container.running else waiting.get("reason", "Terminated")
+        cgroups = self._select("cgroup", id=container.id or "")
+        # The status lags behind the exit of a container.
+        is_stale = container.running and any(not record.get("populated") for record in cgroups)
         instance_id = (ended or status).get("containerID", "").rpartition("//")[2]
         instance = next(iter(self._select("instance", id=instance_id)), None)
         lines, usage = self._select("log", id=instance_id), self._read_usage(pod, spec, container.restarts + 1)
@@ -203,7 +223,7 @@ class _Window:
             "reason": pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state"),
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "run_s": self._locate(instance) if instance else "",
-            **dict.fromkeys(("peak_mib", "throttled_periods"), usage.source),
+            **dict.fromkeys(("peak_mib", "oom_kills", "throttled_periods"), usage.source),
         }
         log = {}
         for line in lines:
@@ -214,11 +234,11 @@ class _Window:
             run_s = round((instance["finished_ns"] - instance["started_ns"]) / 1e9, 3)
         return WatchedContainer(
             kind=container.kind,
-            state=state,
-            ready=status["ready"],
+            state="exited, status pending" if is_stale else state,
+            ready=None if is_stale else status["ready"],
             # A container that never started must not satisfy `restarts == 0`.
             restarts=container.restarts if container.ids else None,
-            reason=ended.get("reason", state) if container.ids or ended else None,
+            reason=ended.get("reason", state if container.ids and not is_stale else None),
             exit_code=ended.get("exitCode"),
             message=(ended or waiting).get("message", ""),
             run_s=run_s,
