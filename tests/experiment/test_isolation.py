@@ -1,0 +1,98 @@
+"""What is refused with real images, and the warning without KVM."""
+
+import json
+import shutil
+
+import pytest
+
+from lab.cli.main import main
+from lab.cli.setup import warn_about_real_images
+from lab.core.model import UsageError
+from lab.experiment import Experiment, isolation
+from lab.nodes.local import image
+from tests.conftest import ROOT
+
+WARNING = "Run only images that you trust"
+
+
+def build_container(key="containers", **fields):
+    return {key: [{"name": key.lower(), "image": "app:1", **fields}]}
+
+
+def write_experiment(folder, spec=None, cases="", files=None, real_images="true"):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": build_container() | (spec or {})}
+    texts = {"web.yaml": json.dumps(pod), "cases.toml": f"[node]\nreal_images = {real_images}\n{cases}"}
+    (folder / "manifests").mkdir(exist_ok=True)
+    for name, text in (texts | (files or {})).items():
+        (folder / "manifests" / name).write_text(text)
+    return Experiment.load(folder)
+
+
+@pytest.mark.parametrize(
+    ("spec", "field"),
+    [
+        *(({key: True}, key) for key in ("hostNetwork", "hostPID", "hostIPC")),
+        ({"volumes": [{"name": "logs", "hostPath": {"path": "/var/log"}}]}, "hostPath volume logs"),
+        (build_container("initContainers", securityContext={"privileged": True}), "privileged"),
+        (build_container(securityContext={"procMount": "Unmasked"}), "procMount"),
+        (build_container(securityContext={"capabilities": {"add": ["KILL", "NET_ADMIN"]}}), "capability NET_ADMIN"),
+        (build_container(startupProbe={"tcpSocket": {"host": "localhost"}}), "startupProbe.tcpSocket.host"),
+        (build_container(lifecycle={"preStop": {"httpGet": {"host": "localhost"}}}), "preStop.httpGet.host"),
+    ],
+)
+def test_node_access_is_refused_only_with_real_images(tmp_path, spec, field):
+    isolation.validate(write_experiment(tmp_path, spec, real_images="false"))
+    with pytest.raises(UsageError, match=f"pod web .*: remove {field}, or"):
+        isolation.validate(write_experiment(tmp_path, spec))
+
+
+@pytest.mark.parametrize(
+    ("cases", "files", "message"),
+    [
+        ("[cases.web]\nstatic = true", {}, "remove static = true"),
+        ("[cases.busy]\nbusy = 1", {}, "case busy uses the template"),
+        ("", {"pod.yaml.j2": "kind: Pod"}, "uses the template pod.yaml.j2"),
+        *(
+            ("", {"other.yaml": f"apiVersion: v1\nkind: {kind}\nmetadata: {{name: other}}"}, f"{kind} other could")
+            for kind in ("RoleBinding", "MutatingAdmissionPolicy", "ValidatingWebhookConfiguration")
+        ),
+    ],
+)
+def test_indirect_access_is_refused(tmp_path, cases, files, message):
+    with pytest.raises(UsageError, match=message):
+        isolation.validate(write_experiment(tmp_path, cases=cases, files=files))
+
+
+def test_an_accepted_pod_stays_isolated_after_substitution(tmp_path):
+    context = {"privileged": False, "capabilities": {"add": ["IPC_LOCK", "CAP_CHOWN"], "drop": ["ALL"]}}
+    spec = build_container(securityContext=context, imagePullPolicy="Always", readinessProbe={"httpGet": {"port": 80}})
+    spec["volumes"] = [{"name": kind.lower(), kind: {}} for kind in ("emptyDir", "nfs", "image", "gitRepo")]
+    experiment = write_experiment(tmp_path, spec | {"hostNetwork": False})
+    isolation.validate(experiment)
+    applied = experiment.render_spec("web")
+    assert not list(isolation.find_node_access(applied))
+    assert all("emptyDir" in volume for volume in applied["volumes"])
+    assert applied["containers"][0]["imagePullPolicy"] == "Never"
+
+
+@pytest.mark.parametrize("line", ["run . --quick --quiet", "plan .", "try manifests/web.yaml --real-images"])
+def test_commands_warn_first_and_refuse_before_boot(tmp_path, monkeypatch, capsys, line):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    monkeypatch.chdir(tmp_path)
+    write_experiment(tmp_path, {"hostPID": True}, "[stages.watch]")
+    shutil.copy(ROOT / "CLAIM.md", tmp_path)
+    assert main([*line.split(), "--versions", "1.37", "--provider", "local"]) == 2
+    warning, error = capsys.readouterr().err.splitlines()
+    assert warning.startswith(WARNING)
+    assert "remove hostPID" in error
+
+
+def test_the_warning_ends_once_kvm_can_be_probed(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LAB_ACCEL", "kvm")
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path))
+    warn_about_real_images(None)
+    assert WARNING in capsys.readouterr().err
+    image.cached(tmp_path).folder.mkdir(parents=True)
+    warn_about_real_images(None)
+    assert not capsys.readouterr().err
