@@ -86,7 +86,9 @@ def _edit_program(draft: Draft) -> None:
 
 
 def _edit_defaults(draft: Draft) -> None:
-    draft.spec.update(DEFAULTS | draft.spec | {"hostNetwork": True})
+    draft.spec.update(DEFAULTS | draft.spec)
+    if not any(sysctl["name"].startswith("net") for sysctl in draft.spec.get("securityContext", {}).get("sysctls", ())):
+        draft.spec["hostNetwork"] = True
 
 
 def _edit_restart_policy(draft: Draft) -> None:
@@ -125,10 +127,6 @@ def _edit_volumes(draft: Draft) -> None:
     names = {volume.get("name") for volume in draft.spec.get("volumes", ())}
     for container in draft.containers:
         _retain(container, "volumeMounts", is_mountable)
-
-
-def _edit_sysctls(draft: Draft) -> None:
-    _retain(draft.spec.get("securityContext", {}), "sysctls", lambda sysctl: not sysctl["name"].startswith("net"))
 
 
 def _edit_network(draft: Draft) -> None:
@@ -232,7 +230,7 @@ AFTER_DRY_RUN = (
     ),
     Substitution(
         name="defaults",
-        reason="the node's network; no API token, service links or grace period unless the pod sets them",
+        reason="hostNetwork, except with net.* sysctls; no API token, service links or grace period unless set",
         edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
         edit=_edit_defaults,
         routine=True,
@@ -271,17 +269,10 @@ AFTER_DRY_RUN = (
     ),
     Substitution(
         name="network",
-        reason="ports and user namespaces are removed, because pods share the node's network",
+        reason="ports and user namespaces are removed, because most pods share the node's network",
         removes=("container.ports", "spec.hostnameOverride"),
         edits=("spec.hostUsers", "container.securityContext"),
         edit=_edit_network,
-        real_images=False,
-    ),
-    Substitution(
-        name="network sysctls",
-        reason="removed; your kubelet rejects the pod if one is unsafe and not in its allowedUnsafeSysctls",
-        edits=("spec.securityContext",),
-        edit=_edit_sysctls,
         real_images=False,
     ),
     Substitution(

@@ -54,11 +54,12 @@ spec: {containers: [{name: a, resources: {limits: {a.io/gpu: 1, a.io/nic: 1}}}]}
     assert read("limits-2") == ([], None)
 
 
-def test_a_removed_sysctl_warns_of_the_kubelets_rejection():
+def test_only_network_sysctls_need_the_pod_network():
     sysctls = [{"name": name, "value": "1"} for name in ("kernel.msgmax", "net.core.somaxconn")]
     result = apply(securityContext={"sysctls": sysctls})
-    assert result.pod["spec"]["securityContext"]["sysctls"] == sysctls[:1]
-    assert "allowedUnsafeSysctls" in result.describe()[-1]
+    assert result.pod["spec"]["securityContext"]["sysctls"] == sysctls
+    assert "hostNetwork" not in result.pod["spec"]
+    assert apply(securityContext={"sysctls": sysctls[:1]}).pod["spec"]["hostNetwork"]
 
 
 def test_an_unknown_field_is_kept():
