@@ -66,6 +66,13 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Seq
     console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, without Services or DNS.", "dim")
     if first.is_user_mode:
         console.show(f"* {stage.UNREPRESENTATIVE}", "dim")
+    all_pods = [pod for observation in watched.values() for pod in observation.runs[0].values()]
+    if any(container.state == "Running" for pod in all_pods for container in pod.containers.values()):
+        console.show(
+            f"Containers that still ran after {first.duration_s:g} s may fail later. "
+            "A busy machine or a slow program needs a longer --duration.",
+            "yellow",
+        )
     failures = (
         (version, f"{titles[name]}: container {key} {_describe_failure(container)}.")
         for version, observation in watched.items()

@@ -40,6 +40,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert code == 1
     for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
         assert text in output
+    assert "still ran after 12 s" in output
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = view(parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
