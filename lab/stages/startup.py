@@ -65,6 +65,8 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
         for event in reversed(events):
             is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
             if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
+                if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
+                    return f"does not start: the lab node's kernel lacks the sysctl {match[1]}; try without it"
                 return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
     return "failed: no reason given" if status.get("phase") == "Failed" else ""
 

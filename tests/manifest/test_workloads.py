@@ -17,6 +17,7 @@ from lab.manifest.pods import build_pod
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.adhoc import size_node
+from lab.stages.startup import explain_stuck
 from tests.conftest import ROOT
 
 CHARTS = ROOT / "tests" / "charts.yaml"
@@ -232,8 +233,6 @@ def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    from lab.stages.startup import explain_stuck
-
     found = explain_stuck({"status": status})
 
     assert bool(found) == bool(part)
@@ -262,3 +261,10 @@ def test_a_folder_is_read_as_one_manifest(tmp_path):
     assert len(found.get_context("LimitRange")) == 1
     (tmp_path / "below" / "pod.yaml").unlink()
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
+
+
+def test_a_missing_sysctl_is_attributed_to_the_labs_kernel():
+    pod = {"metadata": {"uid": "1"}, "spec": {"containers": []}, "status": {"phase": "Pending"}}
+    message = "container init: open sysctl net.ipv4.tcp_syncookies file: openat2: no such file or directory"
+    event = {"reason": "FailedCreatePodSandBox", "involvedObject": {"uid": "1"}, "message": message}
+    assert "kernel lacks the sysctl net.ipv4.tcp_syncookies;" in explain_stuck(pod, [event])
