@@ -70,7 +70,7 @@ def test_a_restart_shows_the_last_termination_and_the_highest_peak():
     assert read(watched, "peak_mib", "throttled_periods") == [50, 4]
     sources = {value.quantity: value.source for value in stage.values(watched)}
     assert (sources["app peak_mib"], sources["app log n"]) == ("watch-1.jsonl:5", "watch-1.jsonl:4")
-    assert stage.row(watched, {})["web: app run_s (unrepresentative)"] == "0.25"
+    assert "; run_s 0.25 (unrepresentative);" in stage.row(watched, {})["web: app"]
     assert read(observe((status, current)), "peak_mib", "log") == [None, None]
 
 

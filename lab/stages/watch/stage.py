@@ -98,14 +98,18 @@ def _flatten(container: JSON) -> JSON:
 
 
 def row(watched: Watched, labels: Labels) -> dict[str, str]:
-    """Return the values of every container, with all repetitions where they differ."""
-    points: dict[str, list[str]] = {}
-    for value in values(watched):
-        is_timing = watched.is_user_mode and value.quantity.split()[1] in ("run_s", "throttled_periods")
-        title = f"{labels.get(value.pod, value.pod)}: {value.quantity}{' (unrepresentative)' * is_timing}"
-        texts = points.setdefault(title, ["-"] * len(watched.runs))
-        texts[value.repetition - 1] = "-" if value.value is None else str(value.value)
-    return {title: ", ".join(texts) if len(set(texts)) > 1 else texts[0] for title, texts in points.items()}
+    """Return a column per container, with the values of all repetitions where they differ."""
+    points: dict[tuple[str, str], list[str]] = {}
+    for value in (value for value in values(watched) if value.value is not None):
+        texts = points.setdefault((value.pod, value.quantity), ["-"] * len(watched.runs))
+        texts[value.repetition - 1] = str(value.value)
+    columns: dict[str, list[str]] = {}
+    for (pod, quantity), texts in points.items():
+        container, _, name = quantity.partition(" ")
+        mark = " (unrepresentative)" if watched.is_user_mode and name in ("run_s", "throttled_periods") else ""
+        text = ", ".join(texts) if len(set(texts)) > 1 else texts[0]
+        columns.setdefault(f"{labels.get(pod, pod)}: {container}", []).append(f"{name} {text}{mark}")
+    return {title: "; ".join(parts) for title, parts in columns.items()}
 
 
 def notes(watched: Watched) -> list[str]:
