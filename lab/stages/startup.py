@@ -17,6 +17,12 @@ SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMount")
 """Reasons that are normal while a node, a driver or a namespace is new."""
 HUGE_PAGES = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
+NO_SYSCTL = "the lab node's kernel lacks the sysctl"
+NODE_FAULTS = (
+    "ErrImage", "ImagePull", "ImageInspect", "DeadlineExceeded", "deadline exceeded", "timed out", "code = Unavailable",
+    "failed to setup network", NO_SYSCTL,
+)  # fmt: skip
+"""Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
 """The runtime's wrappers and IDs in an event message."""
 
@@ -66,7 +72,7 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
             is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
             if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
                 if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
-                    return f"does not start: the lab node's kernel lacks the sysctl {match[1]}; try without it"
+                    return f"does not start: {NO_SYSCTL} {match[1]}; try without it"
                 return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
     return "failed: no reason given" if status.get("phase") == "Failed" else ""
 

@@ -80,6 +80,20 @@ def test_a_sampled_peak_is_a_lower_bound():
     assert "at least 10 MiB" in stage.notes(watched)[-1]
 
 
+@pytest.mark.parametrize(
+    ("reason", "ready"),
+    [("ErrImageNeverPull", None), ("ContainerCreating", None), ("CreateContainerConfigError", False)],
+)
+def test_readiness_is_missing_if_the_node_did_not_start_the_container(reason, ready):
+    assert read(observe((build_status({"waiting": {"reason": reason}}, None), [])), "ready") == [ready]
+
+
+@pytest.mark.parametrize(("kills", "combined"), [((0, 1, 0), None), ((1, 2, 5), 2), ((0, 0, 0), 0)])
+def test_a_median_does_not_hide_an_oom_kill(kills, combined):
+    runs = [(build_status(terminated()), build_records(oom_kill=count)) for count in kills]
+    assert read(observe(*runs), "oom_kills") == [combined]
+
+
 def test_repetitions():
     runs = [(build_status(terminated(code)), build_records(mib=mib)) for code, mib in ((0, 1), (137, 90), (0, 5))]
     assert read(observe(*runs), "peak_mib", "exit_code", "ready") == [5, None, False]

@@ -11,12 +11,10 @@ from lab.experiment import NODE
 from lab.kubernetes.kubectl import summarize_pod
 from lab.rules.quantities import parse_quantity
 from lab.stages.context import StageContext
-from lab.stages.startup import CONFIRM_S, StartWatch
+from lab.stages.startup import CONFIRM_S, NODE_FAULTS, StartWatch
 
 RETRY_S = 15.0
 """The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""
-NODE_FAULTS = ("ErrImage", "ImagePull", "DeadlineExceeded", "deadline exceeded", "timed out", "code = Unavailable")
-"""Reasons that describe the lab's image or a slow node rather than the pod."""
 START_ERRORS = ("StartError", "RunContainerError", "CreateContainer")
 UNSCHEDULABLE, RESIZE_PENDING, RESIZING = "is unschedulable", "has a pending resize", "is being resized"
 ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}

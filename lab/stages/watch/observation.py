@@ -16,7 +16,7 @@ from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules.expected import CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.cpu.window import MachineLoad, compute_load, find_load_problems
-from lab.stages.startup import explain_stuck
+from lab.stages.startup import NODE_FAULTS, STARTING, explain_stuck
 
 POD_NAMES = ("containers", "peak_mib", "qos")
 CONTAINER_NAMES = (
@@ -214,6 +214,8 @@ class _Window:
         cgroups = self._select("cgroup", id=container.id or "")
         # The status lags behind the exit of a container.
         is_stale = container.running and any(not record.get("populated") for record in cgroups)
+        is_starting = state in STARTING and not any(item.ids for item in pod.containers)
+        waits_for_node = is_starting or any(fault in state for fault in NODE_FAULTS)
         instance_id = (ended or status).get("containerID", "").rpartition("//")[2]
         instance = next(iter(self._select("instance", id=instance_id)), None)
         lines, usage = self._select("log", id=instance_id), self._read_usage(pod, spec, container.restarts + 1)
@@ -235,7 +237,7 @@ class _Window:
         return WatchedContainer(
             kind=container.kind,
             state="exited, status pending" if is_stale else state,
-            ready=None if is_stale else status["ready"],
+            ready=None if is_stale or waits_for_node else status["ready"],
             # A container that never started must not satisfy `restarts == 0`.
             restarts=container.restarts if container.ids else None,
             reason=ended.get("reason", state if container.ids and not is_stale else None),
@@ -270,5 +272,8 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
         return {key: _combine([value.get(key) for value in values], key) for key in keys}
     if all(value == values[0] for value in values):
         return values[0]
+    # A median of 0 would hide the repetitions in which the container failed.
+    if name in ("restarts", "oom_kills") and 0 in values:
+        return None
     is_quantity = name != "exit_code" and all(type(value) in (int, float) for value in values)
     return statistics.median(values) if is_quantity else None

@@ -1,5 +1,6 @@
 """When pods count as settled or stuck, on a simulated clock."""
 
+import json
 import time
 from types import SimpleNamespace
 from unittest.mock import MagicMock
@@ -83,6 +84,14 @@ def test_a_transient_reason_is_waited_out(ctx, first, at):
 def test_a_missing_image_is_not_a_result(ctx):
     with pytest.raises(WaitTimeout, match="ErrImageNeverPull"):
         settle(ctx, waiting("ErrImageNeverPull"))
+
+
+@pytest.mark.parametrize("message", ["open sysctl net.a file: no such file", "failed to setup network for sandbox"])
+def test_a_limitation_of_the_node_is_not_a_result(ctx, message):
+    event = {"reason": "FailedCreatePodSandBox", "involvedObject": {"uid": "u"}, "message": message}
+    ctx.kubectl.raw.return_value = json.dumps({"items": [event]})
+    with pytest.raises(WaitTimeout, match="does not start"):
+        settle(ctx, waiting("ContainerCreating"))
 
 
 def test_an_unschedulable_pod_settles_only_on_a_ready_node(ctx):
