@@ -86,12 +86,12 @@ class Kubernetes:
 
         start(program, cluster)
 
-    def save_logs(self, node: Node, cluster: Cluster | None, folder: Path) -> None:
+    def save_logs(self, node: Node, cluster: Cluster | None, folder: Path, mask: Callable[[str], str] = str) -> None:
         """Save diagnostic logs. If a log cannot be collected, its file contains the error."""
         folder.mkdir(parents=True, exist_ok=True)
         for path in (node.folder / "console.log", *(node.folder / "control-plane").glob("*.log")):
             if path.exists():
-                (folder / path.name).write_text(mask_secrets(path.read_text(errors="replace")))
+                (folder / path.name).write_text(mask(mask_secrets(path.read_text(errors="replace"))))
         commands = {
             "journal.log": ("journalctl", "-b", "-n", "20000", "-o", "short-unix", "--no-pager"),
             "cgroups.txt": ("systemd-cgls", "--no-pager", "--full"),
@@ -107,4 +107,4 @@ class Kubernetes:
                 text = collect().stdout
             except LabError as error:
                 text = f"{error}\n"
-            (folder / name).write_text(mask_secrets(text))
+            (folder / name).write_text(mask(mask_secrets(text)))

@@ -18,6 +18,7 @@ from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.results.store import Store
 from lab.stages.contract import Options, Stage
+from lab.stages.watch.check import build_masker
 
 
 def new_run_id() -> str:
@@ -63,3 +64,7 @@ class Lab:
         """Return the experiment's own images. Only the first call reads registries and archives."""
         sources = list_sources(self.experiment)
         return self.kubernetes.images.fetch(sources) if sources else []
+
+    def mask(self, text: str) -> str:
+        """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""
+        return build_masker(self.experiment).mask(text, len(text)) if self.experiment.node.real_images else text

@@ -31,7 +31,6 @@ from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.download import ChecksumError
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.reading import Reading, read
@@ -113,7 +112,7 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
     finally:
         if progress.has_failed:
             logs = lab.logs / plan.run_id / f"{cell.name}.{stages[0].name}"
-            lab.kubernetes.save_logs(node, cluster, logs)
+            lab.kubernetes.save_logs(node, cluster, logs, lab.mask)
             lab.log(f"{cell.label}: logs are in {logs}")
         if cluster and progress.keeps_node():
             kubectl = cluster.kubectl
@@ -161,8 +160,8 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
             lab.log(f"{cell.label}: the incomplete raw output of {stage.name} is in {attempt.path}")
             raise
         except LabError as error:
-            lab.log(f"{cell.label}: {stage.name} failed: {error}")
-            context.problems.append(str(error))
+            context.problems.append(lab.mask(str(error)))
+            lab.log(f"{cell.label}: {stage.name} failed: {context.problems[-1]}")
         if context.problems:
             attempt.save(PROBLEM, "; ".join(context.problems) + "\n")
         return read(attempt.seal(), lab.claims)
@@ -241,7 +240,7 @@ def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> CellExit:
             measure(cell, plan, lab)
         status = "done"
         return CellExit(EXIT_OK)
-    except (ProviderRefusal, ChecksumError) as error:
+    except ProviderRefusal as error:
         return CellExit(error.exit_code, str(error))
     except (LabError, Interrupted) as error:
         lab.log(f"{cell.label}: {error}")

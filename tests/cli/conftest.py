@@ -139,7 +139,7 @@ class StandIn:
             texts={name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE},
         )  # fmt: skip
 
-    def save_logs(self, node, cluster, folder):
+    def save_logs(self, node, cluster, folder, mask):
         pass
 
 

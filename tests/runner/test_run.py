@@ -10,6 +10,7 @@ from collections import Counter
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -28,6 +29,9 @@ from lab.core.model import (
     TransportError,
 )
 from lab.core.signals import interrupt_on_signal
+from lab.experiment import Experiment
+from lab.experiment.cases import Case
+from lab.kubernetes import Kubernetes as RealKubernetes
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.contract import Node
@@ -104,7 +108,7 @@ class Kubernetes:
             environment=Environment(must_agree={"provider": "local", "engine": "none"}), texts=texts, swap=None,
         )  # fmt: skip
 
-    def save_logs(self, node, cluster, folder):
+    def save_logs(self, node, cluster, folder, mask):
         pass
 
 
@@ -191,6 +195,20 @@ def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes,
     assert lab.store.attempts() == []
     assert not list(lab.store.root.rglob("*.partial"))
     assert list(lab.logs.glob("*/raw/node-facts.txt"))
+
+
+def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_path):
+    secret = {"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"password": "hunter2"}}
+    cases = {"web": Case(name="web", spec={"containers": [{"name": "a"}]}), "db": Case(template="", objects=(secret,))}
+    lab = replace(lab, experiment=Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases))
+    node = Mock(folder=tmp_path)
+    node.host.run.return_value.stdout = "line\n" * 500 + "probe output: hunter2"
+    lab.kubernetes.save_logs = lambda _, __, *args: RealKubernetes.save_logs(None, node, None, *args)
+
+    lifecycle.run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)
+
+    assert next(lab.logs.rglob("journal.log")).read_text().endswith("probe output: ***")
+    assert "the kubelet logged ***\n" in lab.store.attempts()[0].raw().values()
 
 
 def test_a_signal_in_the_middle_of_a_removal_does_not_stop_it(lab, notes):

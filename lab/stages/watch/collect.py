@@ -43,14 +43,11 @@ def collect(ctx: StageContext) -> None:
         "engine": ctx.cluster.node.facts["engine"],
     }
     ctx.save("plan.json", json.dumps(plan) + "\n")
-    try:
-        ctx.apply_objects("watch")
-    except CommandError as error:
-        raise CommandError(masker.mask(str(error))) from None
+    ctx.apply_objects("watch")
     ctx.wait_healthy()
     load = {"busy": max(NEIGHBOURS, int(ctx.cluster.node.facts["vcpus"]))} if settings.neighbour == "neighbour" else {}
     if settings.neighbour and (failures := ctx.start_pods([settings.neighbour], **load)[1]):
-        raise CommandError(masker.mask(describe_failures(failures)))
+        raise CommandError(describe_failures(failures))
     for number, window in enumerate(windows, start=1):
         ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
         _run_window(ctx, number, window["pods"], masker)
