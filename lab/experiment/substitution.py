@@ -36,7 +36,8 @@ def _edit_server_fields(draft: Draft) -> None:
 
 def _edit_missing_image(draft: Draft) -> None:
     for container in draft.containers:
-        container.setdefault("image", IMAGE)
+        if container.get("image", "") == "":
+            container["image"] = IMAGE
 
 
 def _edit_account(draft: Draft) -> None:

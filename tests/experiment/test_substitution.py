@@ -62,6 +62,10 @@ def test_only_network_sysctls_need_the_pod_network():
     assert apply(securityContext={"sysctls": sysctls[:1]}).pod["spec"]["hostNetwork"]
 
 
+def test_an_empty_image_counts_as_missing():
+    assert apply(containers=[{"name": "a", "image": ""}]).original == apply().original
+
+
 def test_an_unknown_field_is_kept():
     assert "futureField: 1" in render_pod(apply(futureField=1))
 
