@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 
 from lab.core.model import JSON, NodeError, Raw
@@ -96,16 +97,17 @@ class Admission:
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
-    """Return the last dry run of every pod in an attempt."""
+    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no verdict uses them."""
     admissions = {}
     for name in sorted(name for name in raw if name.startswith(PREFIX)):
-        record = parse_object(raw[name])
-        response = record["original"]
-        admissions[record["pod"]] = Admission(
-            qos=None if response["exit_status"] else parse_object(response["stdout"])["status"]["qosClass"],
-            warnings=list_warnings(response["stderr"]),
-            substitutions=record["substitutions"],
-        )
+        with suppress(ValueError, LookupError, TypeError, AttributeError):
+            record = json.loads(raw[name])
+            response = record["original"]
+            admissions[record["pod"]] = Admission(
+                qos=None if response["exit_status"] else json.loads(response["stdout"])["status"]["qosClass"],
+                warnings=list_warnings(response["stderr"]),
+                substitutions=list(record["substitutions"]),
+            )
     return admissions
 
 

@@ -52,3 +52,8 @@ def test_warnings_and_substitutions_are_stored():
     _, notes = check(admitted(**{"example.com/gpu": "1"}), admitted(), nodeSelector={"a": "b"})
     assert notes[0] == "web: API server warning: odd"
     assert notes[-1].startswith("Substituted in web: placement (nodeSelector)")
+
+
+@pytest.mark.parametrize("text", ["", "[]", "{}", '{"pod": "web", "original": {"exit_status": 0, "stdout": "{"}}'])
+def test_an_unreadable_record_does_not_prevent_the_summary(text):
+    assert admission.list_notes({"admission-001.json": text}) == []
