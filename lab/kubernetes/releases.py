@@ -223,7 +223,7 @@ class Releases:
             except (NodeError, OSError, ValueError, EOFError, lzma.LZMAError, tarfile.TarError) as error:
                 reasons.append(f"  {origin}: {error}")
                 if origin != list(sources)[-1] and (self._artifacts or origin != "artifacts"):
-                    self._progress(f"{product.name} {version}: {origin}: {error}; trying the next source")
+                    self._progress(f"warning: {product.name} {version}: {origin}: {error}; trying the next source")
                 continue
             if (entry / KUBERNETES.binary).exists():
                 for name in COMPONENTS:
