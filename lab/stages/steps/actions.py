@@ -250,8 +250,6 @@ def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> Non
         containers = cases[name].containers
         if step.resize and step.resize.container not in (None, *containers):
             raise UsageError(f"unknown container {step.resize.container!r}; available: {', '.join(containers)}")
-    if step.resize and step.resize.level == "pod" and step.resize.container:
-        raise UsageError('a resize takes either container or level = "pod", not both')
     if step.press:
         parse_memory_bytes(step.press.available)
     for condition in (step.after, step.wait, step.until):

@@ -28,7 +28,6 @@ RESIZE = Experiment.load(ROOT / "experiments" / "resize")
         ({"resize": {"pod": "burstable"}}, "no earlier step applies burstable"),
         ({"delete": "burstable"}, "no earlier step applies burstable"),
         ({"resize": {"pod": "guaranteed", "container": "app"}}, "available: main"),
-        ({"resize": {"pod": "guaranteed", "container": "main", "level": "pod"}}, "not both"),
         ({"press": {"available": "much"}}, "quantity"),
         ({"apply": "burstable", "until": "pod guarantee Running"}, "unknown pod guarantee"),
         ({"kubelet": {}}, "use --distro upstream"),
