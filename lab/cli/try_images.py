@@ -124,7 +124,7 @@ def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
 def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
     has_ended = container.exit_code is not None
     values = {
-        "ready": "yes" if container.ready else "no",
+        "ready": {True: "yes", False: "no", None: ""}[container.ready],
         "restarts": str(container.restarts),
         "last exit": f"{container.reason}, code {container.exit_code}" if has_ended else "",
         f"run time{mark}": "" if container.run_s is None else f"{container.run_s:.2f} s",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from lab.core.model import UsageError
+from lab.experiment.images import list_sources
 from lab.runner.records import Lab, Plan
 
 
@@ -13,4 +14,7 @@ def prepare(plan: Plan, lab: Lab) -> None:
             raise UsageError(
                 f"{key.replace('_', ' ')} need upstream Kubernetes on a local node: use --provider local, without k3s"
             )
+    if None in list_sources(lab.experiment).values():
+        # Nothing is downloaded from a registry for a node that cannot start.
+        lab.provider.require_ready()
     lab.fetch_images()
