@@ -16,6 +16,13 @@ from lab.rules.validation import find_validation_errors
 
 _FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
 _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")
+_SHORT_NAMES = {
+    "sts": "statefulset",
+    "ds": "daemonset",
+    "rs": "replicaset",
+    "rc": "replicationcontroller",
+    "cj": "cronjob",
+}
 Case = tuple[str, tuple[int, ...]]
 """All that determines an explanation: a record's shape and the identities of its context objects."""
 
@@ -69,12 +76,12 @@ class Explainer:
         """Return a key that is equal for records with the same explanation."""
         return record.shape, tuple(map(id, self._select(record.namespace)))
 
-    def explain(self, record: Record) -> Explanation:
+    def explain(self, record: Record, *, brief: bool = False) -> Explanation:
         """Compute the explanation of a record."""
         obj = json.loads(record.shape)
         item, context = Item(value=obj, file=record.file), self._select(record.namespace)
         workload = Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], context)
-        result = explain_workload(workload, self._minors, self._node_memory)
+        result = explain_workload(workload, self._minors, self._node_memory, brief=brief)
         if obj["misplaced"] and result.answers:
             refused = ("`resources` next to `spec` is an unknown field: move it into `spec` or a container",)
             return replace(result, answers=[replace(result.answers[0], minors=tuple(self._minors), refused=refused)])
@@ -82,10 +89,11 @@ class Explainer:
 
 
 def is_named(title: str, name: str) -> bool:
-    """Return whether a title such as ``Deployment web`` matches ``web`` or ``deployment/web``."""
+    """Return whether a title such as ``Deployment web`` matches ``web``, ``deploy/web`` or ``deployment.apps/web``."""
     kind, _, bare = name.rpartition("/")
+    kind = kind.lower().partition(".")[0]
     actual_kind, _, actual = title.partition(" ")
-    return actual == bare and f"{actual_kind.lower()}s".startswith(kind.lower())
+    return actual == bare and f"{actual_kind.lower()}s".startswith(_SHORT_NAMES.get(kind, kind))
 
 
 def make_record(workload: Workload) -> Record:

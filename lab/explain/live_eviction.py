@@ -6,8 +6,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 
 from lab.explain.running import STATUSES, apply_status
-from lab.manifest.read import Item
-from lab.manifest.workloads import Object, Workload, get_mapping
+from lab.manifest.workloads import Object, get_mapping
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import CRITICAL_PRIORITY, compute_eviction_request
 from lab.rules.ranking import RankedPod, rank_as_kubelet
@@ -76,8 +75,7 @@ def index_statuses(pod: Object) -> dict[str, Object]:
 
 def build_allocated_spec(pod: Object) -> Object:
     """Return the spec with the resources that the kubelet has admitted, without any pending resize."""
-    item = Item(value=dict(pod), file="cluster", kind="Pod")
-    spec, _ = apply_status(Workload(item, ("spec",), pod["spec"], pod["metadata"], pod, "Pod"))
+    spec, _ = apply_status(pod["spec"], get_mapping(pod, "status"))
     statuses = index_statuses(pod)
     for container in (entry for key in STATUSES for entry in spec.get(key, ())):
         # While a resize is in progress, the allocation is ahead of the actual resources.

@@ -22,9 +22,9 @@ def read_resize_state(status: Object) -> str:
     return str(status.get("resize") or "")
 
 
-def apply_status(workload: Workload) -> tuple[Object, list[str]]:
+def apply_status(desired: Object, status: Object) -> tuple[Object, list[str]]:
     """Return the spec with the resources in the status, and the changes that are still pending."""
-    spec, status = drop_nulls(workload.spec), workload.status
+    spec = drop_nulls(desired)
     is_resizing = bool(read_resize_state(status))
     changes: list[str] = []
     for key, status_key in STATUSES.items():
@@ -41,7 +41,8 @@ def apply_status(workload: Workload) -> tuple[Object, list[str]]:
 def classify_recreated(workload: Workload, minors: Sequence[int]) -> dict[str, list[int]]:
     """Return the classes other than the stored one that a new pod with this spec gets, with their versions."""
     spec, limit_ranges = workload.spec, workload.get_context("LimitRange")
-    behaviours = {minor: select_behaviour(minor, {}) for minor in minors}
+    # Versions differ only in how they treat pod-level resources.
+    behaviours = {minor: select_behaviour(minor if "resources" in spec else minors[-1], {}) for minor in minors}
     classes: dict[str, list[int]] = {}
     for behaviour in dict.fromkeys(behaviours.values()):
         pod = apply_defaults(spec, behaviour.defaults, limit_ranges)

@@ -15,7 +15,7 @@ from lab.explain.why import Explanation, format_versions, strip_quantities
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "REASON", "LOCATION")
 _ABBREVIATIONS = {
-    "every container has CPU and memory limits, and requests as much": "requests equal limits",
+    "every container has CPU and memory limits and equal requests": "requests equal limits",
     "CPU or memory requests or limits": "requests or limits",
     "CPU and memory limits": "limits",
     "less than its": "<",
@@ -39,7 +39,7 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Row]:
     rows = []
     for record in sorted(records, key=lambda record: record.namespace or ""):
         if (case := explainer.identify(record)) not in summaries:
-            summaries[case] = _summarize(explainer.explain(record))
+            summaries[case] = _summarize(explainer.explain(record, brief=True))
         summary = summaries[case]
         rows.append((record, Summary("unknown", record.doubt) if record.doubt and summary.qos != ERROR else summary))
     return rows

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from functools import cache, partial
@@ -17,7 +17,12 @@ from lab.core.version import parse_minor
 from lab.explain import tree
 from lab.explain.running import apply_status, classify_recreated, read_resize_state
 from lab.explain.tree import Key, PodTree
-from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
+from lab.manifest.quantities import (
+    fill_placeholders,
+    find_invalid_quantity,
+    find_mapping_placeholder,
+    remove_placeholders,
+)
 from lab.manifest.read import format_path
 from lab.manifest.workloads import Object, Workload, drop_nulls
 from lab.rules.advice import Change
@@ -34,7 +39,7 @@ from lab.rules.defaults import (
 from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.formulas import explain_container_values, explain_pod_values
 from lab.rules.limit_ranges import read_constraints
-from lab.rules.mistakes import find_blank_quantities, find_unit_mistakes
+from lab.rules.mistakes import find_blank_quantities, find_conflicting_defaults, find_unit_mistakes
 from lab.rules.notation import Notation, format_quantity, get_name
 from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.rules.pods import compute_pod_request
@@ -48,6 +53,7 @@ DEFAULT_NODE_MEMORY = 4 << 30
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001
 """Stands for a placeholder, which must not equal a written quantity by accident."""
+_NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,10 +61,10 @@ class Answer:
     """The result for versions that agree. ``refused`` lists the reasons why their API servers reject the pod."""
 
     minors: tuple[int, ...]
-    refused: tuple[str, ...]
+    refused: tuple[str, ...] = ()
     reason: Reason
-    tree: PodTree
-    derive: Callable[[], Mapping[Key, str]] = field(compare=False)
+    tree: PodTree = field(default_factory=lambda: _NO_TREE)
+    derive: Callable[[], Mapping[Key, str]] = field(default=dict, compare=False)
 
     @property
     def formulas(self) -> Mapping[Key, str]:
@@ -130,41 +136,60 @@ def parse_minors(text: str) -> tuple[int, ...]:
     return tuple(sorted({parse_minor(version) for version in text.replace(",", " ").split()}))
 
 
-def explain_workload(workload: Workload, minors: Sequence[int], node_memory: int | None = None) -> Explanation:
-    """Explain a pod on each version. Without ``node_memory``, assume a node that fits the pod."""
-    filled = drop_nulls(workload.spec)
+def explain_workload(
+    workload: Workload, minors: Sequence[int], node_memory: int | None = None, *, brief: bool = False
+) -> Explanation:
+    """Explain a pod on each version. Without ``node_memory``, assume a node that fits the pod.
+
+    A ``brief`` explanation has neither advice nor cgroup values, which take most of the time.
+    """
+    filled, concrete = drop_nulls(workload.spec), workload
+    if path := find_mapping_placeholder(filled):
+        return Explanation(error=f"{format_path(path)} is a placeholder; substitute it to get the class")
     if has_placeholders := fill_placeholders(filled, _UNUSUAL_QUANTITY):
         owner = {**workload.owner, "spec": filled} if workload.is_pod else workload.owner
-        workload = replace(workload, spec=filled, owner=owner)
+        concrete = replace(workload, spec=filled, owner=owner)
     if (qos := workload.status.get("qosClass")) and qos not in CLASSES:
         return Explanation(error=f"status.qosClass is {qos!r}; expected one of {', '.join(CLASSES)}")
+    compute = _explain_running if workload.is_stored else _explain_new
     try:
-        result = (_explain_running if workload.is_stored else _explain_new)(workload, minors, node_memory)
+        if not has_placeholders:
+            return compute(workload, minors, node_memory, brief)
+        # Versions that reject the filled-in quantities alike may still differ in class, so they are merged later.
+        results = [compute(concrete, [minor], node_memory, brief) for minor in minors]
+        answers = _merge_answers(_hide_quantities(result.answers[0], workload) for result in results)
     except ParseError as error:
-        return Explanation(error=_locate_error(workload) or str(error))
-    return _hide_quantities(result, filled, node_memory) if has_placeholders else result
+        return Explanation(error=_locate_error(concrete) or str(error))
+    warning = "placeholders are assumed to be valid, distinct and above 0; substitute them to get the cgroup settings"
+    memory = node_memory or DEFAULT_NODE_MEMORY
+    return replace(results[-1], answers=answers, warnings=[warning], node_memory=memory, has_placeholders=True)
 
 
-def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | None) -> Explanation:
+def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | None, brief: bool) -> Explanation:
     limit_ranges = workload.get_context("LimitRange")
     spec = apply_overhead(workload.spec, workload.get_context("RuntimeClass"))
     pod = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
     memory, too_large = _size_node(spec, pod, node_memory)
-    answers = explain_versions(workload, minors, memory)
+    answers = explain_versions(workload, minors, memory, brief=brief)
     mistakes = list(find_unit_mistakes(spec, pod, Notation(spec, limit_ranges)))
     has_defaults = limit_ranges and pod != apply_defaults(spec, Behaviour.FIXED.defaults)
     return Explanation(
         # Advice would copy the wrong unit from a request to a limit.
         answers=list(map(_drop_advice, answers)) if mistakes else answers,
-        warnings=[*mistakes, *too_large, *_find_omissions(workload, minors)],
+        warnings=[
+            *mistakes,
+            *too_large,
+            *find_conflicting_defaults(spec, limit_ranges),
+            *_find_omissions(workload, minors),
+        ],
         node_memory=memory,
         defaults=[get_name(obj) for obj in limit_ranges if has_defaults],
     )
 
 
-def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int | None) -> Explanation:
+def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int | None, brief: bool) -> Explanation:
     """Explain a stored pod. It has passed admission, so only the kubelet's version matters."""
-    status, (spec, changes) = workload.status, apply_status(workload)
+    status, (spec, changes) = workload.status, apply_status(workload.spec, workload.status)
     pod = apply_defaults(spec, PodLevelDefaults.DROPPED)
     if "resources" in spec:
         pod = replace(pod, block=read_pod(spec).block)
@@ -174,16 +199,19 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     is_outdated = limit_ranges and apply_defaults(spec, PodLevelDefaults.DROPPED, limit_ranges) != replace(
         pod, block=None
     )
-    reason = _find_reason(spec, qos, minors[-1], () if is_outdated else limit_ranges) or Reason(
-        qos=qos, because=("that class was stored when the pod was created",), higher=""
-    )
-    answers = _merge_versions(minors, memory, spec, lambda minor, node: _build_answer(minor, spec, pod, reason, node))
+    computed = _find_reason(spec, qos, minors[-1], () if is_outdated else limit_ranges, advise=not brief)
+    reason = computed or Reason(qos=qos, because=("a pod keeps the class that it was created with",), higher="")
+    if brief:
+        answers = [Answer(minors=tuple(minors), reason=reason)]
+    else:
+        answers = _merge_versions(minors, memory, spec, partial(_build_answer, spec, pod, reason))
     warnings = list(find_unit_mistakes(spec, pod, Notation(spec, ())))
     if changes:
         warnings.append(f"a resize is pending ({read_resize_state(status) or 'Proposed'}): {', '.join(changes)}")
     if warnings or is_outdated:
         answers = list(map(_drop_advice, answers))
-    recreated = classify_recreated(workload, minors)
+    may_differ = computed is None or pod.block or changes or limit_ranges
+    recreated = classify_recreated(workload, minors) if may_differ else {}
     warnings += [f"a recreated pod would be {new} on {format_versions(group)}" for new, group in recreated.items()]
     if is_outdated:
         warnings.append("a recreated pod would get defaults from a LimitRange")
@@ -198,18 +226,16 @@ def _drop_advice(answer: Answer) -> Answer:
     return replace(answer, reason=replace(answer.reason, changes=(), budget=None))
 
 
-def _hide_quantities(result: Explanation, spec: Object, node_memory: int | None) -> Explanation:
+def _hide_quantities(answer: Answer, workload: Workload) -> Answer:
     """Keep the class, and remove whatever was computed from the quantities that stand for placeholders."""
-    answers = []
-    for answer in map(_drop_advice, result.answers):
-        branches = tuple(replace(branch, files=dict.fromkeys(branch.files)) for branch in answer.tree.branches)
-        blank = replace(answer.tree, files=dict.fromkeys(answer.tree.files), branches=branches)
-        reason = replace(answer.reason, because=tuple(map(strip_quantities, answer.reason.because)))
-        refused = (*find_validation_errors(spec), *find_version_errors(spec, answer.minors[0]))
-        answers.append(replace(answer, tree=blank, reason=reason, refused=refused))
-    warning = "placeholders are assumed to be valid, distinct and above 0; substitute them to get the cgroup settings"
-    memory = node_memory or DEFAULT_NODE_MEMORY
-    return replace(result, answers=answers, warnings=[warning], node_memory=memory, has_placeholders=True)
+    branches = tuple(replace(branch, files=dict.fromkeys(branch.files)) for branch in answer.tree.branches)
+    blank = replace(answer.tree, files=dict.fromkeys(answer.tree.files), branches=branches)
+    reason = replace(answer.reason, because=tuple(map(strip_quantities, answer.reason.because)))
+    known, minor = drop_nulls(workload.spec), answer.minors[0]
+    remove_placeholders(known)
+    certain = explain(replace(workload, spec=known), minor, select_behaviour(minor, {}), None).refused
+    refused = tuple(error for error in answer.refused if error in certain)
+    return _drop_advice(replace(answer, tree=blank, reason=reason, refused=refused))
 
 
 def strip_quantities(clause: str) -> str:
@@ -222,13 +248,15 @@ def format_memory(size: int) -> str:
     return format_quantity("memory", Fraction(size))
 
 
-def explain_versions(workload: Workload, minors: Sequence[int], memory_bytes: int) -> list[Answer]:
+def explain_versions(
+    workload: Workload, minors: Sequence[int], memory_bytes: int, *, brief: bool = False
+) -> list[Answer]:
     """Explain a pod on each version, merging adjacent equal answers. Raise ParseError for an invalid quantity."""
 
     def compute(minor: int, node: NodeRules) -> Answer:
         # Up to 1.36 the API server stores a submitted class: see lab.rules.qos.
         posted = workload.status.get("qosClass") if minor <= 36 else None
-        return explain(workload, minor, select_behaviour(minor, {}), node, posted)
+        return explain(workload, minor, select_behaviour(minor, {}), None if brief else node, posted)
 
     return _merge_versions(minors, memory_bytes, workload.spec, compute)
 
@@ -236,31 +264,37 @@ def explain_versions(workload: Workload, minors: Sequence[int], memory_bytes: in
 def _merge_versions(
     minors: Sequence[int], memory_bytes: int, spec: Object, compute: Callable[[int, NodeRules], Answer]
 ) -> list[Answer]:
-    answers: list[Answer] = []
-
     def select_rules(minor: int) -> tuple[Behaviour, bool, list[str]]:
         """Return everything that depends on the version, so that equal versions are computed once."""
         errors = list(find_version_errors(spec, minor))
         return select_behaviour(minor, {}), assume_node(minor, memory_bytes).protects_sidecars, errors
 
-    for _, group in groupby(minors, key=select_rules):
-        members = tuple(group)
-        answer = replace(compute(members[0], assume_node(members[0], memory_bytes)), minors=members)
+    groups = (tuple(group) for _, group in groupby(minors, key=select_rules))
+    return _merge_answers(
+        replace(compute(group[0], assume_node(group[0], memory_bytes)), minors=group) for group in groups
+    )
+
+
+def _merge_answers(candidates: Iterable[Answer]) -> list[Answer]:
+    answers: list[Answer] = []
+    for answer in candidates:
         last = answers[-1] if answers else None
         is_same = last is not None and (last.reason, last.tree) == (answer.reason, answer.tree)
         if last is not None and last.refused == answer.refused and (answer.refused or is_same):
-            answers[-1] = replace(answer, minors=(*last.minors, *members))
+            answers[-1] = replace(answer, minors=(*last.minors, *answer.minors))
         else:
             answers.append(answer)
     return answers
 
 
-def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules, posted: str | None = None) -> Answer:
-    """Explain a new pod on one version and node. A ``posted`` class overrides the computed one."""
+def explain(
+    workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules | None, posted: str | None = None
+) -> Answer:
+    """Explain a new pod on one version, briefly if there is no node. A ``posted`` class overrides the computed one."""
     limit_ranges, runtime_classes = workload.get_context("LimitRange"), workload.get_context("RuntimeClass")
     spec = apply_overhead(drop_nulls(workload.spec), runtime_classes)
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
-    why = explain_class(spec, behaviour, limit_ranges)
+    why = explain_class(spec, behaviour, limit_ranges, advise=node is not None)
     if posted and posted != why.qos:
         because = f"the API server keeps the manifest's `status.qosClass`; without `status` it is {why.qos}"
         why = Reason(qos=posted, because=(because,), higher="")
@@ -270,13 +304,14 @@ def explain(workload: Workload, minor: int, behaviour: Behaviour, node: NodeRule
         *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
         *find_resource_errors(spec, pod, limit_ranges),
     )
-    return replace(_build_answer(minor, spec, pod, why, node), refused=refused)
+    answer = _build_answer(spec, pod, why, minor, node) if node else Answer(minors=(minor,), reason=why)
+    return replace(answer, refused=refused)
 
 
-def _build_answer(minor: int, spec: Object, pod: PodResources, reason: Reason, node: NodeRules) -> Answer:
+def _build_answer(spec: Object, pod: PodResources, reason: Reason, minor: int, node: NodeRules) -> Answer:
     values = tree.build_computed(compute_expected(spec, pod, reason.qos, node))
     derive = cache(partial(_derive_formulas, spec, pod, reason.qos, node))
-    return Answer(minors=(minor,), refused=(), reason=reason, tree=values, derive=derive)
+    return Answer(minors=(minor,), reason=reason, tree=values, derive=derive)
 
 
 def _derive_formulas(spec: Object, pod: PodResources, qos: str, node: NodeRules) -> dict[Key, str]:
@@ -288,14 +323,14 @@ def _derive_formulas(spec: Object, pod: PodResources, qos: str, node: NodeRules)
 
 def explain_stored(spec: Mapping[str, Any], qos: str) -> str:
     """Explain why a defaulted pod has class ``qos``; return an empty string if no known version assigns it."""
-    reason = _find_reason(spec, qos, 37, ())
+    reason = _find_reason(spec, qos, 37, (), advise=False)
     return ", ".join(reason.because) if reason else ""
 
 
-def _find_reason(spec: Object, qos: str, minor: int, limit_ranges: Sequence[Object]) -> Reason | None:
+def _find_reason(spec: Object, qos: str, minor: int, limit_ranges: Sequence[Object], *, advise: bool) -> Reason | None:
     """Return the reason of a version that assigns ``qos``, preferring ``minor``."""
     behaviours = select_behaviour(minor, {}), Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34
-    reasons = (explain_class(spec, behaviour, limit_ranges) for behaviour in dict.fromkeys(behaviours))
+    reasons = (explain_class(spec, behaviour, limit_ranges, advise=advise) for behaviour in dict.fromkeys(behaviours))
     return next((reason for reason in reasons if reason.qos == qos), None)
 
 
@@ -308,6 +343,8 @@ def _size_node(spec: Object, pod: PodResources, node_memory: int | None) -> tupl
     """Return the node's memory, and a warning if the pod does not fit."""
     request = compute_pod_request(pod, "memory", parse_resource_list(spec, "overhead"))
     limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
+    if max([request, *limits.values()]) > 10**100:
+        raise ParseError("a quantity is too large", "above 1e100")
     memory = node_memory or _fit_node_memory(request, limits.get("memory", request))
     if request < memory:
         return memory, []
@@ -342,7 +379,7 @@ def _find_omissions(workload: Workload, minors: Sequence[int]) -> Iterator[str]:
 def _locate_error(workload: Workload) -> str:
     """Name the quantity, LimitRange or RuntimeClass that cannot be parsed; empty if the cause is elsewhere."""
     if invalid := find_invalid_quantity(dict(workload.spec)):
-        return f"{format_path(invalid[0])} is no Kubernetes quantity: {invalid[1]!r}"
+        return f"{format_path(invalid[0])} is not a Kubernetes quantity: {invalid[1]!r}"
     for obj in workload.get_context("LimitRange", "RuntimeClass"):
         try:
             if obj["kind"] == "LimitRange":

@@ -23,7 +23,7 @@ _KUSTOMIZATIONS = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _RELEASES = ("HelmRelease", "HelmChart", "HelmChartConfig")
 _VERBATIM_GROUPS = ("", "apps", "batch", "extensions", "apps.openshift.io")
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
-_POD_FIELDS = re.compile(r"[cC]ontainers(?:[\"']?\s*:|/)|/spec/(?:resources|(?:initC|c)ontainers)")
+_POD_FIELDS = re.compile(r"[cC]ontainers(?:[\"']?\s*:|/[-\d])|/spec/(?:resources|(?:initC|c)ontainers)")
 
 
 @dataclass(frozen=True, slots=True)

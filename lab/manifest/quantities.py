@@ -34,6 +34,26 @@ def fill_placeholders(spec: dict[str, Any], first: int = 1) -> bool:
     return bool(quantities)
 
 
+def find_mapping_placeholder(spec: dict[str, Any]) -> KeyPath | None:
+    """Return the path of the first placeholder for a whole ``resources``, ``requests`` or ``limits``."""
+    for path, owner in _find_resource_owners(spec):
+        if _is_placeholder(owner["resources"]):
+            return (*path, "resources")
+        for key in ("requests", "limits"):
+            if _is_placeholder(get_mapping(owner, "resources").get(key)):
+                return (*path, "resources", key)
+    return None
+
+
+def remove_placeholders(spec: dict[str, Any]) -> None:
+    """Remove the request and the limit of a resource wherever one of them is a placeholder."""
+    for _, owner in _find_resource_owners(spec):
+        lists = [owner["resources"].get(key) or {} for key in ("requests", "limits")]
+        for name in [name for entries in lists for name, value in entries.items() if _is_placeholder(value)]:
+            for entries in lists:
+                entries.pop(name, None)
+
+
 def find_invalid_quantity(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
     """Return the path and value of the first invalid quantity."""
     for path, owner in _find_resource_owners(spec):

@@ -71,10 +71,11 @@ class PodResources:
 
     def with_containers(self, change: Callable[[Requirements], Requirements]) -> PodResources:
         """Return a copy with ``change`` applied to every container."""
-        return replace(
-            self,
+        return PodResources(
             containers=tuple(map(change, self.containers)),
             init_containers=tuple(map(change, self.init_containers)),
+            sidecars=self.sidecars,
+            block=self.block,
         )
 
 
@@ -86,9 +87,9 @@ def apply_defaults(
     The first LimitRange that names a resource wins. In the API server, the order of several LimitRanges is undefined.
     """
     pod = read_pod(spec).with_containers(_default_container_requests)
-    if pod_level is PodLevelDefaults.AT_DECODING:
+    if pod.block and pod_level is PodLevelDefaults.AT_DECODING:
         pod = replace(pod, block=_default_at_decoding(pod))
-    elif pod_level is PodLevelDefaults.DROPPED:
+    elif pod.block and pod_level is PodLevelDefaults.DROPPED:
         pod = replace(pod, block=None)
     pod = pod.with_containers(_round_up)
     if pod.block is not None:
@@ -96,7 +97,7 @@ def apply_defaults(
     for limit_range in limit_ranges:
         defaults = read_limit_range_defaults(limit_range)
         pod = pod.with_containers(functools.partial(_merge_defaults, defaults))
-    if pod_level is PodLevelDefaults.AT_CREATE:
+    if pod.block and pod_level is PodLevelDefaults.AT_CREATE:
         pod = replace(pod, block=_default_at_create(pod))
     return pod
 
@@ -153,7 +154,7 @@ def read_limit_range_defaults(limit_range: Mapping[str, Any]) -> Requirements:
 
 
 def _default_container_requests(container: Requirements) -> Requirements:
-    return replace(container, requests={**container.limits, **container.requests})
+    return Requirements(requests={**container.limits, **container.requests}, limits=container.limits)
 
 
 def _merge_defaults(defaults: Requirements, container: Requirements) -> Requirements:

@@ -42,7 +42,11 @@ class Reason:
 
 
 def explain_class(
-    spec: Mapping[str, Any], behaviour: Behaviour, limit_ranges: Sequence[Mapping[str, Any]] = ()
+    spec: Mapping[str, Any],
+    behaviour: Behaviour,
+    limit_ranges: Sequence[Mapping[str, Any]] = (),
+    *,
+    advise: bool = True,
 ) -> Reason:
     """Explain the class of a pod spec before defaulting. Raise ParseError if it is malformed."""
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
@@ -53,11 +57,11 @@ def explain_class(
     elif pod.filled_block is None:
         parts = pod.all_containers
         has_resources = any(part.requests.get(name) or part.limits.get(name) for part in parts for name in COMPUTE)
-        effect = "hides what the containers request" if has_resources else "decides, and sets nothing"
+        effect = "hides what the containers request" if has_resources else "determines the class"
         because = (f"the empty `resources` next to `containers` {effect}",)
     else:
         because = (_explain_pod_level(block, read_pod(spec).block, qos, notation),)
-    if qos == GUARANTEED:
+    if qos == GUARANTEED or not advise:
         return Reason(qos=qos, because=because, higher="")
 
     def classify_after(changes: Sequence[Change]) -> str:
@@ -87,11 +91,11 @@ def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, no
         yield f"{'no container has' if len(containers) > 1 else subject} CPU or memory requests or limits"
         names = [name for _, _, container in containers for name in (*container.requests, *container.limits)]
         if any(name in COMPUTE for name in names):
-            yield "an amount of 0 counts as none"
+            yield "a quantity of 0 counts as unset"
         if others := dict.fromkeys(name for name in names if name not in COMPUTE):
             yield f"{', '.join(others)} {'do' if len(others) > 1 else 'does'} not count"
     elif qos == GUARANTEED:
-        yield "every container has CPU and memory limits, and requests as much"
+        yield "every container has CPU and memory limits and equal requests"
     else:
         for name, kind, container in containers:
             if gaps := _describe_gaps(container, notation):
@@ -100,9 +104,9 @@ def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, no
 
 def _explain_pod_level(block: Requirements, declared: Requirements | None, qos: str, notation: Notation) -> str:
     if qos == BEST_EFFORT:
-        return f"{POD_LEVEL} decides, and sets no CPU or memory above 0"
+        return f"{POD_LEVEL} determines the class and sets no CPU or memory above 0"
     if qos == GUARANTEED:
-        return f"{POD_LEVEL} has CPU and memory limits, and requests as much"
+        return f"{POD_LEVEL} has CPU and memory limits and equal requests"
     requests = {} if declared is None else declared.requests
     return f"{POD_LEVEL} {_describe_gaps(block, notation, [name for name in COMPUTE if name not in requests])}"
 

@@ -56,9 +56,9 @@ def _check_requirements(resources: Requirements, notation: Notation) -> Iterator
         limit, title = resources.limits.get(name), format_resource(name)
         is_extended, is_huge = "/" in name and "kubernetes.io/" not in name, name.startswith(HUGE_PAGES)
         if request < 0 or (limit or 0) < 0:
-            yield f"an amount of {title} is below zero"
+            yield f"the {title} request or limit is negative"
         elif (is_extended or is_huge) and request != limit:
-            yield f"{name} needs a limit that is as high as its request"
+            yield f"{name} needs a limit equal to its request"
         elif limit is not None and request > limit:
             requested, maximum = notation.format(name, request), notation.format(name, limit)
             yield f"the {title} request of {requested} is above the limit of {maximum}"
@@ -67,7 +67,7 @@ def _check_requirements(resources: Requirements, notation: Notation) -> Iterator
         elif is_huge and not _is_whole_pages(name, math.ceil(request)):
             yield f"{name} must be a multiple of the page size, not {notation.format(name, request)}"
     if not any(name in quantities for name in COMPUTE) and any(name.startswith(HUGE_PAGES) for name in quantities):
-        yield "huge pages need an amount of CPU or memory beside them"
+        yield "huge pages require a CPU or memory request or limit"
 
 
 def _is_whole_pages(name: str, size: int) -> bool:

@@ -46,12 +46,12 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
                 title = f"{kind} {number}"
                 yield f"{title} has no name"
             elif not isinstance(name, str):
-                yield f"{kind} {number}: its name must be text; write it in quotes"
+                yield f"{kind} {number}: its name must be a string; write it in quotes"
             elif name in names:
                 yield f"two containers have the name `{name}`"
             # A placeholder such as ${APP} is filled in later.
             elif "$" not in name and not _LABEL.fullmatch(name):
-                yield f"{title}: a name is made of up to 63 of a-z, 0-9 and `-`, with no `-` at either end"
+                yield f"{title}: a name must be at most 63 characters (a-z, 0-9, `-`) and not start or end with `-`"
             names.add(str(name))
             yield from (f"{title}: {problem}" for problem in _check_fields(entry))
 
@@ -59,17 +59,17 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
 def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
     for field in owner:
         if field in (*_FIELDS, *_RESOURCES):
-            yield f"`{field}` belongs below `resources`"
+            yield f"`{field}` belongs under `resources`"
         elif correct := _correct_spelling(str(field)):
-            yield f"there is no field `{field}`, but `{correct}`"
+            yield f"unknown field `{field}` (did you mean `{correct}`?)"
     resources = owner.get("resources")
     for field, value in resources.items() if isinstance(resources, dict) else ():
         if field not in _FIELDS:
-            yield f"`resources` has no field `{field}`: amounts stand below `requests` or `limits`"
+            yield f"`resources` has no field `{field}`: quantities belong under `requests` or `limits`"
         for name in value if isinstance(value, dict) else ():
             if not is_resource_name(str(name)):
                 lowercase = str(name).lower()
-                yield f"there is no resource `{name}`" + (f", but `{lowercase}`" if lowercase in _RESOURCES else "")
+                yield f"unknown resource `{name}`" + f" (did you mean `{lowercase}`?)" * (lowercase in _RESOURCES)
 
 
 @functools.lru_cache(maxsize=1024)

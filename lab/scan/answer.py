@@ -180,9 +180,9 @@ class Report:
             share = self._format_share(self.warnings)
             return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
         if not self.objects:
-            return f"Nothing to judge: no Kubernetes object in {place}.", "plain"
+            return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
-            return f"Nothing to judge: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
+            return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
         return f"Not affected: {text}.", "fine"
 
     def cure(self) -> tuple[str, str] | None:

@@ -270,13 +270,13 @@ def diagnose(
     )
     if facts.rejected:
         names = ", ".join(map(printable, facts.rejected))
-        note = f"an API server 1.34 or later refuses this block: {names} may not stand at pod level"
+        note = f"an API server 1.34 or later rejects this block: pod-level resources do not support {names}"
     elif is_windows(workload.spec) and workload.spec.get("resources") is not None:
         note = "an API server 1.34 or later rejects a Windows pod with this block"
     elif situation is Situation.WRONG_CLASS and facts.stored and minor is None:
         note = f"a recreated pod gets {facts.created} on 1.34-1.36 and {facts.right} on 1.37: pass --cluster-version"
     elif situation is Situation.WRONG_CLASS and not _is_built_in(item, workload):
-        note = "what makes the pod of it may change it"
+        note = "the controller that creates the pod may change it"
     if owners is None:
         owners = _infer_owners(workload)
     metadata = get_mapping(workload.owner, "metadata")

@@ -216,10 +216,10 @@ class Scan:
                 if diagnosis := self._diagnose(replace(workload, context=()), **options):
                     self.report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
                 return diagnosis
-            path, cause = workload.path, f"a pod spec that makes no sense: {error}"
+            path, cause = workload.path, f"invalid pod spec: {error}"
             if invalid := find_invalid_quantity(spec):
                 path = (*path, *invalid[0])
-                cause = f"{format_path(path)} is no Kubernetes quantity: {invalid[1]!r}"
+                cause = f"{format_path(path)} is not a Kubernetes quantity: {invalid[1]!r}"
             title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
             self.report.problems.append(Problem(item.file, item.line(path), f"{title}: {cause}"))
             return None

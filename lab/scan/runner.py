@@ -120,4 +120,4 @@ def _find_misspelt_tables(config: Mapping[str, Any], text: Text, file: str) -> I
         if "runner" in name and any(
             isinstance(table, dict) and {"executor", "kubernetes"} & table.keys() for table in tables
         ):
-            yield describe_error(text, file, 0, f"GitLab Runner reads no [{name}]: its runners stand below [[runners]]")
+            yield describe_error(text, file, 0, f"GitLab Runner ignores [{name}]: runners belong under [[runners]]")

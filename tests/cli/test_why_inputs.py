@@ -2,6 +2,7 @@
 
 import json
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 import yaml
@@ -93,15 +94,15 @@ def test_a_pending_resize_keeps_the_old_limit(why, is_pod_level):
 
 
 def test_equal_replicas_share_a_row_and_a_computation(why, monkeypatch):
-    calls = []
-    monkeypatch.setattr(inventory, "explain_workload", lambda *args: calls.append(args) or explain_workload(*args))
+    spy = Mock(wraps=explain_workload)
+    monkeypatch.setattr(inventory, "explain_workload", spy)
     replicas = [running(pod(LIMITS, nodeName=node), name=f"web-5d-{node}") for node in "abc"]
     write("a.yaml", "# comment\n", *replicas, running(pod({}), "BestEffort", "web-5d-d"))
     write("b.yaml", deployment({}), pod({"limits": {"cpu": "lots"}}))
     output = why("a.yaml b.yaml .", code=2)
     assert "shop Deployment web 3 Guaranteed requests equal limits a.yaml:3" in output
     assert "Workloads: 4 (2 BestEffort, 1 error, 1 Guaranteed) Replicas: 6 (3 Guaranteed," in output
-    assert len(calls) == 4
+    assert [call.kwargs["brief"] for call in spy.call_args_list] == [True] * 4
     pods = why("a.yaml --json")["pods"]
     assert (len(pods), pods[0]["namespace"], pods[0]["location"]) == (4, "shop", {"file": "a.yaml", "line": 3})
     assert why(". --name deploy/web").count("kubepods") == 3
@@ -140,6 +141,7 @@ def test_fragments_are_listed_and_get_no_class(why):
     write("web.yaml", deployment(LIMITS))
     write("prod/kustomization.yaml", {"patches": [{"path": "more/env.yaml"}]})
     write("prod/more/env.yaml", deployment({}))
+    write("logs.yaml", make("ConfigMap", data={"path": "/var/log/containers/*.log"}))
     write("patches/etcd.yaml", pod({}))
     write("chart/Chart.yaml", {"name": "chart"})
     write("chart/values.yaml", {"kind": "Deployment", "resources": LIMITS})
@@ -175,6 +177,39 @@ def test_placeholders_give_a_class_but_no_numbers(why):
     [answer] = why("a.yaml --json")["pods"][0]["answers"]
     assert (answer["class"], answer["because"]) == ("Burstable", ["container `c0` requests less than its limit"])
     assert set(answer["pod"].values()) == {None}
+
+
+def test_placeholders_do_not_hide_a_difference_between_versions(why):
+    write("a.yaml", pod({"requests": {"cpu": "${CPU}"}, **LIMITS}, resources={}))
+    assert [answer["class"] for answer in why("a.yaml --json")["pods"][0]["answers"]] == ["BestEffort", "Burstable"]
+
+
+@pytest.mark.parametrize(
+    ("resources", "code", "expected"),
+    [
+        ("${RESOURCES}", 2, "containers[0].resources is a placeholder"),
+        ({"limits": "$LIMITS"}, 2, "resources.limits is a placeholder"),
+        ({"requests": {"cpu": "$CPU", "memory": "2Gi"}, **LIMITS}, 0, "Rejected: container `c0`: the memory request"),
+        ({"requests": {"a.io/gpu": 1}, "limits": {"a.io/gpu": "$GPUS"}}, 0, "BestEffort, because"),
+        ({"limits": {"cpu": "500M"}}, 0, "500M is 500,000,000 CPUs"),
+        ({"limits": {"cpu": "1e400"}}, 2, "too large"),
+    ],
+)
+def test_unusual_quantities(why, resources, code, expected):
+    write("a.json", json.dumps(pod(resources)))
+    assert expected in why("a.json", code)
+
+
+@pytest.mark.parametrize(("resources", "is_ambiguous"), [({}, True), (LIMITS, False)])
+def test_conflicting_limit_ranges_give_a_warning_if_their_defaults_apply(why, resources, is_ambiguous):
+    items = [{"type": "Container", "default": {"cpu": cpu}} for cpu in (1, 2, 1)]
+    write("a.yaml", pod(resources), *(make("LimitRange", spec={"limits": [item]}) for item in items))
+    assert ("conflicting defaults" in why("a.yaml")) == is_ambiguous
+
+
+def test_names_are_matched_as_kubectl_writes_them():
+    names = ["sts/db", "statefulset.apps/db", "StatefulSets/db", "ds/db", "deployment.apps/db"]
+    assert [name for name in names if inventory.is_named("StatefulSet db", name)] == names[:3]
 
 
 def test_resources_next_to_the_spec_are_rejected(why):

@@ -67,7 +67,7 @@ def test_an_experiment_keeps_the_scalar_types_that_its_stamp_hashes(tmp_path, pr
         ("kind: List\nitems: [1]", "not a Kubernetes object"),
         ("a: 2026-13-45", "not YAML"),
         (POD.replace("0.5", "${CPU}"), "not YAML"),
-        (POD.replace("name: y", "name: y, limits: {}"), "`limits` belongs below `resources`"),
+        (POD.replace("name: y", "name: y, limits: {}"), "`limits` belongs under `resources`"),
         (POD.replace("{requests: {cpu: 0.5}}", "1"), "resources must be a mapping"),
         (POD.replace("0.5", "[]"), "cpu must be a quantity"),
     ],

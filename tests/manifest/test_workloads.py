@@ -143,7 +143,7 @@ def test_what_one_pod_lacks_costs_the_others_no_answer(tmp_path, capsys):
 
     assert main(["why", str(tmp_path / "pods.yaml"), "--json", "--versions", "1.37"]) == EXIT_USAGE
     first, second = json.loads(capsys.readouterr().out)["pods"]
-    assert first["error"] == "containers[0].resources.requests.cpu is no Kubernetes quantity: 'lots'"
+    assert first["error"] == "containers[0].resources.requests.cpu is not a Kubernetes quantity: 'lots'"
     assert second["answers"][0]["class"] == "Burstable"
 
 
