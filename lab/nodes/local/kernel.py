@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab.core.model import UsageError
+from lab.core.model import NodeError, UsageError
 from lab.nodes.local.debian import APT_TOOLS, fetch_package, find_missing_packages, run_tool
 from lab.nodes.local.image import HERE
 
@@ -24,8 +24,8 @@ TOOLS = {
     "gcc": "gcc", "make": "make", "flex": "flex", "bison": "bison", "bc": "bc", "patch": "patch",
     "xz": "xz-utils", "/usr/include/stdio.h": "libc6-dev", **APT_TOOLS,
 }  # fmt: skip
-RECIPE = ("kernel.sh", "node.config", "kernel.patch")
-BUILT_FILES, BUILD_CPU_S = 937, 600.0
+RECIPE = ("kernel.sh", "kernel-cc.sh", "node.config", "kernel.patch")
+BUILT_FILES, BUILD_CPU_S = 935, 380.0
 """The number of compiled files and the CPU time of a build, for progress estimates."""
 PROGRESS_S = 30.0
 
@@ -37,9 +37,7 @@ def describe_build_time() -> str:
 
 def read_max_cpus() -> int:
     """Return the maximum number of CPUs that the kernel supports."""
-    match = re.search(r"^CONFIG_NR_CPUS=(\d+)$", (HERE / "node.config").read_text(encoding="utf-8"), re.MULTILINE)
-    assert match is not None
-    return int(match[1])
+    return int(_read_config(HERE / "node.config")["CONFIG_NR_CPUS"])
 
 
 def find(cache: Path, artifacts: Path | None) -> tuple[Path, Path | None]:
@@ -84,11 +82,53 @@ def _build(target: Path, log: Path, progress: Callable[[str], None]) -> None:
         )
     log.unlink(missing_ok=True)
     progress(f"KVM is unavailable: building User-Mode Linux, {describe_build_time()} (log: {log})")
-    package = fetch_package("linux-source", target.parent, log)
-    script, config, patch = (str(HERE / name) for name in RECIPE)
-    argv = ["sh", script, str(package), config, patch, str(target)]
-    with _report_progress(log, progress):
-        run_tool(argv, log, cwd=target.parent)
+    # The kernel's makefiles do not support spaces or other special characters in paths.
+    parent = target.parent.resolve()
+    with tempfile.TemporaryDirectory(dir=parent if re.fullmatch(r"[\w/.@+-]+", str(parent)) else None) as name:
+        folder = Path(name).resolve()
+        _run_step(folder, log, "unpack", fetch_package("linux-source", folder, log))
+        if problem := _prepare_patched(folder, log):
+            _configure(folder, log)
+            _run_step(folder, log, "prepare")
+            progress(f"warning: kernel.patch {problem}; without it, nodes use up to twice the CPU time (log: {log})")
+        with _report_progress(log, progress):
+            _run_step(folder, log, "compile", target.absolute())
+
+
+def _run_step(folder: Path, log: Path, *args: str | Path) -> None:
+    run_tool(["sh", str(HERE / "kernel.sh"), *map(str, args)], log, cwd=folder)
+
+
+def _prepare_patched(folder: Path, log: Path) -> str | None:
+    """Patch and configure the source and compile the patched files, or leave it unpatched and return the reason."""
+    patch = ["patch", f"--directory={folder / 'src'}", "--strip=1", "--force", f"--input={HERE / 'kernel.patch'}"]
+    try:
+        run_tool([*patch, "--dry-run"], log)
+    except NodeError:
+        return "no longer applies to Debian's kernel source"
+    run_tool(patch, log)
+    _configure(folder, log)
+    try:
+        _run_step(folder, log, "prepare")
+    except NodeError:
+        run_tool([*patch, "--reverse"], log)
+        return "no longer compiles with Debian's kernel source"
+    return None
+
+
+def _configure(folder: Path, log: Path) -> None:
+    """Configure the kernel and check the result: Kconfig silently drops renamed options and unmet dependencies."""
+    _run_step(folder, log, "configure", HERE / "node.config")
+    wanted, actual = _read_config(HERE / "node.config"), _read_config(folder / "obj" / ".config")
+    if unmet := [f"{option}={value}" for option, value in wanted.items() if actual.get(option, "n") != value]:
+        raise NodeError(
+            f"Debian's kernel source does not accept {', '.join(unmet)} from {HERE / 'node.config'}; "
+            "update the lab, or set LAB_ARTIFACTS to a folder that contains uml-v*-linux-amd64.xz"
+        )
+
+
+def _read_config(file: Path) -> dict[str, str]:
+    return dict(re.findall(r"^(CONFIG_\w+)=(.*)$", file.read_text(encoding="utf-8"), re.MULTILINE))
 
 
 @contextmanager

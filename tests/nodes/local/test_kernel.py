@@ -1,6 +1,44 @@
-"""Which Linux the nodes of user mode run."""
+"""Selecting and building the User-Mode Linux kernel. The builds use a miniature source package."""
 
+import shutil
+import subprocess
+
+import pytest
+
+from lab.core.model import NodeError
 from lab.nodes.local import kernel
+
+needs_tools = pytest.mark.skipif(
+    not all(map(shutil.which, ["dpkg-deb", "gcc", "make", "patch", "xz"])), reason="needs the kernel's build tools"
+)
+
+MAKEFILE = """\
+$(if $(word 2,$(CURDIR)),$(error the source directory cannot contain spaces))
+allnoconfig:
+\tmkdir $(O); grep -v -e RENAMED -e =n $(KCONFIG_ALLCONFIG) >$(O)/.config; echo CONFIG_FORCED=y >>$(O)/.config
+arch/um/os-Linux/ linux:
+\t$(CC) -o $(O)/linux main.c
+fs/open.o:
+"""
+ORIGINAL, PATCHED = "int main() { return 1; }", "int main() { return 2; }"
+
+
+def write_files(folder, texts):
+    for name, text in texts.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text(text)
+
+
+@pytest.fixture
+def recipe(tmp_path, monkeypatch):
+    control = "Package: linux-source\nVersion: 1\nArchitecture: all\n"
+    write_files(tmp_path, {"linux/Makefile": MAKEFILE, "linux/main.c": f"{ORIGINAL}\n", "deb/DEBIAN/control": control})
+    pack = "mkdir -p deb/usr/src; tar cJf deb/usr/src/linux-source-1.tar.xz linux; chmod -R 755 deb; dpkg-deb -b deb"
+    subprocess.run(["sh", "-ec", pack], cwd=tmp_path, check=True)
+    monkeypatch.setattr(kernel, "HERE", shutil.copytree(kernel.HERE, tmp_path / "the recipe"))
+    monkeypatch.setattr(kernel, "TOOLS", {})
+    monkeypatch.setattr(kernel, "fetch_package", lambda *_: tmp_path / "deb.deb")
+    return kernel.HERE
 
 
 def test_a_kernel_that_was_built_here_goes_before_one_of_an_earlier_version(tmp_path):
@@ -12,3 +50,50 @@ def test_a_kernel_that_was_built_here_goes_before_one_of_an_earlier_version(tmp_
     built.touch()
 
     assert kernel.find(tmp_path, tmp_path) == (built, None)
+
+
+@needs_tools
+@pytest.mark.parametrize(
+    ("old", "new", "status", "problems"),
+    [(ORIGINAL, PATCHED, 2, []), ("other", PATCHED, 1, ["applies"]), (ORIGINAL, "not C", 1, ["compiles"])],
+)
+def test_an_unusable_patch_is_reported_and_left_out(tmp_path, recipe, old, new, status, problems):
+    (recipe / "kernel.patch").write_text(f"--- a/main.c\n+++ b/main.c\n@@ -1 +1 @@\n-{old}\n+{new}\n")
+    messages = []
+
+    binary = kernel.ensure(tmp_path / "my cache", None, messages.append)
+
+    assert subprocess.run([binary], check=False).returncode == status
+    assert [text.split("no longer ")[1].split()[0] for text in messages if "kernel.patch" in text] == problems
+
+
+@needs_tools
+def test_options_that_kconfig_changes_stop_the_build(tmp_path, recipe):
+    (recipe / "node.config").write_text("CONFIG_ON=y\nCONFIG_OFF=n\nCONFIG_RENAMED=y\nCONFIG_FORCED=n\n")
+
+    with pytest.raises(NodeError, match="does not accept CONFIG_RENAMED=y, CONFIG_FORCED=n from"):
+        kernel.ensure(tmp_path, None, print)
+
+    assert not kernel.find(tmp_path, None)[0].exists()
+
+
+@needs_tools
+@pytest.mark.parametrize(
+    ("start", "precompiled"),
+    [("", True), ("#define pr_fmt(x) 1", True), ("#define DEBUG", False), ("char from_header;", False)],
+)
+def test_precompiled_headers_are_used_unless_the_file_configures_or_contradicts_them(tmp_path, start, precompiled):
+    files = {f"{name}.h": "" for name in ("linux/module", "linux/syscalls", "linux/blkdev", "linux/swap")}
+    files["net/tcp.h"] = "#define pr_fmt(x) x\n#define NAME KBUILD_MODNAME\nint from_header, only_in_header;\n"
+    files["src/fs/open.c"] = ""
+    files["src/net/udp.c"] = f"{start}\n#include <linux/module.h>\nchar name[] = KBUILD_MODNAME;\n"
+    write_files(tmp_path, files)
+    script = shutil.copy(kernel.HERE / "kernel-cc.sh", tmp_path)
+
+    for name in ("fs/open", "net/udp"):
+        flags = ["-I.", "-include", "linux/swap.h", f'-DKBUILD_MODNAME="module {name}"', "-c", "-o", "out.o"]
+        subprocess.run(["sh", script, *flags, tmp_path / f"src/{name}.c"], cwd=tmp_path, check=True)
+
+    compiled = (tmp_path / "out.o").read_bytes()
+    assert b"module net/udp" in compiled
+    assert (b"only_in_header" in compiled) == precompiled
