@@ -13,7 +13,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from lab.core.model import NodeError
@@ -22,14 +22,17 @@ from lab.nodes.local import debian
 Progress = Callable[[str], None]
 
 TICK_S = 20.0
-CPU_S, PACKAGES = 1000.0, 2750
+CPU_S, PACKAGES = 850.0, 2750
 """The typical CPU time of a build, and the number of packages that `go build -v` prints."""
 
 NO_DEBUGGING = "-gcflags=all=-dwarf=false"
 """Debug information is stripped anyway. Not generating it saves a tenth of the build's CPU time."""
 
-NOT_OPTIMISED = "-gcflags=all=-N -l -dwarf=false"
+NOT_OPTIMISED = "-gcflags=all=-N -l -dwarf=false -c=1"
 """Saves another third. Starting Kubernetes then costs 4 more CPU seconds, mostly in the API server."""
+
+LAZY_GC = {"GOGC": "off", "GOMEMLIMIT": "768MiB"}
+"""Most compiler processes exit below this limit, so they never collect garbage. The output is the same."""
 
 HYPERKUBE = """\
 package main
@@ -83,14 +86,17 @@ def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress
         (folder / "go.mod").write_text(render_go_mod((source / "go.mod").read_text(), version))
         (folder / "go.sum").write_text((source / "go.sum").read_text())
         (folder / "main.go").write_text(HYPERKUBE)
-        args = ["-v", "-trimpath", NOT_OPTIMISED, "-ldflags", format_ldflags(version), "-o", str(target), "."]
-        label = f"building Kubernetes {version}"
-        run([go, "build", *args], folder, progress, lambda stderr: f"{label}: {estimate_percent(stderr)} %")
+        build, label = [go, "build", "-v", "-trimpath", NOT_OPTIMISED], f"building Kubernetes {version}"
+        packages = re.findall(r'"(k8s\.io/.+)"', HYPERKUBE)
+        run([*build, *packages], folder, progress, lambda stderr: f"{label}: {estimate_percent(stderr)} %", env=LAZY_GC)
+        # Link separately: the linker needs more memory than the limit of LAZY_GC.
+        args = ["-ldflags", format_ldflags(version), "-o", str(target), "."]
+        run([*build, *args], folder, progress, lambda _: f"{label}: linking")
 
 
 def estimate_percent(stderr: str) -> int:
     """Estimate build progress from the packages printed so far. Go does not print cached packages."""
-    return min(99, 100 * stderr.count("\n") // PACKAGES)
+    return min(99, 100 * (stderr.count("\n") - stderr.count("go: downloading")) // PACKAGES)
 
 
 def extract_etcd(_version: str, target: Path, cache: Path, progress: Progress) -> None:
@@ -136,12 +142,17 @@ def find_go(cache: Path, progress: Progress) -> str:
 
 
 def run(
-    argv: list[str], cwd: Path, progress: Progress, describe: Callable[[str], str] = lambda _: "downloading Go modules"
+    argv: list[str],
+    cwd: Path,
+    progress: Progress,
+    describe: Callable[[str], str] = lambda _: "downloading Go modules",
+    *,
+    env: Mapping[str, str] = {},
 ) -> str:
     """Run a command and return its stdout, or raise NodeError. ``describe`` turns stderr into a progress message."""
-    env = {**os.environ, "CGO_ENABLED": "0", "GOARCH": "amd64", "GOFLAGS": "-mod=mod", "GOOS": "linux", "GOWORK": "off"}
+    go_env = {"CGO_ENABLED": "0", "GOARCH": "amd64", "GOFLAGS": "-mod=mod", "GOOS": "linux", "GOWORK": "off"}
     with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as errors:
-        with subprocess.Popen(argv, cwd=cwd, env=env, stdout=out, stderr=errors) as child:
+        with subprocess.Popen(argv, cwd=cwd, env={**os.environ, **go_env, **env}, stdout=out, stderr=errors) as child:
             try:
                 while True:
                     try:
