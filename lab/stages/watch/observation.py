@@ -94,13 +94,16 @@ class WatchedPod:
     def view(self) -> JSON:
         """Return the values for claims. A lower bound is missing, and so is whatever may be an invalid timing."""
         containers = {}
+        # The pod's counter includes those of its containers and outlives them, so it can prove them complete.
+        kills = sum(container.usage.oom_kills or 0 for container in self.containers.values())
+        has_all_kills = self.usage.is_exact and self.usage.oom_kills == kills
         for name, container in self.containers.items():
             exact = container.usage if container.usage.is_exact else Usage()
             timings = {"run_s": container.run_s, "throttled_periods": exact.throttled_periods, "log": container.log}
             containers[name] = {
                 **{key: getattr(container, key) for key in ("ready", "restarts", "reason", "exit_code")},
                 "peak_mib": exact.peak_mib,
-                "oom_kills": exact.oom_kills,
+                "oom_kills": (container.usage if has_all_kills else exact).oom_kills,
                 **(dict.fromkeys(timings) if self.invalid else timings),
             }
         peak_mib = self.usage.peak_mib if self.usage.is_exact else None
