@@ -179,6 +179,8 @@ class StageContext:
 
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
         deadline, watch, reported = Deadline.after(POD_START_S), StartWatch(self.kubectl), set[str]()
+        # Checking the kubelet takes CPU time from the pods, so wait until they are slow.
+        usual = Deadline.after(10)
         while True:
             pods = self.find_pods(cases)
             stuck = watch.find_stuck(pods) | {name: "was deleted or preempted" for name in cases if name not in pods}
@@ -189,7 +191,8 @@ class StageContext:
             late = {name: f"{state} after {POD_START_S:g} s" for name, state in states.items() if state != "Running"}
             if not late or not deadline.remaining_s():
                 return pods, stuck | late
-            self.cluster.check_kubelet()
+            if stuck or not usual.remaining_s():
+                self.cluster.check_kubelet()
             time.sleep(0.2)
 
     def apply_objects(self, stage: str, **changes: Any) -> None:
