@@ -139,7 +139,8 @@ class Finding:
         days = sorted({attempt.started[:10] for attempt in self.group.attempts})
         first, last = (f"{day.day} {day:%B %Y}" for day in map(date.fromisoformat, (days[0], days[-1])))
         facts = self.group.facts
-        node = [facts.get("engine"), f"{facts['vcpus']} CPUs" if "vcpus" in facts else None, facts.get("memory_class")]
+        cpus = facts.get("vcpus")
+        node = [facts.get("engine"), cpus and f"{cpus} CPU{'s' * (cpus != '1')}", facts.get("memory_class")]
         when = f"on {first}" if first == last else f"from {first} to {last}"
         return f"Measured {when} on {facts.get('provider', 'unknown')} nodes ({', '.join(filter(None, node))})"
 
