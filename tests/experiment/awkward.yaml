@@ -18,7 +18,7 @@ spec:
       securityContext:
         runAsNonRoot: true
         seccompProfile: {type: Localhost, localhostProfile: db.json}
-        sysctls: [{name: net.ipv4.tcp_syncookies, value: "1"}]
+        sysctls: [{name: net.ipv4.ip_unprivileged_port_start, value: "1"}]
       volumes:
         - {name: scratch, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
         - {name: config, projected: {sources: [{configMap: {name: absent}}]}}
