@@ -147,6 +147,7 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         save=attempt.save,
         params=stage.params(plan.options),
         seed=plan.seed,
+        applied=progress.applied,
         progress=lambda text: lab.log(f"{cell.label}: {text}"),
         status=lambda text, done: progress.report(stage.name, f"{stage.name}: {text}", done),
     )
@@ -253,12 +254,13 @@ def _measure_in_child(cell: Cell, plan: Plan, lab: Lab) -> CellExit:
 
 
 class CellRun:
-    """The progress, failure state and phase timings of a cell."""
+    """The progress, failure state, applied objects and phase timings of a cell."""
 
     def __init__(self, cell: Cell, plan: Plan, display: Display, expected: Mapping[str, float]) -> None:
         self.cell, self.plan = cell, plan
         self._display, self._expected = display, expected
         self.has_failed = False
+        self.applied: dict[str, set[str]] = {}
         self._seconds: dict[str, float] = {}
         self._since = time.monotonic()
 

@@ -8,6 +8,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+import yaml
+
 from lab.core.model import JSON, CommandError, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
@@ -73,6 +75,8 @@ class StageContext:
     status: Callable[[str, float], None] = lambda text, done: None
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
+    applied: dict[str, set[str]] = field(default_factory=dict)
+    """The manifests of the objects in the cluster, by case. All stages on a node share this."""
     dry_runs: Iterator[int] = field(default_factory=lambda: itertools.count(1))
 
     @property
@@ -196,11 +200,23 @@ class StageContext:
             time.sleep(0.2)
 
     def apply_objects(self, stage: str, **changes: Any) -> None:
-        """Apply the objects that the pods of a stage depend on, such as a PriorityClass."""
+        """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
         names = self.experiment.select_objects(stage)
+        if self.applied.keys() != set(names):
+            # These pods were admitted under other objects.
+            self.delete_pods(list(self.list_pods()))
+        stale = [name for name in self.applied if name not in names]
+        for name in stale:
+            for manifest in self.applied[name]:
+                # Deleting a namespace would also delete what the next stage needs.
+                objects = [obj for obj in yaml.safe_load_all(manifest) if obj and obj["kind"] != "Namespace"]
+                self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+            del self.applied[name]
         for name in names:
-            self.kubectl.apply(self.experiment.render(name, **changes))
-        self.wait_for_policies(names)
+            manifest = self.experiment.render(name, **changes)
+            self.kubectl.apply(manifest)
+            self.applied.setdefault(name, set()).add(manifest)
+        self.wait_for_policies([*stale, *names])
 
     def wait_for_policies(self, names: Sequence[str]) -> None:
         """Sleep after a change to an admission policy, because the API does not report when it takes effect."""

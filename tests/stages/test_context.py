@@ -1,0 +1,25 @@
+"""Stages that share a node do not inherit each other's objects."""
+
+from unittest.mock import Mock
+
+from lab.experiment import Experiment
+from lab.stages import context
+from tests.conftest import ROOT
+
+
+def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
+    monkeypatch.setattr(context, "POLICY_S", 0)
+    cluster, experiment = Mock(), Experiment.load(ROOT / "experiments" / "cure")
+    cluster.kubectl.get.return_value = {"items": [{"metadata": {"name": "web", "uid": "1"}}]}
+    ctx = context.StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+    ctx.apply_objects("cpu")
+    cluster.reset_mock()
+
+    ctx.apply_objects("cpu")
+    cluster.kubectl.request_deletion.assert_not_called()
+    ctx.apply_objects("steps")
+
+    cluster.kubectl.request_deletion.assert_called_once_with("lab", ["web"])
+    (call,) = cluster.kubectl.call.call_args_list
+    assert call.args[0] == "delete"
+    assert "kind: MutatingAdmissionPolicyBinding" in call.kwargs["stdin"]
