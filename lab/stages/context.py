@@ -256,11 +256,14 @@ class StageContext:
     def ensure_critical(self) -> None:
         """Wait for a healthy node and start the critical pod that substitutes for CoreDNS."""
         self.wait_healthy()
-        pods = self.list_pods("kube-system")
-        if summarize_pod(pods.get("critical")) != "Running":
-            if "critical" in pods:
-                self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
+        if summarize_pod(self.list_pods("kube-system").get("critical")) != "Running":
+            self.delete_critical()
             self.add_pod("critical")
+
+    def delete_critical(self) -> None:
+        """Delete the critical pod, if it exists."""
+        if "critical" in self.list_pods("kube-system"):
+            self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
 
     def get_journal_cursor(self) -> str:
         """Return the cursor of the newest entry in the node's journal."""

@@ -34,8 +34,9 @@ def collect(ctx: StageContext) -> None:
     steps = ctx.experiment.steps
     ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}) + "\n")
     ctx.kubectl.apply(ctx.experiment.render("namespace"))
-    # Pods left by an earlier stage would conflict with the first step.
+    # Pods left by an earlier stage would conflict with the first step, or take room on the node.
     ctx.delete_pods(list(ctx.list_pods()))
+    ctx.delete_critical()
     ctx.cluster.restore_kubelet()
     ctx.apply_objects("steps")
     for number, step in enumerate(steps, start=1):
