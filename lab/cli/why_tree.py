@@ -21,6 +21,7 @@ from lab.manifest.fragments import find_doubt
 from lab.manifest.workloads import Workload
 from lab.rules.advice import Change
 from lab.rules.cgroups import BURSTABLE
+from lab.rules.mistakes import find_blank_quantities
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
@@ -147,5 +148,7 @@ def show_caveats(workload: Workload) -> None:
     title = printable(workload.title)
     if doubt := find_doubt(workload):
         console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
+    for warning in find_blank_quantities(workload.spec):
+        console.show(f"{title}: {printable(warning)}.", "yellow")
     if workload.status.get("qosClass"):
         console.show(f"{title} was created without its `status`; `lab why` takes that into account.", "yellow")

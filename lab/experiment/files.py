@@ -90,7 +90,7 @@ def _prepare_object(file: str, kind: str, name: str, obj: JSON) -> JSON:
 def _read_pod_spec(item: Item, name: str) -> JSON:
     if not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
-    spec = drop_nulls(collect_workloads([replace(item, kind="Pod")], item.file)[0].spec)
+    spec = collect_workloads([replace(item, kind="Pod")], item.file)[0].spec
     errors = list(find_validation_errors(spec))
     for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
         resources = owner.get("resources")
@@ -100,6 +100,7 @@ def _read_pod_spec(item: Item, name: str) -> JSON:
             errors.append(f"resources must be a mapping, not {resources!r}")
     if errors:
         raise UsageError(f"{item.file}: pod {name}: {errors[0]}")
+    spec = dict(drop_nulls(spec))
     if spec.get("overhead"):
         # Experiments may state an overhead alone, but the API server accepts one only with a RuntimeClass.
         spec.setdefault("runtimeClassName", f"lab-{name}")

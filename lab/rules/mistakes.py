@@ -37,7 +37,8 @@ def find_blank_quantities(spec: Mapping[str, Any]) -> Iterator[str]:
         f"{kind}.{name}"
         for resources in iter_written(spec)
         for kind in ("requests", "limits")
-        for name, value in (resources.get(kind) or {}).items()
+        if isinstance(resources, dict) and isinstance(resources.get(kind), dict)
+        for name, value in resources[kind].items()
         if value is None
     )
     if names:
