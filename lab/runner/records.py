@@ -18,6 +18,7 @@ from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
+from lab.runner.cores import Turns
 from lab.stages.contract import Options, Stage
 from lab.stages.watch.check import build_masker
 
@@ -55,6 +56,7 @@ class Lab:
     logs: Path
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
+    turns: Turns = field(default_factory=Turns)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""

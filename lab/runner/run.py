@@ -10,7 +10,7 @@ import time
 import traceback
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from functools import partial
 from multiprocessing import connection
 
@@ -38,7 +38,7 @@ from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.identity import SOURCES
 from lab.results.reading import Reading, read
-from lab.runner import images
+from lab.runner import cores, images
 from lab.runner.prebuild import build_missing
 from lab.runner.records import Lab, Plan, new_run_id
 from lab.runner.schedule import (
@@ -161,6 +161,7 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         params=stage.params(plan.options),
         seed=plan.seed,
         applied=progress.applied,
+        take_turn=lab.turns.take,
         progress=lambda text: lab.log(f"{cell.label}: {text}"),
         status=lambda text, done: progress.report(stage.name, f"{stage.name}: {text}", done),
     )
@@ -229,6 +230,8 @@ def run_in_parallel(plan: Plan, lab: Lab) -> list[CellExit]:
     waiting, exits = list(plan.cells), []
     running: dict[Child[CellExit], Cell] = {}
     free, pinned = list(plan.cpu_sets), dict[Cell, frozenset[int]]()
+    if lab.provider.is_local:
+        lab = replace(lab, turns=cores.share(lab.experiment.node.cpus, plan.parallel))
     for cell in waiting:
         lab.display.pause(cell.label, "waiting")
     try:

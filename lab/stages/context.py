@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -74,6 +75,8 @@ class StageContext:
     seed: int
     progress: Callable[[str], None]
     status: Callable[[str, float], None] = lambda text, done: None
+    take_turn: Callable[[], AbstractContextManager[None]] = nullcontext
+    """Hold this during CPU-bound preparation: nodes that share cores then prepare while the others wait."""
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
     applied: dict[str, set[str]] = field(default_factory=dict)

@@ -49,10 +49,14 @@ def collect(stage: str, ctx: StageContext) -> None:
     ctx.apply_objects(stage)
     for number in range(1, count + 1):
         _report(ctx, number, "resetting the node", 0.0)
-        _reset_node(ctx, number)
-        if number == 1:
-            _compare_memory(ctx, cases)
-        _run_repetition(ctx, cases, number)
+        with ctx.take_turn():
+            _reset_node(ctx, number)
+            if number == 1:
+                _compare_memory(ctx, cases)
+            _report(ctx, number, "starting pods", 0.1)
+            # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
+            started = ctx.ensure_pods(["probe", *cases])
+        _run_repetition(ctx, started, number)
 
 
 def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
@@ -72,10 +76,7 @@ def _compare_memory(ctx: StageContext, cases: Sequence[str]) -> None:
         raise NodeError(f"{summary}: it would evict them before the test begins; use a node with more memory")
 
 
-def _run_repetition(ctx: StageContext, cases: Sequence[str], number: int) -> None:
-    _report(ctx, number, "starting pods", 0.1)
-    # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
-    started = ctx.ensure_pods(["probe", *cases])
+def _run_repetition(ctx: StageContext, started: dict[str, RunningPod], number: int) -> None:
     ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
     ctx.kill_pods([started.pop("probe").name])
     _wait_working_sets(ctx, started, number)
