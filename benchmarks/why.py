@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import json
 import random
-import statistics
+import subprocess
 import sys
 import tempfile
 from contextlib import chdir
@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 import yaml
-from scan import manifest, measure
+from scan import inputs_in, manifest, measure
 from tabulate import tabulate
 
 
@@ -59,25 +59,30 @@ def write_pods(path: Path, count: int, replicas: int) -> None:
 
 
 def main() -> None:
-    """Run the commands alternately and print medians and ratios."""
+    """Run the commands alternately and print the lowest CPU times, which other load affects least, and ratios."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--count", type=int, default=5000, help="pods")
     parser.add_argument("--replicas", type=int, default=10, help="pods per Deployment")
-    parser.add_argument("--format", choices=("json", "yaml"), default="json")
+    parser.add_argument("--format", choices=("json", "yaml", "directory"), default="json")
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--baseline", help="another checkout, whose `lab scan` is measured too")
+    parser.add_argument("--baseline", help="another checkout, which is measured too")
     options = parser.parse_args()
     commands = [(".", "scan"), (".", "why"), (".", "why --json")]
-    commands += [(options.baseline, "scan")] if options.baseline else []
+    commands += [(options.baseline, command) for _, command in commands] if options.baseline else []
     runs: list[list[tuple[float, float, int]]] = [[] for _ in commands]
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, f"pods.{options.format}")
-        write_pods(path, options.count, options.replicas)
+        if options.format == "directory":
+            script = Path(__file__).with_name("scan.py")
+            subprocess.run([sys.executable, script, "--write", folder, f"--count={options.count}"], check=True)
+            path = inputs_in(Path(folder))[2]
+        else:
+            write_pods(path, options.count, options.replicas)
         for _ in range(options.rounds):
             for (checkout, command), results in zip(commands, runs, strict=True):
                 with chdir(checkout):
                     results.append(measure([sys.executable, "-m", "lab", *command.split(), str(path)]))
-    costs = [(statistics.median(run[1] for run in results), max(run[2] for run in results)) for results in runs]
+    costs = [(min(run[1] for run in results), max(run[2] for run in results)) for results in runs]
     rows = [
         [*command, cpu, cpu / costs[0][0], memory >> 10, memory / costs[0][1]]
         for command, (cpu, memory) in zip(commands, costs, strict=True)

@@ -12,7 +12,7 @@ import typer
 from lab.cli import console
 from lab.cli.provider_options import NodeFlags, with_provider_options
 from lab.cli.results import ResultsOption, write_summary
-from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan, measure, read_results
+from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan
 from lab.core.model import EXIT_OK, Cell, Outcome, UsageError
 
 if TYPE_CHECKING:
@@ -88,6 +88,7 @@ def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeFlags, max_cost: flo
     """Validate the search and print its estimate; return the function that judges the claim on one release."""
     from lab.claims.language import applies
     from lab.runner.bisect import count_steps
+    from lab.runner.execute import measure, read_results
     from lab.runner.plan import check_cost, drop_measured, estimate, explain_uncommitted, find_reusable, validate
     from lab.runner.run import new_run_id
 

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from typing import Annotated, Any
 
 import typer
@@ -13,6 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from lab.cli.progress import TerminalDisplay, sanitize, write_stderr
+from lab.core.formatting import encode_json
 from lab.core.model import mask_secrets
 
 PIPED_COLUMNS = 100
@@ -61,9 +64,33 @@ def show_line(text: str) -> None:
     output().print(Text(sanitize(text)), soft_wrap=True)
 
 
+@contextmanager
+def closing_lines(texts: Sequence[str], *, to_stderr: bool = False) -> Iterator[None]:
+    """Print the texts that a block collects after it, unwrapped, however it ends."""
+    try:
+        yield
+    finally:
+        for text in texts:
+            write_stderr(f"\n{sanitize(text)}\n") if to_stderr else show_line(f"\n{text}")
+
+
 def show_json(value: Any) -> None:
     """Print a value as JSON."""
     print(mask_secrets(json.dumps(value, indent=2, ensure_ascii=False)))
+
+
+def show_json_lines(document: Mapping[str, Any]) -> None:
+    """Print a JSON object. A value that is an iterator yields encoded items, which get a line each."""
+    for index, (key, value) in enumerate(document.items()):
+        print(", " if index else "{", encode_json(key), ": ", sep="", end="")
+        if isinstance(value, Iterator):
+            print("[", end="")
+            for number, item in enumerate(value):
+                sys.stdout.write(f"{',' * bool(number)}\n  {mask_secrets(item)}")
+            print("\n]", end="")
+        else:
+            print(mask_secrets(encode_json(value)), end="")
+    print("}")
 
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:

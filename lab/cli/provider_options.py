@@ -24,6 +24,11 @@ class NodeFlags:
     provider: str | None
     given: Mapping[str, Any]
 
+    def list_flags(self) -> dict[str, bool]:
+        """Return the flags that were given, as the user would remove them."""
+        provider = [f"--provider {self.provider}"] if self.provider else []
+        return dict.fromkeys([*provider, *(f"--{name.replace('_', '-')}" for name in self.given)], True)
+
     def choose(self, default: str = "") -> type[Provider]:
         """Select the provider: by `--provider`, a provider-specific flag, ``default`` or the environment."""
         providers = [load_provider(name) for name in PROVIDERS]

@@ -25,7 +25,6 @@ from lab.cli.results import (
 from lab.cli.setup import Distro, VerboseOption, is_verbose, make_cells, make_lab, set_verbose
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.model import EXIT_NODE, EXIT_OK, Gate, ResultsError, UsageError, combine_exit_codes
-from lab.core.signals import interrupt_on_signal
 from lab.nodes import preflight
 
 if TYPE_CHECKING:
@@ -153,6 +152,7 @@ def plan(flags: Flags, nodes: NodeFlags) -> int:
 
 
 def _execute(flags: Flags, nodes: NodeFlags) -> int:
+    from lab.runner.execute import measure
     from lab.runner.plan import (
         check_cost,
         drop_measured,
@@ -196,7 +196,13 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
         raise UsageError(uncommitted)
     # If the run ends abruptly, the report of an earlier one must not pass for its result.
     _write_junit([], requested, flags.junit)
-    code = measure(plan, lab, flags.dask)
+    with console.closing_lines(lab.kept, to_stderr=flags.as_json):
+        return _report_run(measure(plan, lab, flags.dask), plan, requested, reused, lab, flags)
+
+
+def _report_run(code: int, plan: Plan, requested: Plan, reused: Sequence[Attempt], lab: Lab, flags: Flags) -> int:
+    from lab.runner.execute import read_results
+
     try:
         return combine_exit_codes([code, _report(read_results(plan, lab, reused), requested, lab, flags)])
     except (ResultsError, OSError) as error:
@@ -275,8 +281,8 @@ def _split_values(values: Sequence[str] | None) -> list[str]:
 
 def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
     given = {
-        f"--provider {nodes.provider}": nodes.provider not in (None, "local"),
-        **{f"--{name.replace('_', '-')}": True for name in nodes.given},
+        **nodes.list_flags(),
+        "--provider local": False,
         "--parallel": flags.parallel is not None,
         "--keep": flags.keep != "never",
     }
@@ -346,28 +352,6 @@ def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[s
         "minutes": cost.minutes,
         "dollars": cost.dollars,
     }
-
-
-def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
-    """Run a plan; the exit code covers the nodes, not the verdicts."""
-    from lab.runner import machines
-    from lab.runner import run as runner
-
-    if not plan.cells:
-        return EXIT_OK
-    lab.store.require_writable(plan.cells, [stage.name for stage in plan.stages], quick=plan.options.quick)
-    if not dask:
-        lab.provider.require_ready()
-    with interrupt_on_signal():
-        return machines.run_on_dask(dask, plan, lab) if dask else runner.run(plan, lab)
-
-
-def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:
-    """Judge the attempts that a run stored, and those that it reused."""
-    from lab.results.reading import read_all
-
-    stored = lab.store.attempts(quick=plan.options.quick)
-    return read_all([*reused, *(attempt for attempt in stored if attempt.run_id == plan.run_id)], lab.claims)
 
 
 def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> int:

@@ -12,9 +12,9 @@ from rich.console import Console
 from rich.text import Text
 
 from lab import __version__
+from lab.cli.accounting import show_last_line, show_problems
 from lab.cli.console import PIPED_COLUMNS, JsonOption
-from lab.core.model import UsageError
-from lab.core.texts import printable
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 
 if TYPE_CHECKING:
     from lab.scan.answer import Report
@@ -43,6 +43,7 @@ def scan(
     helm: Annotated[str | None, typer.Option("--helm", help="Render this chart with helm and scan the result.")] = None,
     values: Annotated[list[Path] | None, typer.Option("--values", "-f", help="Values file for --helm.")] = None,
     templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
+    strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 if anything was not evaluated.")] = False,
     promql: Annotated[bool, typer.Option("--promql", help="Print Prometheus queries instead of scanning.")] = False,
 ) -> None:
     """Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36, and show how to fix them.
@@ -67,19 +68,18 @@ def scan(
         raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
     # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
     gc.disable()
-    scanner = Scan(None if all_namespaces else namespace, templates, cluster_version)
-    for path in paths or ():
-        scanner.add_path(path)
+    scanner = Scan(None if all_namespaces else namespace, templates, cluster_version, paths or ())
     if helm:
         scanner.add_chart(helm, values or ())
     if live:
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
     _print(report, "json" if as_json else output, details=details)
-    raise typer.Exit(report.exit_code)
+    raise typer.Exit(report.exit_code or (EXIT_FALSIFIED if strict and report.unevaluated else EXIT_OK))
 
 
 def _print(report: Report, output: Format | None, *, details: bool) -> None:
+    from lab.manifest.unevaluated import format_count
     from lab.scan import formats
     from lab.scan.terminal import render_lines
 
@@ -97,11 +97,13 @@ def _print(report: Report, output: Format | None, *, details: bool) -> None:
         )  # fmt: skip
         typer.echo(json.dumps(data, indent=2))
     console = Console(highlight=False, soft_wrap=True)
-    errors = Console(highlight=False, soft_wrap=True, stderr=True)
     if output is None:
         width = console.width if console.is_terminal else PIPED_COLUMNS
         for line, style in render_lines(report, width, details=details):
             console.print(Text(line, STYLES[style]))
-    for problem in report.problems:
-        kind, style = ("skipped", "yellow") if problem.harmless else ("error", "red")
-        errors.print(Text(f"{kind}: {printable(str(problem))}", style))
+    show_problems(report.problems, details=details)
+    if output is None and (report.objects or report.unevaluated):
+        show_last_line(report.unevaluated, report.problems)
+    elif output == "codequality" and report.unevaluated:
+        # This format has no place for them.
+        typer.echo(format_count(report.unevaluated), err=True)

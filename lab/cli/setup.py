@@ -5,6 +5,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Literal
@@ -14,7 +15,7 @@ import typer
 from lab.cli import console
 from lab.cli.progress import write_stderr
 from lab.core.bundled import BUNDLED
-from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, ParseError, UsageError
 from lab.core.progress import configure_logging
 
 if TYPE_CHECKING:
@@ -41,6 +42,16 @@ def get_cache_folder() -> Path:
     import platformdirs
 
     return Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
+
+
+def parse_node_memory(text: str) -> int:
+    """Return the bytes of ``--node-memory``, or raise UsageError."""
+    from lab.rules.quantities import parse_memory_bytes
+
+    with suppress(ParseError):
+        if (memory := parse_memory_bytes(text)) > 0:
+            return memory
+    raise UsageError(f"--node-memory {text}: expected a quantity such as 4Gi")
 
 
 def warn_about_real_images(artifacts: Path | None) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from lab.cli import console
 from lab.cli.why_tree import show_caveats, show_tree
@@ -21,12 +21,12 @@ from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
 from lab.rules.qos import select_behaviour
-from lab.stages.adhoc import read_failures
 from lab.stages.admission import format_substitutions, read_admissions
 from lab.stages.context import REJECTED
+from lab.stages.kernel import read_failures
 
 
-def show(workloads: Sequence[Workload], titles: dict[str, str], readings: dict[str, list[Reading]]) -> int:
+def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print the readings, which are grouped by stage. Return an exit code."""
     codes = [_show_pod(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads]
     _show_substitutions(titles, readings["kernel"])
@@ -46,7 +46,7 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
     messages: dict[tuple[str, str], list[str]] = {}
     for run, error in zip(readings, errors, strict=True):
         admission = read_admissions(run.raw()).get(pod_name)
-        lines = [(f"API server warning: {text}", "yellow") for text in (admission.warnings if admission else ())]
+        lines = [(text, "yellow") for text in (admission.remarks if admission else ())]
         if error and admission and admission.qos:
             lines.append((f"admitted as {admission.qos}", "bold"))
         for line in [*lines, (error, "red")] if error else lines:
@@ -69,7 +69,7 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
     return EXIT_UNKNOWN if any(error and not error.startswith(REJECTED) for error in errors) else EXIT_OK
 
 
-def _show_substitutions(titles: dict[str, str], readings: Sequence[Reading]) -> None:
+def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
     admissions = [entry for run in readings for entry in read_admissions(run.raw()).items()]
     console.show("")
     for line in format_substitutions({titles[name]: pod.substitutions for name, pod in admissions if pod.qos}):

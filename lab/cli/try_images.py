@@ -40,8 +40,9 @@ def build_settings(duration_s: int | None, images: Sequence[str]) -> JSON:
     return {"images": archives, "stages": {"watch": {"duration_s": duration_s} if duration_s else {}}}
 
 
-def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Sequence[Reading]) -> int:
+def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Mapping[str, Sequence[Reading]]) -> int:
     """Print every pod with a column per version, then the limits of the answer. Return an exit code."""
+    readings = by_stage["watch"]
     watched = {run.cell.version: run.observation for run in readings if isinstance(run.observation, Watched)}
     admissions = {run.cell.version: read_admissions(run.raw()) for run in readings}
     first, codes, substitutions = next(iter(watched.values())), list[int](), {}
@@ -51,7 +52,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Seq
         remarks = {version: stage.list_remarks(pod) for version, pod in pods.items()}
         for version, by_pod in admissions.items():
             if (admission := by_pod.get(name)) and admission.qos:
-                remarks[version] += [f"API server warning: {text}" for text in admission.warnings]
+                remarks[version] += admission.remarks
                 remarks[version] += [line for line in admission.substitutions if line.startswith(_NEEDS)]
                 substitutions[titles[name]] = [line for line in admission.substitutions if not line.startswith(_NEEDS)]
         console.show(f"\n{printable(titles[name])}", "bold")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 
 from lab.cli import console
 from lab.cli.why_tree import show_caveats
@@ -45,7 +46,7 @@ def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
             raise NodeError(f"cannot reach the cluster: {detail or f'kubectl exited with {result.exit_status}'}")
     console.show_table(["pod", "QoS class on your cluster", "because"], rows)
     for workload in workloads:
-        show_caveats(workload)
-    if any(workload.get_context(*NAMESPACED_KINDS) for workload in workloads):
-        console.show("Your cluster's LimitRanges and ResourceQuotas apply, not those in the file.", "dim")
+        show_caveats(replace(workload, context=()))
+    if any(workload.get_context(*NAMESPACED_KINDS, "Namespace") for workload in workloads):
+        console.show("Your cluster's LimitRanges, quotas and namespace labels apply, not those in the file.", "dim")
     return EXIT_OK

@@ -6,36 +6,67 @@ import os
 import tempfile
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import ExitStack
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, NamedTuple
 
 import typer
 
 from lab.cli import console
+from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags, with_provider_options
-from lab.cli.setup import warn_about_real_images
+from lab.cli.setup import get_cache_folder, make_cells, make_lab, parse_node_memory, warn_about_real_images
 from lab.core.model import (
+    EXIT_NODE,
     EXIT_OK,
     EXIT_UNKNOWN,
     JSON,
+    CleanupError,
+    NodeError,
     UsageError,
     combine_exit_codes,
 )
 from lab.core.texts import printable
-from lab.manifest.load import load_workloads
+from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
+from lab.manifest.unevaluated import Reason
+from lab.manifest.walk import Walker
 from lab.manifest.workloads import CONFIG_KINDS, Workload
 from lab.rules.validation import find_validation_errors
+
+if TYPE_CHECKING:
+    from lab.results.reading import Reading
+    from lab.runner.records import Lab, Plan
+
+
+class Request(NamedTuple):
+    """The flags that decide the nodes and stages. ``size`` has the CPUs and MiB, or 0 to fit the pods."""
+
+    versions: str
+    gates: Sequence[str]
+    size: tuple[int, int]
+    results: Path
+    artifacts: Path | None
+    cpu: bool
+    keep: bool
 
 
 @with_provider_options
 def try_pod(
-    manifest: Annotated[str, typer.Argument(help="A manifest, a directory, or - for standard input.")],
-    versions: Annotated[str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: the last two known).")] = "",
+    paths: Annotated[list[str], typer.Argument(help="Manifests, directories, or - for standard input.")],
+    versions: Annotated[
+        str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: the last two known; one with --keep).")
+    ] = "",
+    namespace: Annotated[
+        str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
+    ] = None,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false; NAME=false@kubelet or @apiserver for one.")
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
+    keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster for eight hours, to work in.")] = False,
+    node_cpus: Annotated[int | None, typer.Option("--node-cpus", min=1, help="CPUs of a local node.")] = None,
+    node_memory: Annotated[str | None, typer.Option("--node-memory", help="Memory of a local node: 2Gi.")] = None,
     real_images: Annotated[
         bool, typer.Option("--real-images", help="Run the pods' own images and watch them.")
     ] = False,
@@ -51,7 +82,6 @@ def try_pod(
         list[str] | None, typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.")
     ] = None,
     live: Annotated[bool, typer.Option("--live", help="Get the class from a dry run on your cluster.")] = False,
-    namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="For --live.")] = None,
     context: Annotated[str | None, typer.Option("--context", help="For --live.")] = None,
     kubeconfig: Annotated[str | None, typer.Option("--kubeconfig", help="For --live.")] = None,
     results: Annotated[Path | None, typer.Option("--results", help="Keep the results in this directory.")] = None,
@@ -63,67 +93,133 @@ def try_pod(
 ) -> int:
     """Run your pods on real nodes of several versions and compare their cgroups.
 
-    LimitRanges, ResourceQuotas, RuntimeClasses and PriorityClasses in the input are applied. Values that differ from
-    `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node failed.
-    With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
+    LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses in the input are applied. Values that
+    differ from `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node
+    failed. With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
     """
-    cluster_flags = {"--namespace": namespace, "--context": context, "--kubeconfig": kubeconfig}
-    node_flags: JSON = {"--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results}
+    cluster_flags = {"--context": context, "--kubeconfig": kubeconfig}
     image_flags = {"--duration": duration, "--image-archive": image_archive}
-    node_flags |= {"--real-images": real_images, "--kernel-parameter": kernel_parameter, **image_flags}
-    node_flags["--artifacts"] = artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", ""))
-    node_flags |= {"--provider": nodes.provider, **{f"--{name.replace('_', '-')}": True for name in nodes.given}}
-    if unused := ", ".join(flag for flag, value in (node_flags if live else cluster_flags).items() if value):
-        raise UsageError(
-            f"--live uses your cluster and starts no node: remove {unused}"
-            if live
-            else f"only --live uses your cluster: add it, or remove {unused}"
-        )
-    settings: JSON = {"node": {"real_images": real_images, "kernel_parameters": kernel_parameter or []}}
+    node_flags: JSON = {
+        "--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results, "--keep": keep,
+        "--node-cpus": node_cpus, "--node-memory": node_memory, "--real-images": real_images,
+        "--kernel-parameter": kernel_parameter, **image_flags, **nodes.list_flags(),
+        "--artifacts": artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", "")),
+    }  # fmt: skip
+    if live:
+        _reject("--live uses your cluster and starts no node: remove", node_flags)
+    else:
+        _reject("only --live uses your cluster: add it, or remove", cluster_flags)
+    size = node_cpus or 0, 0 if node_memory is None else max(1, parse_node_memory(node_memory) >> 20)
+    tables: JSON = {"node": {"real_images": real_images, "kernel_parameters": kernel_parameter or []}}
     if real_images:
         from lab.cli import try_images
         from lab.nodes import preflight
 
         if cpu:
             raise UsageError("--cpu replaces the pods' commands with a busy loop: remove it, or --real-images")
-        settings |= try_images.build_settings(duration, image_archive or ())
+        tables |= try_images.build_settings(duration, image_archive or ())
         preflight.require([preflight.check_system(is_local=True)])
         warn_about_real_images(artifacts)
-    elif unused := ", ".join(flag for flag, value in image_flags.items() if value):
-        raise UsageError(f"only --real-images runs your images: add it, or remove {unused}")
-    kinds = CONFIG_KINDS if real_images else ()
-    workloads = load_workloads(manifest, lambda note: console.show_line(f"Skipped {printable(note)}"), kinds)
+    else:
+        _reject("only --real-images runs your images: add it, or remove", image_flags)
+    # With --live, -n only selects where the dry run takes place.
+    walker = Walker(paths, "try", None if live else namespace, CONFIG_KINDS if real_images else ())
+    workloads = collect_workloads(walker, walker.stream(), "<stdin>" if paths == ["-"] else ", ".join(paths))
+    show_problems(walker.problems)
+    skipped = [entry for entry in walker.unevaluated if not (live and entry.reason is Reason.ADMISSION)]
     if live:
         from lab.cli.try_live import dry_run
 
-        return dry_run(workloads, [f"{flag}={value}" for flag, value in cluster_flags.items() if value])
-    # Invalid pods are reported without booting a node.
-    for workload in workloads:
-        if errors := "; ".join(find_validation_errors(workload.spec)):
-            console.show(f"{printable(workload.title)}\nRejected: {printable(errors)}.", "red")
-    valid = [workload for workload in workloads if not any(find_validation_errors(workload.spec))]
-    rejected = EXIT_UNKNOWN if real_images and len(valid) < len(workloads) else EXIT_OK
-    if not (workloads := valid):
-        return rejected
-    from lab.cli import try_cgroups, try_nodes
+        flags = {"--namespace": namespace, **cluster_flags}
+        code = dry_run(workloads, [f"{flag}={value}" for flag, value in flags.items() if value])
+        show_unevaluated(skipped)
+    else:
+        valid = [workload for workload in workloads if not _show_rejection(workload)]
+        code = EXIT_UNKNOWN if real_images and len(valid) < len(workloads) else EXIT_OK
+        with ExitStack() as stack:
+            if valid:
+                folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-try-")))
+                request = Request(versions, gate or (), size, results or folder, artifacts, cpu, keep)
+                plan, lab = _make_plan(valid, folder, tables, request, nodes)
+                stack.enter_context(console.closing_lines(lab.kept))
+                code = combine_exit_codes([code, _measure(valid, plan, lab, request.gates)])
+            show_unevaluated(skipped)
+    show_last_line(skipped)
+    return code
 
-    with tempfile.TemporaryDirectory(prefix="lab-try-") as folder:
-        readings, code = try_nodes.measure(
-            workloads, Path(folder), settings, versions, gate or (), cpu, results, artifacts, nodes
-        )
-        if gate:
-            console.show(f"With {', '.join(gate)}:")
-        titles = _choose_titles(workloads)
-        if real_images:
-            return combine_exit_codes([code, rejected, try_images.show(workloads, titles, readings["watch"])])
-        return combine_exit_codes([code, try_cgroups.show(workloads, titles, readings)])
+
+def _reject(message: str, flags: JSON) -> None:
+    if given := ", ".join(flag for flag, value in flags.items() if value):
+        raise UsageError(f"{message} {given}")
+
+
+def _show_rejection(workload: Workload) -> bool:
+    """Report an invalid pod without booting a node. Return whether it is invalid."""
+    if errors := "; ".join([*workload.errors, *find_validation_errors(workload.spec)]):
+        console.show(f"{printable(workload.origin)}\nRejected: {printable(errors)}.", "red")
+    return bool(errors)
+
+
+def _make_plan(
+    workloads: Sequence[Workload], folder: Path, tables: JSON, request: Request, nodes: NodeFlags
+) -> tuple[Plan, Lab]:
+    from lab.kubernetes import releases
+    from lab.nodes import preflight
+    from lab.nodes.local import kernel
+    from lab.nodes.local.provider import USER_MODE, choose_engine
+    from lab.runner import adhoc
+    from lab.runner.sizing import Size
+
+    versions, gates, size, results, artifacts, cpu, keep = request
+    # A token in the environment must not make a quick question cost money.
+    provider, chosen = nodes.choose(default="local"), Size(*size)
+    if any(chosen) and not provider.is_local:
+        raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
+    preflight.require([preflight.check_system(provider.is_local)])
+    distro = "upstream" if provider.is_local else "k3s"
+    cells = make_cells(distro, versions or ",".join(releases.KNOWN[distro][-1 if keep else -2 :]), gates, ())
+    is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
+    kubelet = adhoc.DEFAULT_EVICTION if keep or chosen.memory_mib else {}
+    experiment = adhoc.build_experiment(workloads, folder, kubelet=kubelet, **tables)
+    experiment = adhoc.fit_node(
+        experiment, workloads, chosen, kernel.read_max_cpus() if is_user_mode else None, cpu=cpu
+    )
+    options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=experiment.node.memory_mib)
+    lab = make_lab(experiment, provider.name, options, results, artifacts)
+    return adhoc.build_plan(lab, workloads, cells, cpu=cpu, keep=keep), lab
+
+
+def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, gates: Sequence[str]) -> int:
+    """Run the pods on each version, even if a node fails, and print the answer. Return an exit code."""
+    from lab.cli import try_cgroups, try_images
+    from lab.runner import adhoc, execute
+    from lab.runner.plan import validate
+
+    validate(plan, lab)
+    code = execute.measure(plan, lab)
+    by_stage: dict[str, list[Reading]] = {stage.name: [] for stage in plan.stages}
+    for reading in sorted(execute.read_results(plan, lab, ()), key=lambda reading: plan.cells.index(reading.cell)):
+        if adhoc.is_usable(reading, lab.experiment):
+            by_stage[reading.stage].append(reading)
+        else:
+            console.print_error(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
+    if not by_stage[plan.stages[0].name]:
+        error = CleanupError if code == CleanupError.exit_code else NodeError
+        raise error("the measurement failed on every version; see the errors above")
+    if any(len(readings) < len(plan.cells) for readings in by_stage.values()):
+        code = combine_exit_codes([code, EXIT_NODE])
+    if gates:
+        console.show(f"With {', '.join(gates)}:")
+    show = try_images.show if lab.experiment.node.real_images else try_cgroups.show
+    return combine_exit_codes([code, show(workloads, _choose_titles(workloads), by_stage)])
 
 
 def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
-    """Return a title by pod name. Workloads with the same kind and name get their location."""
+    """Return a title by pod name. Workloads with the same kind and name get their location and namespace."""
     counts = Counter(workload.title for workload in workloads)
     return {
         make_pod_name(workload): workload.title
-        + (" ({}:{})".format(*workload.location) if counts[workload.title] > 1 else "")
+        if counts[workload.title] == 1
+        else workload.origin + f" in {workload.namespace}" * bool(workload.namespace)
         for workload in workloads
     }

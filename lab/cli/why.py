@@ -3,34 +3,31 @@
 from __future__ import annotations
 
 import gc
-import json
 import sys
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict
-from itertools import groupby
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Any
 
 import typer
 
 from lab.cli import console
+from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.scan import ContextOption, KubeconfigOption
+from lab.cli.setup import parse_node_memory
 from lab.cli.why_tree import show_explanation
-from lab.core.model import EXIT_OK, EXIT_USAGE, ParseError, UsageError, mask_secrets
-from lab.core.texts import printable
+from lab.core.formatting import encode_json, merge_encoded
+from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.explain import table
 from lab.explain import why as rules
 from lab.explain.inventory import Case, Explainer, Record, merge_replicas
 from lab.explain.selection import Selection, select_from_cluster, select_from_files
-from lab.manifest.fragments import Fragment
 from lab.manifest.load import NO_PODS
+from lab.manifest.unevaluated import Reason
 from lab.rules.formulas import format_legend
-from lab.rules.quantities import parse_memory_bytes
 from lab.scan.live import ClusterReader
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""
-SHOWN_FRAGMENTS = 10
-_encode = json.JSONEncoder(ensure_ascii=False).encode
+OF_PODS = (Reason.ADMISSION, Reason.SCOPE)
 
 
 def why(
@@ -60,7 +57,7 @@ def why(
     LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 unreadable input or no pod.
     """
     minors = rules.parse_minors(versions)
-    memory = None if node_memory is None else _parse_node_memory(node_memory)
+    memory = None if node_memory is None else parse_node_memory(node_memory)
     paths, namespace = paths or [], None if all_namespaces else namespace
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
@@ -77,7 +74,7 @@ def why(
     else:
         selection = select_from_files(paths, namespace, name)
     minors, memory = minors or selection.minors or rules.list_known_minors(), memory or selection.node_memory
-    explainer = Explainer(selection.loader.context, minors, memory)
+    explainer, walker = Explainer(minors, memory), selection.walker
     has_errors, extra = False, {}
     if not as_json:
         records = merge_replicas(selection.records)
@@ -85,30 +82,29 @@ def why(
             has_errors = _show_trees(records, explainer, minors[-1], details=details)
         else:
             has_errors = _show_table(records, explainer, live=live)
-        _show_fragments(selection.loader.fragments, details=details)
+        # For one workload, the last line counts what concerns the others.
+        listed = [entry for entry in walker.unevaluated if details or not (name and records) or entry.reason in OF_PODS]
+        show_unevaluated(listed, details=details)
     if selection.pod:
         from lab.cli.why_live import explain_live_pod
 
         extra["live"] = explain_live_pod(selection.pod, cluster.flags, as_json)
     if as_json:
-        has_errors = _show_json(selection, minors, memory, extra)
-    has_errors |= _show_problems(selection)
+        has_errors = _show_json(selection, explainer, extra)
+    show_problems(walker.problems, details=details)
+    has_errors |= not all(problem.harmless for problem in walker.problems)
+    if not as_json and (selection.records or walker.unevaluated):
+        show_last_line(
+            walker.unevaluated,
+            walker.problems,
+            "" if len(listed) == len(walker.unevaluated) else " Use --details to list them.",
+        )
     if not (selection.records or has_errors):
         filters = {"name": name, "namespace": namespace, "labels": selector}
         wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
-        cause = f"no pod with {wanted}" if wanted else "no pod to explain" if live or selection.loader.fragments else ""
+        cause = f"no pod with {wanted}" if wanted else "no pod to explain" if live or walker.unevaluated else ""
         raise UsageError(f"{'cluster' if live else ', '.join(paths)}: {cause or NO_PODS}")
     return EXIT_USAGE if has_errors else EXIT_OK
-
-
-def _parse_node_memory(text: str) -> int:
-    try:
-        memory = parse_memory_bytes(text)
-    except ParseError:
-        memory = 0
-    if memory <= 0:
-        raise UsageError(f"--node-memory {text}: expected a quantity such as 4Gi")
-    return memory
 
 
 def _show_trees(records: Sequence[Record], explainer: Explainer, minor: int, *, details: bool) -> bool:
@@ -138,52 +134,27 @@ def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) 
     return any(summary.qos == table.ERROR for _, summary in rows)
 
 
-def _show_fragments(fragments: Iterable[Fragment], *, details: bool) -> None:
-    for reason, group in groupby(sorted(fragments, key=lambda entry: entry.reason), key=lambda entry: entry.reason):
-        members, (cause, _, command) = list(group), reason.partition(": ")
-        console.show(f"\nNot explained ({len(members)}). {cause}:", "yellow")
-        shown = members if details else members[:SHOWN_FRAGMENTS]
-        for fragment in shown:
-            separator = "\n    " if len(str(fragment)) + 2 > console.output().width else " "
-            title = f"{separator}({printable(fragment.title)})" if fragment.title else ""
-            console.show_line(f"  {printable(fragment.location)}{title}")
-        if len(shown) < len(members):
-            console.show(f"  and {len(members) - len(shown)} more (--details)", "dim")
-        console.show_line(f"  Use: {command}")
-
-
-def _show_json(selection: Selection, minors: Sequence[int], memory: int | None, extra: Mapping[str, Any]) -> bool:
-    """Print one pod per line, serializing each distinct explanation once. Return whether a pod is unreadable."""
-    explainer = Explainer(selection.loader.context, minors, memory)
-    records = {explainer.identify(record): record for record in selection.records}
-    serialized, sizes, has_errors = dict[Case, str](), dict[Case, int](), False
-
-    def serialize(case: Case, result: rules.Explanation) -> bool:
-        serialized[case] = _encode({**result.as_json(), **extra})
-        sizes.update({} if result.error else {case: result.node_memory})
-        return bool(result.error)
-
+def _show_json(selection: Selection, explainer: Explainer, extra: Mapping[str, Any]) -> bool:
+    """Print one pod per line. Return whether a pod is unreadable."""
+    records = {record.case: record for record in selection.records}
+    documents, sizes = dict[Case, str](), dict[Case, int]()
     for case, record in records.items():
-        has_errors |= serialize(case, explainer.explain(record))
+        result = explainer.explain(record)
+        documents[case] = encode_json({**result.as_json(), **extra})
+        sizes |= {} if result.error else {case: result.node_memory}
     if len(set(sizes.values())) > 1:
         # The document has one `node_memory`, and all values must be those of such a node.
-        default = Explainer(selection.loader.context, minors, rules.DEFAULT_NODE_MEMORY)
+        default = Explainer(explainer.minors, rules.DEFAULT_NODE_MEMORY)
         for case in [case for case, size in sizes.items() if size != rules.DEFAULT_NODE_MEMORY]:
-            serialize(case, default.explain(records[case]))
-    print(f'{{"node_memory": {next(iter(sizes.values()), memory or rules.DEFAULT_NODE_MEMORY)}, "pods": [')
-    for number, record in enumerate(selection.records, 1):
-        case = explainer.identify(record)
-        comma = "," * (number < len(selection.records))
-        print(mask_secrets(f"  {_encode(record.as_json())[:-1]}, {serialized[case][1:]}{comma}"))
-    print(mask_secrets(f'], "unexplained": {_encode(list(map(asdict, selection.loader.fragments)))}}}'))
-    return has_errors
-
-
-def _show_problems(selection: Selection) -> bool:
-    """Print what could not be read. Return whether any of it matters."""
-    for problem in selection.loader.problems:
-        if problem.harmless:
-            typer.echo(f"skipped: {mask_secrets(printable(str(problem)))}", err=True)
-        else:
-            console.print_error(printable(str(problem)))
-    return not all(problem.harmless for problem in selection.loader.problems)
+            documents[case] = encode_json({**default.explain(records[case]).as_json(), **extra})
+            sizes[case] = rules.DEFAULT_NODE_MEMORY
+    console.show_json_lines(
+        {
+            "node_memory": next(iter(sizes.values()), explainer.node_memory or rules.DEFAULT_NODE_MEMORY),
+            "pods": (
+                merge_encoded(encode_json(record.as_json()), documents[record.case]) for record in selection.records
+            ),
+            "unexplained": (encode_json(entry.as_json()) for entry in selection.walker.unevaluated),
+        }
+    )
+    return len(sizes) < len(documents)

@@ -18,8 +18,9 @@ from lab.explain.inventory import Record
 from lab.explain.tree import Key, PodTree, build_rows, format_value
 from lab.explain.why import Answer, Explanation
 from lab.manifest.fragments import find_doubt
-from lab.manifest.workloads import Workload
-from lab.rules.advice import Change
+from lab.manifest.scope import cite
+from lab.manifest.workloads import NAMESPACED_KINDS, Workload
+from lab.rules.advice import Change, describe_limits
 from lab.rules.cgroups import BURSTABLE
 from lab.rules.mistakes import find_blank_quantities
 
@@ -59,8 +60,11 @@ def show_explanation(record: Record, result: Explanation, *, details: bool) -> N
         console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
         for line in () if record.doubt else _format_advice(answer, details=details):
             console.show_line(printable(line))
+        budget = [answer.reason.budget] if answer.reason.budget and details else []
+        if not record.doubt and (consequence := describe_limits([*answer.reason.changes, *budget])):
+            console.show(consequence, "yellow")
     if result.defaults:
-        console.show(f"Defaults from LimitRange {printable(', '.join(result.defaults))}.", "dim")
+        console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
     if result.has_placeholders or (record.doubt and not details):
         return
     admitted = [answer for answer in answers if not answer.refused]
@@ -144,11 +148,13 @@ def show_tree(
 
 
 def show_caveats(workload: Workload) -> None:
-    """Warn if the pod that `lab try` creates may differ from the real one."""
+    """Name the objects that `lab try` applies to a pod, and warn if the pod may differ from the real one."""
     title = printable(workload.title)
+    if objects := workload.get_context("Namespace", *NAMESPACED_KINDS):
+        console.show(printable(f"With {', '.join(map(cite, objects))}."))
     if doubt := find_doubt(workload):
         console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
-    for warning in find_blank_quantities(workload.spec):
+    for warning in (*workload.warnings, *find_blank_quantities(workload.spec)):
         console.show(f"{title}: {printable(warning)}.", "yellow")
     if workload.status.get("qosClass"):
         console.show(f"{title} was created without its `status`; `lab why` takes that into account.", "yellow")

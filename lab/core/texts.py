@@ -60,6 +60,16 @@ def read_text(path: str | Path) -> str:
     return decode_text(data, name)
 
 
+def is_binary(path: str) -> bool:
+    """Return whether a regular file starts like something other than text, without reading all of it."""
+    with suppress(OSError), open(path, "rb") as file:
+        try:
+            decode_text(file.read(4096), path)
+        except UnreadableText:
+            return True
+    return False
+
+
 def decode_text(data: bytes, name: str) -> str:
     """Decode UTF-8, UTF-16 or UTF-32 and normalize line endings. Raise UnreadableText for binary data.
 

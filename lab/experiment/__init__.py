@@ -66,7 +66,8 @@ class Experiment:
             hints = "".join(f"; {file} is not read under that name" for file in find_misnamed(folder))
             raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
         cases = {
-            name: Case(name=name, spec=spec, metadata=manifests.metadata[name]) for name, spec in manifests.pods.items()
+            name: Case(name=name, spec=spec, metadata=manifests.metadata[name], origin=manifests.origins[name])
+            for name, spec in manifests.pods.items()
         }
         cases |= {name: Case(template="", objects=tuple(objects)) for name, objects in manifests.objects.items()}
         data = read_cases(path) if path.exists() else {}

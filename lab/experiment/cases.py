@@ -33,6 +33,12 @@ class Case(TemplateCase, frozen=True):
     spec: JSON | None = None
     metadata: JSON = field(default_factory=dict)
     objects: tuple[JSON, ...] = ()
+    origin: str = ""
+    """The kind, name and location of its manifest."""
+    home: str = ""
+    """The namespace in which the API server judges the original, if the pod runs in another."""
+    replicas: int = 0
+    """How many copies of the original count against the quotas of ``home``."""
 
     @property
     def containers(self) -> list[str]:
@@ -54,12 +60,12 @@ class Case(TemplateCase, frozen=True):
 
 def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
     """Combine ``[cases.NAME]`` with the pod's manifest, if it has one."""
-    spec, metadata = (manifest.spec, manifest.metadata) if manifest else (None, {})
+    spec, metadata, origin = (manifest.spec, manifest.metadata, manifest.origin) if manifest else (None, {}, "")
     key = f"cases.{name}"
     if spec and (misplaced := table.keys() & {*TemplateCase.__struct_fields__} - {*ManifestCase.__struct_fields__}):
         raise UsageError(f"{key}.{min(misplaced)}: this pod has a manifest; set the value there")
     fields = asdict(decode(table, ManifestCase if spec else TemplateCase, key))
-    case = replace(Case(**fields), name=table.get("name", name), spec=spec, metadata=metadata)
+    case = replace(Case(**fields), name=table.get("name", name), spec=spec, metadata=metadata, origin=origin)
     loads, first = case.load or {}, case.containers[0]
     if unknown := loads.keys() - case.containers:
         raise UsageError(f"{key}.load.{min(unknown)}: unknown container; allowed keys: {', '.join(case.containers)}")

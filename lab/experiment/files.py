@@ -13,6 +13,7 @@ from lab.core.texts import read_text
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, read
+from lab.manifest.walk import Walker
 from lab.manifest.workloads import drop_nulls, get_mapping
 from lab.nodes.integrity import compute_checksum
 from lab.rules.quantities import parse_quantity
@@ -33,6 +34,7 @@ class Manifests:
     pods: dict[str, JSON] = field(default_factory=dict)
     metadata: dict[str, JSON] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
+    origins: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
 
 
@@ -51,6 +53,7 @@ def read_folder(folder: Path) -> Manifests:
             files[key] = item.file
             if _has_pod(kind, item.value):
                 manifests.pods[name], manifests.metadata[name] = _read_pod(item, kind, name)
+                manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
                 if count := _describe_count(item.value):
                     manifests.warnings.append(f"{item.file}: {kind} {name} has {count}, but the lab runs one pod")
             else:
@@ -151,7 +154,8 @@ def _read_pod(item: Item, kind: str, name: str) -> tuple[JSON, JSON]:
     """Return the spec, labels and annotations of a Pod, or of the pod that a workload's controller would create."""
     if kind == "Pod" and not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
-    workload, *others = collect_workloads([replace(item, kind=kind)], item.file)
+    walker = Walker()
+    workload, *others = collect_workloads(walker, walker.split(replace(item, kind=kind)), item.file)
     if others:
         raise UsageError(f"{item.file}: {kind} {name} has several pod templates: write each as a Pod")
     if kind == "Pod":

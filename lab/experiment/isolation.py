@@ -25,15 +25,18 @@ KINDS = (
 
 
 def validate(experiment: Experiment) -> None:
-    """Raise UsageError if the experiment uses real images and its pods cannot be isolated."""
+    """Raise UsageError with every case that cannot be isolated, if the experiment uses real images."""
     if not experiment.node.real_images:
         return
+    errors = []
     for name, case in experiment.cases.items():
         is_built_in = name in HELPERS and case == decode_case(name, HELPERS[name])
         if is_built_in and not (experiment.folder / "manifests" / case.template).exists():
             continue
         if problem := _find_problem(name, case):
-            raise UsageError(f"{problem}, or run without real images")
+            errors.append(f"{problem}, or run without real images")
+    if errors:
+        raise UsageError("\n".join(dict.fromkeys(errors)))
 
 
 def _find_problem(name: str, case: Case) -> str:
@@ -45,7 +48,7 @@ def _find_problem(name: str, case: Case) -> str:
     if not case.spec:
         return f"case {name} uses the template {case.template}, which cannot be isolated: replace it with a manifest"
     if fields := ", ".join(dict.fromkeys([*find_node_access(case.spec), *["static = true"] * case.static])):
-        return f"pod {name} would give a real image access to the node: remove {fields}"
+        return f"{case.origin} would give a real image access to the node: remove {fields}"
     return ""
 
 

@@ -16,6 +16,7 @@ from lab.experiment.schema import Load
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
+NO_SCHEDULER = "nobody"
 IMAGE = "lab.local/busybox:1"
 DEFAULTS = {"automountServiceAccountToken": False, "enableServiceLinks": False, "terminationGracePeriodSeconds": 0}
 
@@ -358,7 +359,7 @@ def substitute(
     runtime = objects.get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
     if substitute_object(runtime) != runtime:
         changes[HANDLER] = [str(runtime.get("handler"))]
-    spec |= ({"nodeName": NODE} if case.bound else {}) | ({} if case.scheduled else {"schedulerName": "nobody"})
+    spec |= ({"nodeName": NODE} if case.bound else {}) | ({} if case.scheduled else {"schedulerName": NO_SCHEDULER})
     return Substituted(
         original=original, pod=draft.to_pod(), required=draft.required, changes=changes, errors=draft.errors
     )

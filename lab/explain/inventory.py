@@ -7,15 +7,15 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Any, NamedTuple
 
+from lab.core.formatting import encode_json
 from lab.explain.running import STATUSES, read_resize_state
 from lab.explain.why import FINISHED, Explanation, explain_workload
 from lab.manifest.fragments import find_doubt
 from lab.manifest.read import Item
-from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings, select_context
+from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings
 from lab.rules.validation import find_validation_errors
 
 _FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
-_REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")
 _SHORT_NAMES = {
     "sts": "statefulset",
     "ds": "daemonset",
@@ -23,8 +23,7 @@ _SHORT_NAMES = {
     "rc": "replicationcontroller",
     "cj": "cronjob",
 }
-Case = tuple[str, tuple[int, ...]]
-"""All that determines an explanation: a record's shape and the identities of its context objects."""
+Case = tuple[str, tuple[int, ...], tuple[str, ...]]
 
 
 class Record(NamedTuple):
@@ -40,6 +39,14 @@ class Record(NamedTuple):
     doubt: str
     shape: str
     """The fields that affect resources, as JSON."""
+    context: tuple[Object, ...] = ()
+    warnings: tuple[str, ...] = ()
+    """What its placement assumes."""
+
+    @property
+    def case(self) -> Case:
+        """A key that is equal for records with the same explanation."""
+        return self.shape, tuple(map(id, self.context)), self.warnings
 
     @property
     def location(self) -> str:
@@ -62,30 +69,22 @@ class Record(NamedTuple):
         return is_named(self.title, name) or is_named(self.workload, name)
 
 
-class Explainer:
-    """Explains records in the context of their namespaces."""
+class Explainer(NamedTuple):
+    """Explains records for some versions and a node size."""
 
-    def __init__(self, context: Sequence[Object], minors: Sequence[int], node_memory: int | None) -> None:
-        relevant = ("LimitRange", "RuntimeClass")
-        self._select = functools.cache(
-            lambda namespace: tuple(obj for obj in select_context(context, namespace) if obj["kind"] in relevant)
-        )
-        self._minors, self._node_memory = minors, node_memory
-
-    def identify(self, record: Record) -> Case:
-        """Return a key that is equal for records with the same explanation."""
-        return record.shape, tuple(map(id, self._select(record.namespace)))
+    minors: Sequence[int]
+    node_memory: int | None
 
     def explain(self, record: Record, *, brief: bool = False) -> Explanation:
         """Compute the explanation of a record."""
         obj = json.loads(record.shape)
-        item, context = Item(value=obj, file=record.file), self._select(record.namespace)
-        workload = Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], context)
-        result = explain_workload(workload, self._minors, self._node_memory, brief=brief)
-        if obj["misplaced"] and result.answers:
-            refused = ("`resources` next to `spec` is an unknown field: move it into `spec` or a container",)
-            return replace(result, answers=[replace(result.answers[0], minors=tuple(self._minors), refused=refused)])
-        return result
+        item = Item(value=obj, file=record.file)
+        workload = Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], record.context)
+        result = explain_workload(workload, self.minors, self.node_memory, brief=brief)
+        if obj["errors"] and result.answers:
+            answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(obj["errors"]))
+            result = replace(result, answers=[answer])
+        return replace(result, warnings=[*record.warnings, *result.warnings]) if record.warnings else result
 
 
 def is_named(title: str, name: str) -> bool:
@@ -100,20 +99,18 @@ def make_record(workload: Workload) -> Record:
     """Return a record that holds no reference to the parsed object."""
     item, title, doubt = workload.item, workload.title, find_doubt(workload)
     controller = _format_controller(workload) if workload.is_pod else ""
-    default = 1 if workload.is_pod or workload.kind in _REPLICATED else None
-    replicas = get_mapping(workload.owner, "spec").get("replicas", default)
     # An object can have several templates. Only then is it parsed again for their lines.
     line = workload.location[1] if doubt or workload.owner is not item.value else item.first_line
     shape = {
         "kind": "Pod" if workload.is_pod else None,
         "metadata": {"uid": workload.is_stored},
-        "misplaced": not doubt and "resources" in workload.template,
+        "errors": workload.errors,
         "spec": _reduce_spec(workload.spec),
         "status": _reduce_status(workload.status, workload.spec),
     }
     return Record(
         title, sys.intern(controller or title), workload.namespace, item.file, line,
-        replicas if type(replicas) is int else None, bool(controller), doubt, sys.intern(json.dumps(shape)),
+        workload.replicas, bool(controller), doubt, sys.intern(encode_json(shape)),
     )  # fmt: skip
 
 
@@ -121,7 +118,7 @@ def merge_replicas(records: Iterable[Record]) -> list[Record]:
     """Merge the pods of a controller that have equal resources into the first of them."""
     groups: dict[object, list[Record]] = {}
     for index, record in enumerate(records):
-        key = (record.file, record.namespace, record.workload, record.shape) if record.is_owned else index
+        key = (record.file, record.namespace, record.workload, record.case) if record.is_owned else index
         groups.setdefault(key, []).append(record)
     return [group[0]._replace(replicas=len(group)) if len(group) > 1 else group[0] for group in groups.values()]
 

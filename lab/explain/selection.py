@@ -1,14 +1,14 @@
 """Select the pods to explain from files or from a cluster."""
 
-from collections.abc import Iterator, Sequence
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
 from lab.core.version import parse_minor
 from lab.explain.inventory import Record, is_named, make_record
-from lab.manifest.load import Loader
 from lab.manifest.read import Item, Problem
-from lab.manifest.sources import read_paths
+from lab.manifest.walk import Walker
 from lab.manifest.workloads import Object, Workload
 from lab.scan.live import ClusterReader, KubectlError
 
@@ -17,7 +17,7 @@ from lab.scan.live import ClusterReader, KubectlError
 class Selection:
     """The selected pods. A cluster provides its version, and ``pod`` and its node's memory if one pod is named."""
 
-    loader: Loader = field(default_factory=Loader)
+    walker: Walker = field(default_factory=Walker)
     records: list[Record] = field(default_factory=list)
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
@@ -25,44 +25,53 @@ class Selection:
 
 
 def select_from_files(paths: Sequence[str], namespace: str | None, name: str | None) -> Selection:
-    """Read manifests. Objects without a namespace match every ``namespace``."""
-    loader = Loader()
+    """Read manifests. Workloads without a namespace are placed in ``namespace``."""
+    walker = Walker(paths, "why", namespace)
+    records = _place(
+        walker, [record for record in map(make_record, walker.stream()) if not name or record.has_name(name)]
+    )
+    command = shlex.join(["lab", "try", *paths, *(["-n", namespace] if namespace else [])])
+    walker.skip_context(("ResourceQuota", "Namespace"), command)
+    return Selection(walker, records)
 
-    def is_in_namespace(actual: str | None) -> bool:
-        return namespace is None or actual in (None, namespace)
 
-    records = [
-        record if record.namespace or not namespace else record._replace(namespace=namespace)
-        for record in map(make_record, loader.stream(read_paths(paths)))
-        if is_in_namespace(record.namespace) and (not name or record.has_name(name))
-    ]
-    loader.fragments = {
-        fragment: None
-        for fragment in loader.fragments
-        if is_in_namespace(fragment.namespace) and (not name or not fragment.title or is_named(fragment.title, name))
-    }
-    return Selection(loader, records)
+def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
+    """Return a record for each placement, with the objects that the rules apply."""
+    placed = []
+    for record in records:
+        kind, _, name = record.title.partition(" ")
+        for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
+            context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass")) if objects else ()
+            is_same = namespace == record.namespace and not (context or warnings)
+            placed.append(
+                record if is_same else record._replace(namespace=namespace, context=context, warnings=warnings)
+            )
+    return placed
 
 
 def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool) -> Selection:
     """Read the pods of a cluster. ``name`` is that of a pod or of a controller."""
     selection = Selection()
-    loader = selection.loader
+    walker = selection.walker
     try:
         selection.minors = (parse_minor(cluster.get_version()),)
         pods = _fetch_pods(cluster, selector, None if all_namespaces or selector else name)
-        for workload in loader.stream(Item(value=pod, file="cluster", kind="Pod") for pod in pods):
+        for workload in (
+            workload for pod in pods for workload in walker.split(Item(value=pod, file="cluster", kind="Pod"))
+        ):
             record = make_record(workload)
             if not name or record.has_name(name):
                 selection.records.append(record)
                 selection.pod = workload if name and len(selection.records) == 1 else None
     except KubectlError as error:
-        loader.problems.append(Problem("cluster", None, str(error)))
+        walker.problems.append(Problem("cluster", None, str(error)))
         return selection
     try:
-        loader.context += [obj for objects in cluster.list_limit_ranges().values() for obj in objects]
+        for obj in (obj for objects in cluster.list_limit_ranges().values() for obj in objects):
+            walker.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
     except KubectlError as error:
-        loader.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+        walker.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+    selection.records = _place(walker, selection.records)
     if selection.pod and (node := selection.pod.spec.get("nodeName")):
         # The report on the pod names a missing permission.
         with suppress(KubectlError):

@@ -23,11 +23,11 @@ _ABBREVIATIONS = {
 
 
 class Summary(NamedTuple):
-    """A class, its deciding reason, and warnings."""
+    """A class, its deciding reason, and the lines below its row."""
 
     qos: str
     reason: str
-    warnings: Sequence[str] = ()
+    notes: Sequence[str] = ()
 
 
 Row = tuple[Record, Summary]
@@ -38,7 +38,7 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Row]:
     summaries: dict[Case, Summary] = {}
     rows = []
     for record in sorted(records, key=lambda record: record.namespace or ""):
-        if (case := explainer.identify(record)) not in summaries:
+        if (case := record.case) not in summaries:
             summaries[case] = _summarize(explainer.explain(record, brief=True))
         summary = summaries[case]
         rows.append((record, Summary("unknown", record.doubt) if record.doubt and summary.qos != ERROR else summary))
@@ -57,7 +57,7 @@ def format_table(rows: Sequence[Row], width: int, *, has_files: bool) -> Iterato
         count -= 1
     if sum(column[-1] + 2 for column in sizes[:count]) - 2 <= width:
         widths = [column[-1] for column in sizes]
-    for cells, warnings in zip(table, [(), *(summary.warnings for _, summary in rows)], strict=True):
+    for cells, notes in zip(table, [(), *(summary.notes for _, summary in rows)], strict=True):
         line, start = "", 0
         for index, cell in enumerate(cells):
             padding = " " * max(start - cell_len(line) if index < count else 0, 2 * bool(index))
@@ -69,8 +69,8 @@ def format_table(rows: Sequence[Row], width: int, *, has_files: bool) -> Iterato
                 line += padding + cell
             start += widths[index] + 2
         yield line
-        for warning in warnings:
-            yield from _wrap(f"warning: {printable(warning)}", width)
+        for note in notes:
+            yield from _wrap(printable(note), width)
 
 
 def format_totals(rows: Sequence[Row]) -> Iterator[str]:
@@ -111,7 +111,11 @@ def _summarize(result: Explanation) -> Summary:
     for long, short in _ABBREVIATIONS.items():
         reason = reason.replace(long, short)
     reason += f" (+{len(others)})" if others else ""
+    notes = [
+        *(f"with defaults from {name}" for name in result.defaults),
+        *(f"warning: {text}" for text in result.warnings),
+    ]
     if len(classes) == 1:
-        return Summary(next(iter(classes)), reason, result.warnings)
+        return Summary(next(iter(classes)), reason, notes)
     versions = ", ".join(f"{qos} on {format_versions(minors)}" for qos, minors in classes.items())
-    return Summary("varies", f"{versions}: {reason}", result.warnings)
+    return Summary("varies", f"{versions}: {reason}", notes)

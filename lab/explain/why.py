@@ -24,8 +24,9 @@ from lab.manifest.quantities import (
     remove_placeholders,
 )
 from lab.manifest.read import format_path
+from lab.manifest.scope import cite
 from lab.manifest.workloads import Object, Workload, drop_nulls
-from lab.rules.advice import Change
+from lab.rules.advice import Change, describe_limits
 from lab.rules.cgroups import LOG_QUADRATIC
 from lab.rules.defaults import (
     PodLevelDefaults,
@@ -35,6 +36,7 @@ from lab.rules.defaults import (
     parse_resource_list,
     read_limit_range_defaults,
     read_pod,
+    select_defaulting,
 )
 from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.formulas import explain_container_values, explain_pod_values
@@ -101,7 +103,7 @@ class Explanation:
     node_memory: int = DEFAULT_NODE_MEMORY
     error: str = ""
     defaults: Sequence[str] = ()
-    """The names of the LimitRanges, if they add requests or limits."""
+    """The LimitRanges that add requests or limits, with their locations."""
     has_placeholders: bool = False
     is_stored: bool = False
     recreated: Mapping[str, Sequence[int]] = field(default_factory=dict)
@@ -113,6 +115,7 @@ class Explanation:
         return {
             "answers": [answer.as_json() for answer in self.answers],
             "warnings": list(self.warnings),
+            "defaults": list(self.defaults),
             "node_memory": self.node_memory,
             "stored": self.is_stored,
             "recreated": {f"1.{minor}": qos for qos, minors in self.recreated.items() for minor in minors},
@@ -172,7 +175,6 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
     memory, too_large = _size_node(spec, pod, node_memory)
     answers = explain_versions(workload, minors, memory, brief=brief)
     mistakes = list(find_unit_mistakes(spec, pod, Notation(spec, limit_ranges)))
-    has_defaults = limit_ranges and pod != apply_defaults(spec, Behaviour.FIXED.defaults)
     return Explanation(
         # Advice would copy the wrong unit from a request to a limit.
         answers=list(map(_drop_advice, answers)) if mistakes else answers,
@@ -183,7 +185,7 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
             *_find_omissions(workload, minors),
         ],
         node_memory=memory,
-        defaults=[get_name(obj) for obj in limit_ranges if has_defaults],
+        defaults=list(map(cite, select_defaulting(spec, limit_ranges))),
     )
 
 
@@ -394,4 +396,5 @@ def _locate_error(workload: Workload) -> str:
 
 def _serialize_change(change: Change) -> dict[str, Any]:
     path = format_path(("spec", *change.path))
-    return {"path": path, "resources": dict(change.whole) or None, "is_example": change.is_example}
+    resources, consequence = dict(change.whole) or None, describe_limits([change]) or None
+    return {"path": path, "resources": resources, "is_example": change.is_example, "consequence": consequence}

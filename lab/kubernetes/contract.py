@@ -50,6 +50,7 @@ class Cluster:
         plane_cpu_s: Returns the CPU seconds used by each local control plane component.
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
+        start_workload_controllers: Makes Deployments and the like create pods, which no measurement needs.
         check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
     """
 
@@ -64,6 +65,7 @@ class Cluster:
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
+    start_workload_controllers: Callable[[], None] = lambda: None
     check_node: Callable[..., None] = lambda experiment, is_fresh=False: None
     check_processes: Callable[..., None] = lambda force=False: None
 

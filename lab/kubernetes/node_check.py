@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from lab.core.model import JSON, CommandError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
+from lab.experiment.substitution import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, summarize_pod
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host
@@ -98,7 +99,9 @@ def find_foreign_pods(pods: Sequence[JSON], objects: Collection[tuple[str, str]]
     return [
         f"{pod['metadata']['namespace']}/{pod['metadata']['name']} ({summarize_pod(pod)})"
         for pod in pods
-        if pod["status"].get("phase") not in ("Succeeded", "Failed") and not is_own(pod["metadata"])
+        if pod["status"].get("phase") not in ("Succeeded", "Failed")
+        and not is_own(pod["metadata"])
+        and pod.get("spec", {}).get("schedulerName") != NO_SCHEDULER
     ]
 
 

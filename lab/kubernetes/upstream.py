@@ -65,6 +65,12 @@ CONTROLLERS = (
     "pod-garbage-collector-controller", "serviceaccount-controller", "root-ca-certificate-publisher-controller",
     "resourceclaim-controller",
 )  # fmt: skip
+WORKLOAD_CONTROLLERS = (
+    "deployment-controller", "replicaset-controller", "statefulset-controller", "daemonset-controller",
+    "job-controller", "cronjob-controller", "replicationcontroller-controller", "garbage-collector-controller",
+    "disruption-controller", "ttl-after-finished-controller", "persistentvolume-binder-controller",
+    "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller",
+)  # fmt: skip
 
 
 class Upstream(Distro):
@@ -225,9 +231,14 @@ class Installation:
             "--leader-elect=false", "--secure-port=0",
         )  # fmt: skip
         # The roles view, edit and admin are empty without aggregation.
-        controllers = [*CONTROLLERS, *["clusterrole-aggregation-controller"] * self._user_access]
+        self._start_manager(
+            "controller-manager", [*CONTROLLERS, *["clusterrole-aggregation-controller"] * self._user_access]
+        )
+
+    def _start_manager(self, name: str, controllers: Sequence[str]) -> None:
+        folder = self._folder
         self._start(
-            "controller-manager", self._binaries["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
+            name, self._binaries["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
             f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(controllers)}",
             f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
         )  # fmt: skip
@@ -310,6 +321,7 @@ class Installation:
             plane_cpu_s=self.cpu_s,
             restart_kubelet=lambda flags: self.restart_kubelet(check, flags),
             restore_kubelet=lambda: self.restart_kubelet(check, ()) if self._kubelet_flags else None,
+            start_workload_controllers=lambda: self._start_manager("workload-controllers", WORKLOAD_CONTROLLERS),
             check_node=check.check_node,
             check_processes=check.check_processes,
         )

@@ -6,6 +6,7 @@ import functools
 import itertools
 import os
 import re
+import unicodedata
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -35,6 +36,8 @@ _HINTS = {
     "^```": "a fence of Markdown: leave that line out",
     "\ufffd": "a letter that is not UTF-8: save the file as UTF-8",
 }
+_INVISIBLE = re.compile("[\u00a0\u2000-\u200b\u202f\u2060\u3000\ufeff]")
+_SPACE_IN_KEY = re.compile(f"(?:^-?|:){_INVISIBLE.pattern}|{_INVISIBLE.pattern}$")
 _BLANK = re.compile(r"(?:---)?\s*")
 _PREAMBLE = re.compile(r"(?:---|#.*|\s+)*")
 _LONG_JSON = 1 << 20
@@ -142,16 +145,19 @@ def read(
         document = whole.derive(whole.text[start:stop], line)
         line += document.text.count("\n")
         source = _SOURCE.search(document.text, 0, 1000)
+        is_suspect = not document.text.isascii() and _INVISIBLE.search(document.text)
         for entry in _parse_document(document, file):
             if isinstance(entry, Problem):
                 yield entry
                 continue
             part, path, value, kind = entry
             if isinstance(value, dict):
-                yield Item(
+                item = Item(
                     value=value, file=file, text=part, path=path, kind=kind, parent=parent, parent_path=parent_path,
                     source=source[1].strip() if source else None,
                 )  # fmt: skip
+                is_object = is_suspect and parent is None and (kind or "kind" in value)
+                yield (_find_invisible_space(item) if is_object else None) or item
             elif whole.strict:
                 yield Problem(file, document.first, "not a Kubernetes object: it has no kind")
 
@@ -161,13 +167,44 @@ def format_path(path: KeyPath) -> str:
     return printable("".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix("."))
 
 
-def find_files(folder: str, on_error: Callable[[OSError], None], suffixes: tuple[str, ...] = SUFFIXES) -> Iterator[str]:
-    """Yield the files of a directory tree in order, skipping hidden directories and editor and macOS metadata."""
+def find_files(
+    folder: str, on_error: Callable[[OSError], None], suffixes: tuple[str, ...], on_skip: Callable[[str], object] = str
+) -> Iterator[str]:
+    """Yield the files of a directory tree in order, without editor and macOS metadata.
+
+    Hidden directories and links to directories are passed to ``on_skip`` instead of being entered.
+    """
     for directory, folders, names in os.walk(folder, onerror=on_error):
+        for name in sorted(folders):
+            if name.startswith(".") or os.path.islink(os.path.join(directory, name)):
+                on_skip(os.path.join(directory, name))
         folders[:] = sorted(name for name in folders if not name.startswith("."))
         for name in sorted(names):
             if name.lower().endswith(suffixes) and not name.startswith((".#", "._")):
                 yield os.path.join(directory, name)
+
+
+def identify_file(path: str) -> object:
+    """Return a value that is equal for all names of a file."""
+    try:
+        state = os.stat(path)
+    except (OSError, ValueError):
+        return path
+    return (state.st_dev, state.st_ino) if state.st_ino and path != "-" else path
+
+
+def _find_invisible_space(item: Item) -> Problem | None:
+    """YAML takes such a character for a part of the key, which moves the field to another level."""
+    pending: list[tuple[KeyPath, Any]] = [((), item.value)]
+    while pending:
+        path, node = pending.pop()
+        for key, child in node.items() if isinstance(node, dict) else enumerate(node) if isinstance(node, list) else ():
+            if isinstance(key, str) and (match := _SPACE_IN_KEY.search(key)):
+                name = unicodedata.name(match[0][-1]).lower()
+                cause = f"the key `{_INVISIBLE.sub('', key).strip()}` has a {name}, as copied from a web page"
+                return Problem(item.file, item.line((*path, key)), f"{cause}: type spaces instead")
+            pending.append(((*path, key), child))
+    return None
 
 
 _Entry = tuple[Text | None, KeyPath, Any, str | None]
@@ -274,5 +311,5 @@ def describe_error(text: Text, file: str, number: int, cause: str) -> Problem:
             break
     else:
         if "{{" in text.text and not text.strict:
-            cause += " (an unrendered template? use --helm CHART, or --templates to read it as it is)"
+            cause += " (an unrendered template? render it first, or use `lab scan` with --helm CHART or --templates)"
     return Problem(file, text.line(number), cause, text)

@@ -1,6 +1,6 @@
 """The record of a pod or pod template, shared by all subcommands and experiments."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -10,6 +10,8 @@ Object = Mapping[str, Any]
 NAMESPACED_KINDS = ("LimitRange", "ResourceQuota")
 CONFIG_KINDS = ("ConfigMap", "Secret")
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")
+_BUILT_IN_GROUPS = ("", "apps", "batch", "extensions", "apps.openshift.io")
+_REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,7 +26,13 @@ class Workload:
     """The innermost object that contains the spec, such as a Deployment or the Pod itself. ``kind`` is its kind."""
     kind: str | None
     context: tuple[Object, ...] = ()
-    """The LimitRanges and ResourceQuotas of its namespace, and all RuntimeClasses and PriorityClasses."""
+    """The objects that reach it, such as LimitRanges and RuntimeClasses."""
+    placed_in: str | None = None
+    """The namespace that it is deployed to, which a kustomization or a flag may set."""
+    warnings: tuple[str, ...] = ()
+    """What its placement assumes."""
+    errors: tuple[str, ...] = ()
+    """Unknown fields around the spec, for which kubectl rejects the owner."""
     number: int = 1
     """Its position in the input, which distinguishes workloads without a unique name."""
 
@@ -44,17 +52,30 @@ class Workload:
         return f"{self.kind or 'Pod'} {self.name}"
 
     @property
-    def namespace(self) -> str | None:
-        """The namespace of the owner, or else of the template."""
-        return get_namespace(self.owner) or get_namespace({"metadata": self.metadata})
+    def origin(self) -> str:
+        """The title and the location of the object, such as ``Deployment web (web.yaml:1)``."""
+        line = self.item.first_line
+        return f"{self.title} ({self.item.file}{f':{line}' if line else ''})"
 
     @property
-    def template(self) -> Object:
-        """The Pod or template whose ``spec`` this is; empty for a spec that stands alone."""
-        node = self.item.value
-        for step in self.path[:-1]:
-            node = node[step]
-        return node if self.path[-1:] == ("spec",) else {}
+    def namespace(self) -> str | None:
+        """The namespace of its placement, its owner, or else its template."""
+        return self.placed_in or get_namespace(self.owner) or get_namespace({"metadata": self.metadata})
+
+    @property
+    def replicas(self) -> int | None:
+        """The number of replicas; None if it is unknown or the kind has none."""
+        default = 1 if self.is_pod or self.kind in _REPLICATED else None
+        replicas = get_mapping(self.owner, "spec").get("replicas", default)
+        return replicas if type(replicas) is int else None
+
+    @property
+    def parallel_pods(self) -> int:
+        """The number of pods that exist at once on a single node, apart from rollouts."""
+        spec = get_mapping(self.owner, "spec")
+        job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
+        counts = [job.get("parallelism", 1), job.get("completions")] if self.replicas is None else [self.replicas]
+        return max(0, min((number for number in counts if type(number) is int), default=1))
 
     @property
     def is_pod(self) -> bool:
@@ -114,10 +135,11 @@ def get_namespace(obj: Object) -> str | None:
     return None if namespace is None else str(namespace)
 
 
-def select_context(objects: Sequence[Object], namespace: str | None) -> tuple[Object, ...]:
-    """Select the objects that apply in a namespace. A pod without one joins the only namespace that they name."""
-    names = {get_namespace(obj) for obj in objects if obj["kind"] in NAMESPACED_KINDS} - {None}
-    names = names or {get_namespace(obj) for obj in objects if obj["kind"] in CONFIG_KINDS} - {None}
-    if namespace is None and len(names) == 1:
-        namespace = names.pop()
-    return tuple(obj for obj in objects if obj["kind"] in CLUSTER_KINDS or get_namespace(obj) in (None, namespace))
+def get_group(obj: Object) -> str:
+    """Return an object's API group."""
+    return str(obj.get("apiVersion", "v1")).rpartition("/")[0]
+
+
+def is_built_in(obj: Object) -> bool:
+    """Return whether an object is of a group whose controllers create pods exactly as their templates say."""
+    return get_group(obj) in _BUILT_IN_GROUPS

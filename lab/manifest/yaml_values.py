@@ -151,9 +151,17 @@ class _Reader:
             if self._depth > MAX_DEPTH:
                 raise _make_error(f"nested deeper than {MAX_DEPTH} levels", event)
             if kind is MappingStartEvent:
-                value = {}
-                while type(key := self.next()) is not MappingEndEvent:
-                    self.add(value, key, self.next())
+                value, next_event = {}, self.next
+                while type(key := next_event()) is not MappingEndEvent:
+                    child = next_event()
+                    # Most entries are two plain scalars, and parsing takes half of the run time.
+                    if type(key) is type(child) is ScalarEvent and not (
+                        key.anchor or child.anchor or key.value == "<<"
+                    ):
+                        self._count += 1
+                        value[key.value] = _parse_scalar(child)
+                    else:
+                        self.add(value, key, child)
             else:
                 value = []
                 while type(child := self.next()) is not SequenceEndEvent:
@@ -173,9 +181,6 @@ class _Reader:
                 if not isinstance(source, dict):
                     raise _make_error("<< merges no mapping", key)
                 mapping.update(source)
-        elif type(event) is ScalarEvent and not event.anchor:
-            self._count += 1
-            mapping[name] = _parse_scalar(event)
         else:
             mapping[name] = self.read_value(event)
 

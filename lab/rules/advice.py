@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any
@@ -22,6 +22,7 @@ from lab.rules.notation import KINDS, POD_LEVEL, Notation
 
 EXAMPLES = {"cpu": Fraction(1, 10), "memory": Fraction(128 << 20)}
 """Quantities to suggest if the pod specifies none."""
+_LIMIT_EFFECTS = {"cpu": "throttled at its CPU limit", "memory": "OOM-killed at its memory limit"}
 _ZERO = Fraction(0)
 _MIB = 1 << 20
 
@@ -31,7 +32,7 @@ class Change:
     """Requests and limits to set at ``path`` in a pod spec, such as ``("initContainers", 0, "resources")``.
 
     A change without quantities removes the key. ``whole`` is the resulting value, including existing entries.
-    ``is_example`` means that a quantity is a placeholder because the pod has none to derive it from.
+    ``is_example`` means that the user has to choose a quantity, as for ``new_limits``, which the pod lacks.
     """
 
     path: tuple[str | int, ...]
@@ -40,6 +41,14 @@ class Change:
     limits: Mapping[str, Fraction] = field(default_factory=dict)
     whole: Mapping[str, Any] = field(default_factory=dict)
     is_example: bool = False
+    new_limits: tuple[str, ...] = ()
+
+
+def describe_limits(changes: Iterable[Change]) -> str:
+    """Return what the new limits do to a container; empty if there are none."""
+    names = {name for change in changes for name in change.new_limits}
+    effects = [text for name, text in _LIMIT_EFFECTS.items() if name in names]
+    return f"Choose new limits from peak usage: a container is {' and '.join(effects)}." if effects else ""
 
 
 def spell_out(spec: Mapping[str, Any], change: Change, notation: Notation) -> Change:
@@ -77,7 +86,7 @@ def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[st
 def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Change:
     """Suggest pod-level resources that cover each container's limits, or else its requests, up to the maximum."""
     parts = pod.all_containers
-    is_example = not all(part.limits.get(name) or part.requests.get(name) for part in parts for name in COMPUTE)
+    new = tuple(name for name in COMPUTE if not all(part.limits.get(name) for part in parts))
 
     def make_guaranteed(part: Requirements) -> Requirements:
         quantities = {name: part.limits.get(name) or part.requests.get(name) or EXAMPLES[name] for name in COMPUTE}
@@ -88,7 +97,9 @@ def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Chan
         # A sum with 1.2Gi could only be written in millibytes.
         totals["memory"] = Fraction(math.ceil(totals["memory"] / _MIB) * _MIB)
     totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
-    return Change(path=("resources",), title=POD_LEVEL, requests=totals, limits=totals, is_example=is_example)
+    return Change(
+        path=("resources",), title=POD_LEVEL, requests=totals, limits=totals, is_example=bool(new), new_limits=new
+    )
 
 
 def suggest_changes(
@@ -115,7 +126,11 @@ def suggest_changes(
         title, path = f"{KINDS[kind]} `{name}`", (key, index, "resources")
         if qos == BEST_EFFORT:
             limits = {name: examples[name] for name in COMPUTE if name in declared.limits}
-            changes = [Change(path=path, title=title, requests=examples, limits=limits, is_example=True)]
+            changes = [
+                Change(
+                    path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
+                )
+            ]
             break
         if not all(0 < container.limits.get(name, _ZERO) == container.requests.get(name) for name in COMPUTE):
             changes.append(_suggest_guaranteed(path, title, declared, container, {}, examples))
@@ -135,16 +150,17 @@ def _suggest_guaranteed(
     is_pod_level: bool = False,
 ) -> Change:
     """Add missing limits and raise the requests to match. Omit container requests that default to the limit."""
-    requests, limits, is_example = {}, {}, False
+    requests, limits = {}, {}
     for name in COMPUTE:
         known = defaulted.limits.get(name) or max(defaulted.requests.get(name, _ZERO), floor.get(name, _ZERO))
-        limit, is_example = known or examples[name], is_example or not known
+        limit = known or examples[name]
         is_equal = defaulted.requests.get(name) == limit
         if not defaulted.limits.get(name) or not (is_equal or is_pod_level or name in declared.requests):
             limits[name] = limit
         if not is_equal and (is_pod_level or name in declared.requests):
             requests[name] = limit
-    return Change(path=path, title=title, requests=requests, limits=limits, is_example=is_example)
+    new = tuple(name for name in COMPUTE if not defaulted.limits.get(name))
+    return Change(path=path, title=title, requests=requests, limits=limits, is_example=bool(new), new_limits=new)
 
 
 def _cap(quantities: Mapping[str, Fraction], constraints: Sequence[Constraint]) -> dict[str, Fraction]:

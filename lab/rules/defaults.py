@@ -288,3 +288,9 @@ def require_mapping(parent: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     if not isinstance(value, Mapping):
         raise ParseError(f"{key} is not a mapping", str(value))
     return value
+
+
+def select_defaulting(spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+    """Return the LimitRanges that add a request or limit to a pod."""
+    plain = apply_defaults(spec, PodLevelDefaults.DROPPED) if limit_ranges else None
+    return [obj for obj in limit_ranges if apply_defaults(spec, PodLevelDefaults.DROPPED, [obj]) != plain]

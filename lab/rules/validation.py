@@ -13,6 +13,9 @@ from lab.rules.defaults import HUGE_PAGES
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LISTS = {"containers": "container", "initContainers": "init container"}
 _FIELDS = ("requests", "limits", "claims")
+_DECIDING = (
+    "resources", *_LISTS, "overhead", "runtimeClassName", "priorityClassName", "restartPolicy", "restartPolicyRules",
+)  # fmt: skip
 _RESOURCES = ("cpu", "memory", "ephemeral-storage")
 
 
@@ -36,7 +39,7 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
     Covers ``validateContainerCommon`` and ``ValidateContainerResourceName`` (unchanged since 1.34), and unknown fields,
     which kubectl rejects by default since 1.27.
     """
-    yield from (f"next to `containers`: {problem}" for problem in _check_fields(spec))
+    yield from (message for _, message in find_field_errors(spec))
     names = set()
     for key, kind in _LISTS.items():
         for number, entry in enumerate(spec.get(key) or (), 1):
@@ -53,15 +56,22 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
             elif "$" not in name and not _LABEL.fullmatch(name):
                 yield f"{title}: a name must be at most 63 characters (a-z, 0-9, `-`) and not start or end with `-`"
             names.add(str(name))
-            yield from (f"{title}: {problem}" for problem in _check_fields(entry))
+
+
+def find_field_errors(spec: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
+    """Yield the misspelt and misindented fields that concern resources, each with the path of its container."""
+    for problem in _check_fields(spec):
+        yield (), f"next to `containers`: {problem}"
+    for key, kind in _LISTS.items():
+        entries = spec.get(key)
+        for index, entry in enumerate(entries if isinstance(entries, list) else ()):
+            for problem in _check_fields(entry) if isinstance(entry, dict) else ():
+                title = index + 1 if entry.get("name") in (None, "") else f"`{entry['name']}`"
+                yield (key, index), f"{kind} {title}: {problem}"
 
 
 def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
-    for field in owner:
-        if field in (*_FIELDS, *_RESOURCES):
-            yield f"`{field}` belongs under `resources`"
-        elif correct := _correct_spelling(str(field)):
-            yield f"unknown field `{field}` (did you mean `{correct}`?)"
+    yield from _check_names(tuple(owner))
     resources = owner.get("resources")
     for field, value in resources.items() if isinstance(resources, dict) else ():
         if field not in _FIELDS:
@@ -73,7 +83,18 @@ def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
 
 
 @functools.lru_cache(maxsize=1024)
+def _check_names(fields: tuple[str, ...]) -> tuple[str, ...]:
+    problems = []
+    for field in fields:
+        if field in (*_FIELDS, *_RESOURCES):
+            problems.append(f"`{field}` belongs under `resources`")
+        elif correct := _correct_spelling(str(field)):
+            problems.append(f"unknown field `{field}` (did you mean `{correct}`?)")
+    return tuple(problems)
+
+
+@functools.lru_cache(maxsize=1024)
 def _correct_spelling(field: str) -> str:
     """Return the field that was probably meant, or an empty string."""
-    matches = get_close_matches(field, ["resources", *_LISTS], 1, 0.8)
+    matches = get_close_matches(field, _DECIDING, 1, 0.8)
     return "" if not matches or matches[0] in (field, "containers") else matches[0]

@@ -56,6 +56,8 @@ class Lab:
     logs: Path
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
+    kept: list[str] = field(default_factory=list)
+    """How to use each node that the run has kept."""
     turns: Turns = field(default_factory=Turns)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:

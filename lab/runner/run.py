@@ -6,6 +6,8 @@ A failed stage becomes an attempt with UNKNOWN verdicts, and the next stage runs
 from __future__ import annotations
 
 import os
+import shlex
+import shutil
 import time
 import traceback
 from collections.abc import Mapping, Sequence
@@ -32,6 +34,7 @@ from lab.core.model import (
 )
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
+from lab.experiment import NAMESPACE
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
@@ -127,10 +130,28 @@ def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab
                 lab.kubernetes.save_logs(node, cluster, logs, lab.mask)
                 lab.log(f"{cell.label}: logs are in {logs}")
         if cluster and progress.keeps_node():
-            kubectl = cluster.kubectl
-            lab.log(f"{node.id} is kept: `lab ssh {node.id}`. To list its pods, run on {kubectl.host.name}:")
-            lab.log(f"{' '.join(kubectl.argv)} --kubeconfig={kubectl.kubeconfig} get pods -A")
+            _hand_over(cluster, lab)
         ignore_signals()
+
+
+def _hand_over(cluster: Cluster, lab: Lab) -> None:
+    """Prepare a kept cluster for the user's own work, and say how to reach it."""
+    node, kubectl = cluster.node, cluster.kubectl
+    with suppress(LabError):
+        if homes := sorted({case.home for case in lab.experiment.cases.values()} - {""}):
+            kubectl.call("delete", "namespace", *homes, "--wait=false", "--ignore-not-found")
+    cluster.start_workload_controllers()
+    lines = [f"{cluster.cell.label} is kept for eight hours. The lab's pods are in namespace {NAMESPACE}."]
+    if node.controller_address is None:
+        lines.append(f"  lab ssh {node.id} {shlex.join(kubectl.argv)} --kubeconfig={kubectl.kubeconfig} get pods -A")
+    else:
+        lines.append(f"  export KUBECONFIG={shlex.quote(kubectl.kubeconfig)}")
+        if shutil.which("kubectl") is None:
+            lines.append(f"  alias kubectl={shlex.quote(shlex.quote(kubectl.argv[0]))}")
+    if node.facts.get("engine") == "user-mode":
+        lines.append("Run only images that you trust: without KVM, a node is not a security boundary.")
+    lines.append(f"Open a shell: lab ssh {node.id}\nDelete it:    lab down {node.id}")
+    lab.kept.append("\n".join(lines))
 
 
 def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Reading:
@@ -198,6 +219,7 @@ class CellExit:
 
     code: int
     refusal: str = ""
+    kept: tuple[str, ...] = ()
 
 
 def run(plan: Plan, lab: Lab) -> int:
@@ -258,14 +280,21 @@ def run_in_parallel(plan: Plan, lab: Lab) -> list[CellExit]:
             child.stop()
         exits += filter(None, [child.join() for child in running])
         # A leaked node may cost money, so this error takes precedence over the interruption.
-        if CellExit(CleanupError.exit_code) in exits:
+        if any(result.code == CleanupError.exit_code and not result.refusal for result in exits):
             raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
         raise
+    finally:
+        lab.kept.extend(text for result in exits for text in result.kept)
     return exits
 
 
 def _measure_in_child(cell: Cell, plan: Plan, lab: Lab, cpus: frozenset[int] | None) -> CellExit:
-    """Run :func:`measure` in a child process, converting errors to exit codes."""
+    own = replace(lab, kept=[])
+    return replace(_measure_and_catch(cell, plan, own, cpus), kept=tuple(own.kept))
+
+
+def _measure_and_catch(cell: Cell, plan: Plan, lab: Lab, cpus: frozenset[int] | None) -> CellExit:
+    """Run :func:`measure`, converting errors to exit codes."""
     status = "stopped"
     try:
         if cpus:

@@ -54,14 +54,17 @@ def select_pending(cell: Cell, plan: Plan, lab: Lab) -> tuple[Stage, ...]:
     return tuple(stage for stage in plan.stages if find_reusable_attempt(cell, stage, plan, lab) is None)
 
 
-def set_parallel(plan: Plan, lab: Lab, requested: int | None) -> Plan:
-    """Return the plan with as many nodes at a time as were requested, or else as the machine or account allows."""
+def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
+    """Return the plan with as many nodes at a time as were requested, or else as the machine or account allows.
+
+    ``used_mib`` is the memory that a local node takes, if it does not use all that it has.
+    """
     wanted = min(requested or len(plan.cells), len(plan.cells)) if lab.provider.several else 1
     if wanted == 1:
         return plan
     if lab.provider.is_local:
         node = lab.experiment.node
-        parallel = requested or min(wanted, count_parallel_nodes(node.memory_mib))
+        parallel = requested or min(wanted, count_parallel_nodes(used_mib or node.memory_mib))
         sets = cores.divide(cores.list_cores(), node.cpus, min(wanted, parallel), keeps_spare=requested is None)
         return replace(plan, parallel=parallel, cpu_sets=sets)
     # The preflight checks report an account that is full.

@@ -7,9 +7,11 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
+from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
 from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_UPGRADE
@@ -96,6 +98,7 @@ class Report:
 
     diagnoses: list[Diagnosis] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
+    unevaluated: list[Unevaluated] = field(default_factory=list)
     files: int = 0
     objects: int = 0
     other_namespaces: int = 0
@@ -150,7 +153,13 @@ class Report:
         return sorted(groups.values(), key=lambda cause: -len(cause.diagnoses))
 
     def headline(self) -> Line:
-        """Summarize the result in one sentence."""
+        """Summarize the result. Without a finding, that includes what was not evaluated."""
+        text, style = self._summarize()
+        if self.hits or not self.unevaluated:
+            return text, style
+        return f"{text} {format_count(self.unevaluated)}", "affected" if style == "affected" else "possible"
+
+    def _summarize(self) -> Line:
         affected = [diagnosis for diagnosis in self.hits if diagnosis.affected]
         running = [diagnosis for diagnosis in affected if diagnosis.stored_wrong]
         if running:
@@ -179,6 +188,8 @@ class Report:
         if self.warnings:
             share = self._format_share(self.warnings)
             return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
+        if self.unevaluated:
+            return f"Not affected in what was evaluated: {text}." if counts else f"Cannot tell: {text}.", "possible"
         if not self.objects:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
@@ -225,6 +236,7 @@ class Report:
                 {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.text)}
                 for problem in self.problems
             ],
+            "not_evaluated": [entry.as_json() for entry in self.unevaluated],
         }
 
     def _flatten(self, diagnosis: Diagnosis) -> JSON:
@@ -261,11 +273,6 @@ class Report:
         if self.live:
             return f"no pod and no workload in {f'namespace {self.namespace}' if self.namespace else 'the cluster'}"
         return "no YAML, JSON or TOML file was found"
-
-
-def count(number: int, noun: str) -> str:
-    """Format a count, as in ``1 pod`` or ``2 pods``."""
-    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def title(diagnosis: Diagnosis) -> str:

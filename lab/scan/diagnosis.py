@@ -15,9 +15,10 @@ from typing import Any
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
+from lab.manifest.scope import cite
 from lab.manifest.workloads import Workload, get_controller, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod
+from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod, select_defaulting
 from lab.rules.qos import Behaviour, classify, select_behaviour
 from lab.rules.rejections import is_windows
 from lab.scan import advice
@@ -39,6 +40,7 @@ VERSIONS = (Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXE
 CURED = f"the admission policy {POLICY} removes the empty block from new pods"
 _PARTIAL = "a partial object: whether it is affected depends on the containers it is laid over"
 _CLAIMS = "claims"
+_PLAIN_CLASSES: dict[str, str] = {}
 _MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
 
 
@@ -175,6 +177,8 @@ class Diagnosis:
     reason: str
     note: str = ""
     warning: str = ""
+    defaults: tuple[str, ...] = ()
+    """The LimitRanges that add requests or limits."""
     classes: Mapping[str, str]
     stored: str | None = None
     owners: tuple[str, ...] = ()
@@ -221,6 +225,7 @@ class Diagnosis:
             "reason": self.reason,
             "note": self.note,
             "warning": self.warning,
+            "defaults": list(self.defaults),
             "classes": dict(self.classes),
             "stored": self.stored,
             "owners": list(self.owners),
@@ -295,6 +300,7 @@ def diagnose(
         depends=depends,
         reason=_select_reason(situation, facts),
         note=note,
+        defaults=() if facts.stored else _list_defaults(workload),
         classes=facts.classes,
         stored=facts.stored,
         owners=tuple(map(printable, owners)),
@@ -317,6 +323,10 @@ def diagnose(
         ranges = () if facts.stored is not None else workload.get_context("LimitRange")
         lost = list_effects(workload.spec, actual, facts.right, ranges, priority=priority)
     return replace(result, effects=lost, fixes=advice.list_fixes(case), no_help=advice.list_non_fixes(case))
+
+
+def _list_defaults(workload: Workload) -> tuple[str, ...]:
+    return tuple(printable(cite(obj)) for obj in select_defaulting(workload.spec, workload.get_context("LimitRange")))
 
 
 def format_title(value: Any) -> str:
@@ -351,7 +361,11 @@ def _gather_facts(workload: Workload, *, minor: int | None, live: bool, cured: b
     stored = status if status and is_running(workload, live=live) else None
     posted = status if status and not (stored or workload.is_stored) else None
     limit_ranges = () if stored else workload.get_context("LimitRange")
-    if block is None and classify(workload.spec, Behaviour.FIXED, limit_ranges) == status:
+    if (
+        block is None
+        and (classify(workload.spec, Behaviour.FIXED, limit_ranges) if limit_ranges else _classify_plain(workload.spec))
+        == status
+    ):
         return None
     classes = {behaviour.label: classify(workload.spec, behaviour, limit_ranges) for behaviour in VERSIONS}
     computed = classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
@@ -364,6 +378,17 @@ def _gather_facts(workload: Workload, *, minor: int | None, live: bool, cured: b
         empty=block is not None and read_pod(workload.spec).filled_block is None and not set(rejected) - {_CLAIMS},
         partial=not workload.is_complete,
     )  # fmt: skip
+
+
+def _classify_plain(spec: Mapping[str, Any]) -> str:
+    """Return the class of a pod without a block or LimitRanges. Replicas repeat their resources, so this is cached."""
+    lists = [spec.get("containers"), spec.get("initContainers") or []]
+    if not all(type(entries) is list and all(type(entry) is dict for entry in entries) for entries in lists):
+        return classify(spec, Behaviour.FIXED)
+    key = repr([entry.get("resources") for entries in lists for entry in entries or ()])
+    if key not in _PLAIN_CLASSES:
+        _PLAIN_CLASSES[key] = classify(spec, Behaviour.FIXED)
+    return _PLAIN_CLASSES[key]
 
 
 def _select_reason(situation: Situation, facts: Facts) -> str:

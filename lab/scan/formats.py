@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
+from lab.manifest.unevaluated import format_count
 from lab.scan.advice import select_primary
 from lab.scan.answer import Report, title
 from lab.scan.diagnosis import Diagnosis
@@ -31,13 +32,19 @@ def render_markdown(report: Report) -> str:
             namespace, name = cause.restarts
             fix = f"`{report.kubectl('rollout', 'restart', '-n', namespace, name)}`"
         actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
-        cells = [*map(_escape, (cause.place, cause.title, actual, first.right or "")), _escape_prose(fix)]
+        name = ", with defaults from ".join([cause.title, *cause.texts("defaults")])
+        cells = [*map(_escape, (cause.place, name, actual, first.right or "")), _escape_prose(fix)]
         rows.append(f"| {' | '.join(cells)} |")
     for diagnosis in report.warnings:
         rows += ["", _escape(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
     if cure := report.cure():
         rows += ["", cure[0], "", f"    {cure[1]}"]
     rows += [f"\nCould not be read: {_escape(printable(str(problem)))}" for problem in report.problems]
+    if report.unevaluated:
+        rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
+    for entry in report.unevaluated:
+        command = _escape_prose(f"`{printable(entry.command).replace('`', '')}`")
+        rows.append(f"| {_escape(str(entry))} | {entry.reason.cause} | {command} |")
     return "\n".join(rows)
 
 
@@ -63,7 +70,15 @@ def render_sarif(report: Report, version: str) -> JSON:
         "version": version,
         "rules": [{"id": rule, "shortDescription": {"text": text}} for rule, text in rules.items()],
     }
-    invocation = {"executionSuccessful": not notes, "toolExecutionNotifications": notes}
+    skipped = [
+        {
+            "level": "warning",
+            "message": {"text": f"Not evaluated: {entry}. {entry.advice}"},
+            "locations": [_locate(entry.file, entry.line)],
+        }
+        for entry in report.unevaluated
+    ]
+    invocation = {"executionSuccessful": not notes, "toolExecutionNotifications": notes + skipped}
     run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
     return {"$schema": _SCHEMA, "version": "2.1.0", "runs": [run]}
 
@@ -111,7 +126,8 @@ def _format_message(diagnosis: Diagnosis) -> str:
     when = "now" if diagnosis.stored_wrong else "on Kubernetes 1.34-1.36"
     differs = diagnosis.right not in (None, diagnosis.wrong)
     becomes = f"{diagnosis.wrong} {when} instead of {diagnosis.right}" if differs else diagnosis.note
-    return f"{title(diagnosis)}: {becomes or diagnosis.reason}. Fix: {_join_fixes(diagnosis.fixes)}."
+    defaults = "".join(f", with defaults from {name}" for name in diagnosis.defaults)
+    return f"{title(diagnosis)}: {becomes or diagnosis.reason}{defaults}. Fix: {_join_fixes(diagnosis.fixes)}."
 
 
 def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosis, str]]:

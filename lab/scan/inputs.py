@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import shutil
-import stat
 import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -13,13 +12,15 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.model import ParseError, UsageError
-from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.core.version import parse_minor
+from lab.manifest.fragments import EMBEDDED
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
-from lab.manifest.read import PARTIAL_SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, find_files, format_path, read
-from lab.manifest.sources import EMBEDDED, RELEVANT, is_in_chart
-from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, select_context
+from lab.manifest.read import PARTIAL_SUFFIXES, SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, format_path, read
+from lab.manifest.unevaluated import Reason
+from lab.manifest.walk import Source, Walker
+from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
+from lab.rules.validation import find_field_errors
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title, is_running
@@ -27,45 +28,45 @@ from lab.scan.live import ClusterReader, KubectlError
 from lab.scan.runner import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.runner_context import RunnerContext
 from lab.scan.templates import diagnose_template
-from lab.scan.terraform import find_heredocs, find_runner_version
+from lab.scan.terraform import find_runner_version, split_heredocs
 
 
 class Scan:
-    """Accumulates the diagnoses of several inputs."""
+    """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
 
-    def __init__(self, namespace: str | None, templates: bool, version: str | None) -> None:
+    def __init__(self, namespace: str | None, templates: bool, version: str | None, paths: Sequence[str] = ()) -> None:
         self.namespace = namespace
-        self.report = Report(minor=None if version is None else parse_minor(version), namespace=namespace)
+        minor = None if version is None else parse_minor(version)
+        self._walker = Walker(paths, "scan", namespace)
+        self.report = Report(minor=minor, namespace=namespace, problems=self._walker.problems)
         self._templates = templates
         self._gitlab = RunnerContext()
-        self._cluster_ranges: list[Object] = []
-        self._limit_ranges: list[Object] = []
+        self._cluster_ranges: dict[str, list[Object]] = {}
         self._results: list[Diagnosis | Workload] = []
         """In input order. A workload waits for the LimitRanges that may come later in the input."""
-        self._visited: set[Any] = set()
-        """The device and inode of each file already read; None for standard input."""
+        self._places: set[tuple[str, str | None]] = set()
+        """The file and namespace of all pod specs."""
+        self._evaluated = 0
+        self._rendered: list[str] = []
+        for source in self._walker.open():
+            self.add_text(*source)
 
-    def add_path(self, path: str) -> None:
-        """Scan a file, a directory or standard input."""
-        if not os.path.isdir(path):
-            self._add_file(path)
-            return
-        for file in find_files(path, self._add_os_error):
-            self._add_file(file, named=False)
-
-    def add_text(self, text: str, file: str, *, named: bool = True) -> None:
-        """Scan a file's content. Errors are harmless unless the user ``named`` it or it is about Kubernetes."""
-        is_part = file.lower().endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
+    def add_text(self, text: str, file: str, named: bool = True) -> None:
+        """Scan a file's content. See :class:`lab.manifest.walk.Source`."""
+        walker, name = self._walker, file.lower()
+        is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
         texts = [Text(text)]
-        if file.lower().endswith(TERRAFORM):
-            texts = [
-                doc for doc in find_heredocs(text) if "apiVersion:" in doc.text or may_configure_runners(doc.text, file)
-            ]
+        if name.endswith(TERRAFORM):
+            texts, rest = split_heredocs(text, lambda doc: "apiVersion:" in doc or may_configure_runners(doc, file))
+            walker.skip_text(rest, file)
             if version := find_runner_version(text):
                 self._gitlab.versions[file, None].add(version)
-        if not named and (not texts or (is_part and not self._templates and not is_in_chart(file))):
+        elif not named and (not name.endswith(SUFFIXES) or (is_part and not self._reads_template(file))):
+            walker.skip_text(text, file)
             return
-        self.report.files += 1
+        elif is_toml(file) and not may_configure_runners(text, file):
+            walker.skip_text(text, file)
+        self.report.files += named or bool(texts)
         if is_part:
             cause = "a part of a template: use --templates to read it as it is"
             objects: Iterable[Item | Problem] = [Problem(file, 1, cause, Text(text))]
@@ -73,12 +74,16 @@ class Scan:
             objects = (obj for entry in texts for obj in self._parse(entry, file))
         for entry in objects:
             if isinstance(entry, Item):
-                self._add_item(entry)
-            elif entry.source and (entry.is_template or is_part) and (self._templates or is_in_chart(file)):
+                self._add_object(entry)
+            elif entry.source and (entry.is_template or is_part) and self._reads_template(file):
                 self.report.objects += 1
                 self._add_template(entry.source, file)
+                walker.skip_text(entry.source.text, file)
             else:
-                self.report.problems.append(replace(entry, harmless=not named and not RELEVANT.search(text)))
+                walker.add_error(entry, Source(text, file, named))
+
+    def _reads_template(self, file: str) -> bool:
+        return self._templates or self._walker.is_chart_template(file)
 
     def add_chart(self, chart: str, values: Sequence[Path]) -> None:
         """Render a Helm chart and scan the output."""
@@ -93,6 +98,7 @@ class Scan:
         if result.returncode != 0:
             raise UsageError(f"helm cannot render {chart}: {result.stderr.strip()[-500:]}")
         self.add_text(result.stdout, f"helm:{chart}")
+        self._rendered.append(os.path.realpath(chart))
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -105,7 +111,7 @@ class Scan:
         except KubectlError as error:
             self.report.problems.append(Problem("cluster", None, str(error)))
             return
-        self._cluster_ranges = [entry for entries in ranges.values() for entry in entries]
+        self._cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
         self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(self.report.minor)
         for item in cluster.list_items():
             if isinstance(item, Problem):
@@ -116,7 +122,7 @@ class Scan:
 
     def finish(self) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
-        for diagnosis in self._gitlab.diagnose(self._limit_ranges + self._cluster_ranges, self.namespace):
+        for diagnosis in self._gitlab.diagnose(self._find_limit_ranges, self.namespace):
             self._add(diagnosis)
         self._resolve()
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
@@ -126,29 +132,19 @@ class Scan:
                 if diagnosis.reason != RUNNER_CONFIG and diagnosis.fixes == RUNNER_FIXES:
                     self.report.diagnoses[index] = replace(diagnosis, fixes=RUNNER_FIXES_WITHOUT_PATCH)
         self.report.runners = len(self._gitlab.runners)
+        # A LimitRange matters only next to pod-level resources.
+        if self.report.diagnoses and self._walker.scopes.objects:
+            for place in self._places:
+                self._walker.place(*place)
+            self._walker.skip_context()
+        self.report.unevaluated = [
+            entry
+            for entry in self._walker.unevaluated
+            if entry.reason is not Reason.ADMISSION
+            and (entry.reason is not Reason.SCOPE or entry.title.startswith("LimitRange"))
+            and (entry.reason is not Reason.CHART or os.path.realpath(entry.file) not in self._rendered)
+        ]
         return self.report
-
-    def _add_file(self, path: str, *, named: bool = True) -> None:
-        with suppress(OSError):
-            state = None if path == "-" else os.stat(path)
-            if state is None or stat.S_ISREG(state.st_mode):
-                key = state and (state.st_dev, state.st_ino)
-                if key in self._visited:
-                    return
-                self._visited.add(key)
-        name = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
-        try:
-            text = read_text(path)
-            if path == "-" and not text.strip():
-                raise UnreadableText(name, "nothing came in; did the command before it fail?")
-            self.add_text(text, name, named=named)
-        except UnreadableText as error:
-            self.report.problems.append(Problem(name, None, error.cause))
-
-    def _add_os_error(self, error: OSError) -> None:
-        self.report.problems.append(
-            Problem(format_file_name(error.filename), None, f"cannot be read: {error.strerror}")
-        )
 
     def _parse(
         self, text: Text, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
@@ -169,25 +165,37 @@ class Scan:
         self._gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
         return ()
 
-    def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> None:
-        namespace = get_namespace(item.value)
-        if self.namespace is not None and namespace not in (None, self.namespace):
-            self.report.other_namespaces += item.parent is None
+    def _add_object(self, item: Item) -> None:
+        """Scan an object of a file, and account for what that leaves open."""
+        if not self._walker.scopes.is_selected(item.file, get_namespace(item.value)):
+            self.report.other_namespaces += 1
             return
+        before = self._evaluated + len(self._gitlab.runners)
+        matches = self._add_item(item)
+        is_evaluated = self._evaluated + len(self._gitlab.runners) > before
+        for workload in self._walker.account(item, matches, is_evaluated=is_evaluated):
+            for path, message in find_field_errors(workload.spec) if _is_written(workload) else ():
+                self._walker.skip_field(item, item.line((*workload.path, *path)), message)
+
+    def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
+        """Diagnose an object's pod specs and embedded strings. Return the former."""
+        namespace, workloads = get_namespace(item.value), []
         self.report.objects += item.parent is None
-        if item.value.get("kind") == "LimitRange":
-            self._limit_ranges.append(item.value)
         try:
             for match in search(item):
                 if isinstance(match, Workload):
+                    workloads.append(match)
                     self._add_workload(replace(match, context=context) if context else match, namespace, **options)
                 else:
                     self._add_embedded(item, *match, namespace)
         except UsageError as error:
             self.report.problems.append(Problem(item.file, item.line(), str(error)))
+        return workloads
 
     def _add_workload(self, workload: Workload, namespace: str | None, **options: Any) -> None:
         self._gitlab.observe(workload, namespace)
+        self._evaluated += 1
+        self._places.add((workload.item.file, namespace))
         if workload.spec.get("resources") is not None and not options and not workload.is_stored:
             self._results.append(workload)
         elif diagnosis := self._diagnose(workload, **options):
@@ -198,10 +206,22 @@ class Scan:
         entries, self._results = self._results[::-1], []
         while entries:
             entry = entries.pop()
-            if isinstance(entry, Workload) and self._limit_ranges:
-                entry = replace(entry, context=select_context(self._limit_ranges, entry.namespace))
-            if diagnosis := self._diagnose(entry) if isinstance(entry, Workload) else entry:
+            if diagnosis := self._diagnose(self._place(entry)) if isinstance(entry, Workload) else entry:
                 self._results.append(diagnosis)
+
+    def _place(self, workload: Workload) -> Workload:
+        """Return the workload with its LimitRanges. Of several placements, choose one in which it is affected."""
+        placements = self._walker.place(workload.item.file, workload.namespace)
+        candidates = [replace(workload, context=placement.context) for placement in placements] or [workload]
+        for candidate in candidates[:-1]:
+            with suppress(ParseError):
+                if (diagnosis := diagnose(candidate)) and diagnosis.affected:
+                    return candidate
+        return candidates[-1]
+
+    def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
+        context = [obj for placement in self._walker.place(file, namespace)[:1] for obj in placement.context]
+        return [*(obj for obj in context if obj["kind"] == "LimitRange"), *self._cluster_ranges.get(str(namespace), ())]
 
     def _diagnose(self, workload: Workload, **options: Any) -> Diagnosis | None:
         item = workload.item
@@ -234,7 +254,8 @@ class Scan:
             return
         for entry in self._parse(item.extract(path, text), item.file, namespace, item, path):
             if isinstance(entry, Item):
-                self._add_item(entry)
+                if self._walker.scopes.is_selected(entry.file, get_namespace(entry.value)):
+                    self._add_item(entry)
             elif entry.source is not None:
                 self._add_template(entry.source, item.file, namespace, format_title(item.value))
 
@@ -246,6 +267,11 @@ class Scan:
     def _add(self, diagnosis: Diagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
         self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
+
+
+def _is_written(workload: Workload) -> bool:
+    """Return whether a pod spec has a known schema that no API server has checked yet."""
+    return "uid" not in workload.metadata and is_built_in(workload.owner)
 
 
 def _walk_parents(item: Item | None) -> Iterator[Any]:

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
-from lab.manifest.workloads import Object, Workload, get_mapping, select_context
+from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.scan.diagnosis import Diagnosis
 from lab.scan.producers import JOB_LABEL
 from lab.scan.runner import Runner, find_variables
@@ -37,7 +37,9 @@ class RunnerContext:
             name, has_block = labels.get("manager.runner.gitlab.com/name"), workload.spec.get("resources") is not None
             self._jobs[place].add((str(name), find_job_version(workload.spec), has_block))
 
-    def diagnose(self, ranges: Sequence[Object], scope: str | None) -> Iterator[Diagnosis]:
+    def diagnose(
+        self, find_ranges: Callable[[str, str | None], Sequence[Object]], scope: str | None
+    ) -> Iterator[Diagnosis]:
         """Diagnose the runners. ``scope`` is the namespace to which the scan is restricted."""
         sharing = Counter(runner.job_namespace for runner in self.runners)
         for runner in self.runners:
@@ -58,7 +60,7 @@ class RunnerContext:
             moves = runner.settings.get("namespace_overwrite_allowed") or runner.settings.get("namespace_per_job")
             yield diagnose_runner(
                 completed,
-                select_context(ranges, namespace),
+                tuple(find_ranges(runner.file, namespace)),
                 all_ranges=live and not moves and scope in (None, namespace),
                 clean_jobs={has_block for _, has_block in jobs} == {False},
             )

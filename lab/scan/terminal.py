@@ -5,6 +5,7 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Iterator, Sequence
 
+from lab.manifest.unevaluated import format_groups
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import select_primary
 from lab.scan.answer import Cause, Line, Report, title
@@ -22,7 +23,7 @@ _HARM = (
 
 def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]:
     """Yield the report wrapped to ``width``. Paths and commands are never broken."""
-    if report.is_incomplete and not report.objects:
+    if report.is_incomplete and not (report.objects or report.unevaluated):
         # Only the errors are printed.
         return
     headline, style = report.headline()
@@ -53,6 +54,8 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
         yield "", "plain"
         yield from _wrap(cure[0], width)
         yield f"  {cure[1]}", "fix"
+    for line, is_heading in format_groups(report.unevaluated, details=details):
+        yield from _wrap(line, width, style="possible") if is_heading else [(line, "plain")]
 
 
 def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
@@ -66,7 +69,7 @@ def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
         else:
             yield f"  {place}", style
             yield from _wrap(", ".join(part for part in (name, should_be) if part), width, _INDENT)
-        for note in _list_row_notes(cause):
+        for note in (*_list_row_notes(cause), *(f"with defaults from {name}" for name in cause.texts("defaults"))):
             yield from _wrap(note, width, _INDENT)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 import textwrap
-from collections.abc import Iterator
+from collections.abc import Callable
 
 from lab.manifest.read import Text
 from lab.scan.runner_version import convert_chart_version
@@ -15,10 +15,11 @@ _CHART = re.compile(r'^\s*chart\s*=\s*"(?:.*/)?gitlab-runner"', re.MULTILINE)
 _VERSION = re.compile(r'^\s*version\s*=\s*"(.*?)"', re.MULTILINE)
 
 
-def find_heredocs(text: str) -> Iterator[Text]:
-    """Yield the heredocs, such as a chart's values."""
-    for match in _HEREDOC.finditer(text):
-        yield Text(textwrap.dedent(match["text"]), text.count("\n", 0, match.start("text")) + 1)
+def split_heredocs(text: str, is_wanted: Callable[[str], bool]) -> tuple[list[Text], str]:
+    """Return the wanted heredocs, such as a chart's values, and the rest of the text."""
+    matches = [match for match in _HEREDOC.finditer(text) if is_wanted(match["text"])]
+    heredocs = [Text(textwrap.dedent(match["text"]), text.count("\n", 0, match.start("text")) + 1) for match in matches]
+    return heredocs, _HEREDOC.sub(lambda match: "" if is_wanted(match["text"]) else match[0], text)
 
 
 def find_runner_version(text: str) -> str | None:

@@ -9,12 +9,15 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 
 from lab.core.model import JSON, NodeError, Raw
+from lab.experiment.cases import Case
 from lab.experiment.draft import Substituted
+from lab.experiment.substitution import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
 
 PREFIX = "admission-"
 WARNING = "Warning: "
+MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 _SUBJECT = re.compile(
     r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[Pp]ods? "[^"]*" is \w+: )?'
@@ -25,14 +28,22 @@ class SubstitutionError(NodeError):
     """The lab cannot run a pod that is equivalent to the original."""
 
 
-def check(kubectl: Kubectl, pod: Substituted, save: Callable[[str], None]) -> Completed:
+def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], None]) -> Completed:
     """Dry-run both pods and save the responses. Return the one to the original, or raise SubstitutionError."""
     for obj in pod.required:
         kubectl.apply(json.dumps(obj))
-    original = _dry_run(kubectl, pod.original)
+    name, replicas = pod.pod["metadata"]["name"], {}
+    # After an earlier stage has created its replicas, the pod would compete with them for the quota.
+    residents = kubectl.get("pods", "-n", case.home)["items"] if case.home else ()
+    if case.home and not any(item["metadata"]["name"] == f"{name}-1" for item in residents):
+        at_home = {**pod.original, "metadata": {**pod.original["metadata"], "namespace": case.home}}
+        original = _dry_run(kubectl, at_home)
+        if case.replicas and not original.exit_status:
+            replicas = {"replicas": _create_replicas(kubectl, at_home, case.replicas)}
+    else:
+        original = _dry_run(kubectl, pod.original)
     substituted = None if original.exit_status else _dry_run(kubectl, pod.pod)
-    name = pod.pod["metadata"]["name"]
-    responses = {"original": asdict(original), "substituted": substituted and asdict(substituted)}
+    responses = {"original": asdict(original), "substituted": substituted and asdict(substituted), **replicas}
     save(json.dumps({"pod": name, "substitutions": pod.describe(), **responses}, indent=1) + "\n")
     if substituted is None:
         return original
@@ -45,6 +56,19 @@ def check(kubectl: Kubectl, pod: Substituted, save: Callable[[str], None]) -> Co
     if problem:
         raise SubstitutionError(f"cannot measure {name} as written: after the lab's substitutions, {problem}")
     return original
+
+
+def _create_replicas(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
+    """Create copies of a pod that no scheduler places, as its controller would, and count those that are admitted."""
+    spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"} | {"schedulerName": NO_SCHEDULER}
+    names = [f"{pod['metadata']['name']}-{number + 1}" for number in range(min(wanted, MAX_REPLICAS))]
+    items = [{**pod, "metadata": {**pod["metadata"], "name": name}, "spec": spec} for name in names]
+    result = require_response(
+        kubectl.create(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), check=False)
+    )
+    errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING)]
+    rejection = format_rejection(errors[0]) if result.exit_status else ""
+    return {"wanted": wanted, "admitted": len(result.stdout.split()), "rejection": rejection}
 
 
 def _dry_run(kubectl: Kubectl, pod: JSON) -> Completed:
@@ -96,6 +120,17 @@ class Admission:
     substitutions: list[str]
     has_lost_restarts: bool = False
     """Whether the lab replaced the default restart policy with Never."""
+    replicas: JSON | None = None
+
+    @property
+    def remarks(self) -> list[str]:
+        """The API server's warnings, and how many replicas fit into the quotas."""
+        lines = [f"API server warning: {text}" for text in self.warnings]
+        if self.replicas and self.replicas["wanted"] > 1:
+            wanted, admitted, rejection = (self.replicas[key] for key in ("wanted", "admitted", "rejection"))
+            rest = f": {rejection}" if rejection else "; no more were tried" * (admitted < wanted)
+            lines.append(f"{admitted} of {wanted} replicas fit{rest}")
+        return lines
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
@@ -111,6 +146,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
                 has_lost_restarts=policies == ["Always", "Never"],
+                replicas=record.get("replicas"),
             )
     return admissions
 
@@ -123,7 +159,7 @@ def _read_restart_policy(response: JSON | None) -> str | None:
 def list_notes(raw: Raw, labels: Mapping[str, str]) -> list[str]:
     """List the API server's warnings and the substitutions of an attempt."""
     admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
-    warnings = [f"{name}: API server warning: {text}" for name, pod in admissions.items() for text in pod.warnings]
+    warnings = [f"{name}: {text}" for name, pod in admissions.items() for text in pod.remarks]
     groups = _group({name: pod.substitutions for name, pod in admissions.items()})
     return warnings + [f"{title} {line}" for title, lines in groups.items() for line in lines]
 

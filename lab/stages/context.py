@@ -182,7 +182,7 @@ class StageContext:
         if pod is None:
             return None
         file = f"{admission.PREFIX}{next(self.dry_runs):03}.json"
-        response = admission.check(self.kubectl, pod, lambda text: self.save(file, text))
+        response = admission.check(self.kubectl, pod, self.experiment.cases[name], lambda text: self.save(file, text))
         for warning in admission.list_warnings(response.stderr):
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None

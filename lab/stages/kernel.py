@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from lab.core.model import Raw
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
@@ -23,6 +26,8 @@ from lab.observe.node import (
 from lab.stages import inside, qos_class
 from lab.stages.context import StageContext
 from lab.stages.contract import Entry, Labels, Stage, Table, Value, format_known, label_pods
+
+FAILURES_FILE = "not-running.json"
 
 MIB = 1 << 20
 DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("0", "max")}
@@ -185,3 +190,16 @@ STAGE = Stage(
     notes=notes,
     values=values,
 )
+
+
+def collect_for_try(ctx: StageContext) -> None:
+    """Read the cgroups of the pods that run, and record why the others do not."""
+    ctx.save(FAILURES_FILE, json.dumps(qos_class.measure_pods(ctx, "kernel"), indent=1) + "\n")
+
+
+def read_failures(raw: Raw) -> dict[str, str]:
+    """Return why pods are not running, by name."""
+    return dict(json.loads(raw[FAILURES_FILE]))
+
+
+TRY_STAGE = replace(STAGE, title="creating the pods", collect=collect_for_try)

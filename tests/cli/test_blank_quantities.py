@@ -5,7 +5,7 @@ import pytest
 from lab.cli.why_tree import show_caveats
 from lab.core.model import UsageError
 from lab.experiment.files import read_folder
-from lab.manifest.load import load_workloads
+from tests.manifest_helper import load_workloads
 
 
 def write_pod(folder, resources):

@@ -12,10 +12,10 @@ from lab.cli.why_tree import show_caveats
 from lab.explain import inventory, table
 from lab.explain.selection import select_from_files
 from lab.explain.why import explain_workload
-from lab.manifest.load import load_workloads
 from lab.scan.live import ClusterReader, KubectlError
 from tests.cli.test_why import limit_range, make, pod
 from tests.conftest import ROOT
+from tests.manifest_helper import load_workloads
 
 CHARTS = str(ROOT / "tests" / "charts.yaml")
 LIMITS = {"limits": {"cpu": 1, "memory": "1Gi"}}
@@ -114,7 +114,7 @@ def test_equal_replicas_share_a_row_and_a_computation(why, monkeypatch):
 def test_the_table_fits_without_losing_text(monkeypatch, width):
     monkeypatch.chdir(ROOT)
     records = select_from_files(["tests/charts.yaml"], None, None).records
-    rows = table.summarize_all(records, inventory.Explainer((), (36, 37), None))
+    rows = table.summarize_all(records, inventory.Explainer((36, 37), None))
     narrow, wide = (list(table.format_table(rows, size, has_files=True)) for size in (width, 1000))
     assert max(map(len, narrow)) <= width
     assert " ".join(narrow).split() == " ".join(wide).split()
@@ -132,7 +132,7 @@ def test_a_record_keeps_every_field_that_the_rules_read(why):
     }
     claim = pod({"claims": [{"name": "a"}]}, resourceClaims=[{"name": "a"}])
     write("a.yaml", Path(CHARTS).read_text(), claim, *(pod({}, resources={}, **{key: fields[key]}) for key in fields))
-    explainer = inventory.Explainer((), (36, 37), None)
+    explainer = inventory.Explainer((36, 37), None)
     for workload in load_workloads("a.yaml"):
         assert explainer.explain(inventory.make_record(workload)) == explain_workload(workload, (36, 37))
 
@@ -158,8 +158,7 @@ def test_fragments_are_listed_and_get_no_class(why):
         "prod",
     ]
     assert "kubectl kustomize" in why("prod/more/env.yaml", code=2)
-    notes = []
-    assert (len(load_workloads(".", notes.append)), len(notes)) == (1, 5)
+    assert len(load_workloads(".")) == 1
     assert main(["try", "prod/more/env.yaml"]) == 2
 
 

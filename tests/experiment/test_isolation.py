@@ -42,7 +42,7 @@ def write_experiment(folder, spec=None, cases="", files=None, real_images="true"
 )
 def test_node_access_is_refused_only_with_real_images(tmp_path, spec, field):
     isolation.validate(write_experiment(tmp_path, spec, real_images="false"))
-    with pytest.raises(UsageError, match=f"pod web .*: remove {field}, or"):
+    with pytest.raises(UsageError, match=rf"Pod web \(.*web.yaml:1\) .*: remove {field}, or"):
         isolation.validate(write_experiment(tmp_path, spec))
 
 

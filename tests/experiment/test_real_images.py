@@ -9,13 +9,14 @@ from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.needs import find_hosts
 from lab.experiment.secrets import Masker
-from lab.manifest.load import load_workloads
 from lab.manifest.workloads import CONFIG_KINDS
+from lab.runner.adhoc import build_experiment
+from lab.runner.sizing import measure_limits
 from lab.stages import select
-from lab.stages.adhoc import build_experiment, measure_limits
 from lab.stages.contract import Setup
 from lab.stages.watch.stage import manifests
 from tests.conftest import ROOT
+from tests.manifest_helper import load_workloads
 
 MANIFEST = ROOT / "tests" / "cli" / "real_images.yaml"
 
@@ -23,7 +24,7 @@ MANIFEST = ROOT / "tests" / "cli" / "real_images.yaml"
 def build(tmp_path, text, **tables):
     (tmp_path / "pods.yaml").write_text(text)
     workloads = load_workloads(str(tmp_path / "pods.yaml"), extra_kinds=CONFIG_KINDS)
-    return build_experiment(workloads, tmp_path, {"real_images": True}, **tables)
+    return build_experiment(workloads, tmp_path, node={"real_images": True}, **tables)
 
 
 def build_masker(**fields):

@@ -5,12 +5,13 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
+from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.plain import render_pod
 from lab.experiment.substitution import HANDLER, TABLE, substitute
-from lab.manifest.load import load_workloads
-from lab.stages.adhoc import build_experiment
+from lab.runner.adhoc import build_experiment
 from tests.conftest import NEWEST, ROOT
+from tests.manifest_helper import load_workloads
 
 AWKWARD = Path(__file__).with_name("awkward.yaml")
 
@@ -21,7 +22,7 @@ def apply(load=None, objects=None, **spec):
 
 
 def test_only_what_cannot_run_is_removed(tmp_path):
-    result = build_experiment(load_workloads(str(AWKWARD)), tmp_path, {}).substitute("awkward-1")
+    result = build_experiment(load_workloads(str(AWKWARD)), tmp_path).substitute("awkward-1")
     (container,) = result.pod["spec"]["containers"]
 
     assert [volume["name"] for volume in result.original["spec"]["volumes"]] == ["data", "scratch", "config"]
@@ -33,25 +34,19 @@ def test_only_what_cannot_run_is_removed(tmp_path):
     assert unused == {"missing image", "RuntimeClass", "restart policy", "device quota", "page cache"}
 
 
-def test_devices_count_against_the_quota_of_their_namespace(tmp_path):
-    template = """---
-{apiVersion: v1, kind: ResourceQuota, metadata: {name: gpus, namespace: KEY}, spec: {hard: {KEY.a.io/gpu: 1}}}
----
-apiVersion: v1
-kind: Pod
-metadata: {name: KEY, namespace: KEY}
-spec: {containers: [{name: a, resources: {limits: {a.io/gpu: 1, a.io/nic: 1}}}]}
-"""
-    (tmp_path / "pods.yaml").write_text("".join(template.replace("KEY", key) for key in ("requests", "limits")))
-    experiment = build_experiment(load_workloads(str(tmp_path / "pods.yaml")), tmp_path, {})
+@pytest.mark.parametrize(("key", "expected"), [("requests", (["a.io/gpu"], "node")), ("limits", ([], None))])
+def test_devices_count_against_the_quota_of_their_namespace(tmp_path, key, expected):
+    quota = {"kind": "ResourceQuota", "metadata": {"name": "gpus"}, "spec": {"hard": {f"{key}.a.io/gpu": 1}}}
+    spec = {"containers": [{"name": "a", "resources": {"limits": {"a.io/gpu": 1, "a.io/nic": 1}}}]}
+    cases = {"web": Case(name="web", spec=spec), "gpus": Case(template="", objects=(quota,))}
+    experiment = Experiment.from_cases(tmp_path, {}, cases)
 
-    def read(name, **changes):
-        spec = experiment.substitute(name, **changes).pod["spec"]
+    def read(**changes):
+        spec = experiment.substitute("web", **changes).pod["spec"]
         return list(spec["containers"][0]["resources"]["limits"]), spec.get("nodeName")
 
-    assert read("requests-1") == (["a.io/gpu"], "node")
-    assert read("requests-1", namespace="lab-quota", scheduled=False) == (["a.io/gpu"], None)
-    assert read("limits-2") == ([], None)
+    assert read() == expected
+    assert read(namespace="lab-quota", scheduled=False) == (expected[0], None)
 
 
 def test_only_network_sysctls_need_the_pod_network():

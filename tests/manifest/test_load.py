@@ -4,9 +4,9 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.experiment.files import read_folder
-from lab.manifest.load import parse_workloads
 from lab.manifest.podspecs import search
 from lab.manifest.read import read
+from tests.manifest_helper import parse_workloads
 
 MANIFEST = """\
 apiVersion: apps/v1

@@ -12,13 +12,13 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.explain import tree, why
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
-from lab.manifest.load import load_workloads, parse_workloads
 from lab.manifest.pods import build_pod
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
-from lab.stages.adhoc import size_node
+from lab.runner.sizing import size_node
 from lab.stages.startup import explain_stuck
 from tests.conftest import ROOT
+from tests.manifest_helper import load_workloads, parse_workloads
 
 CHARTS = ROOT / "tests" / "charts.yaml"
 
@@ -250,15 +250,14 @@ def test_why_gives_every_value_that_the_charts_pods_have_on_real_nodes(cache, ar
     assert done.stdout.count("BestEffort") == 2 * 2 + 1, done.stdout
 
 
-def test_a_folder_is_read_as_one_manifest(tmp_path):
-    """As `kubectl apply -f` does: a LimitRange completes pods of other files."""
+def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):
     (tmp_path / "below").mkdir()
     (tmp_path / "below" / "pod.yaml").write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a}]}}")
     (tmp_path / "limits.yml").write_text("{apiVersion: v1, kind: LimitRange, spec: {limits: []}}")
     (tmp_path / "config.toml").write_text("a = 1")
     [found] = load_workloads(str(tmp_path))
 
-    assert len(found.get_context("LimitRange")) == 1
+    assert found.context == ()
     (tmp_path / "below" / "pod.yaml").unlink()
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
 

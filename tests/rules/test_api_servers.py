@@ -27,7 +27,6 @@ from lab.explain.why import DEFAULT_NODE_MEMORY, assume_node, explain
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.settings import resolve_gates
 from lab.kubernetes.upstream import Installation
-from lab.manifest.load import parse_workloads
 from lab.manifest.workloads import drop_nulls
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
@@ -39,6 +38,7 @@ from lab.rules.rejections import find_resource_errors
 from lab.rules.validation import find_validation_errors
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
+from tests.manifest_helper import parse_workloads
 from tests.pod_samples import CONSTRAINTS, RUNTIME_CLASSES, sample_spec
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 

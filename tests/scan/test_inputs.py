@@ -310,10 +310,7 @@ def folder(tmp_path, monkeypatch):
 
 
 def scan_paths(*paths):
-    found = Scan(None, False, None)
-    for path in paths:
-        found.add_path(path)
-    return found.finish()
+    return Scan(None, False, None, paths).finish()
 
 
 def test_foreign_files_do_not_spoil_a_folder(folder):

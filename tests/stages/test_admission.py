@@ -21,7 +21,7 @@ def admitted(qos="Burstable", overhead=None, **limits):
 
 def check(*responses, **spec):
     saved, pod = [], substitute(Case(name="web", spec={"containers": [{"name": "a"}], **spec}), ["sleep"], {}, False)
-    response = admission.check(Mock(call=Mock(side_effect=responses)), pod, saved.append)
+    response = admission.check(Mock(call=Mock(side_effect=responses)), pod, Case(), saved.append)
     return response, admission.list_notes({"admission-001.json": saved[0]}, {})
 
 
@@ -57,3 +57,22 @@ def test_warnings_and_substitutions_are_stored():
 @pytest.mark.parametrize("text", ["", "[]", "{}", '{"pod": "web", "original": {"exit_status": 0, "stdout": "{"}}'])
 def test_an_unreadable_record_does_not_prevent_the_summary(text):
     assert admission.list_notes({"admission-001.json": text}, {}) == []
+
+
+@pytest.mark.parametrize(("residents", "namespace"), [([], "home"), ([{"metadata": {"name": "web-1"}}], "lab")])
+def test_the_original_and_its_replicas_are_admitted_once_in_their_home_namespace(residents, namespace):
+    case = Case(name="web", spec={"containers": [{"name": "a"}], "nodeName": "n"}, home="home", replicas=4)
+    error = 'Error from server (Forbidden): pods "web-3" is forbidden: exceeded quota: budget\n'
+    created = Completed(exit_status=1, stdout="pod/web-1\npod/web-2\n", stderr=error * 2, seconds=0)
+    kubectl = Mock(call=Mock(return_value=admitted()), create=Mock(return_value=created))
+    kubectl.get.return_value, saved = {"items": residents}, []
+
+    admission.check(kubectl, substitute(case, ["sleep"], {}, False), case, saved.append)
+
+    pods = [json.loads(call.kwargs["stdin"]) for call in kubectl.call.call_args_list]
+    assert [pod["metadata"]["namespace"] for pod in pods] == [namespace, "lab"]
+    remarks = admission.read_admissions({"admission-001.json": saved[0]})["web"].remarks
+    assert remarks[1:] == ([] if residents else ["2 of 4 replicas fit: exceeded quota: budget"])
+    for call in kubectl.create.call_args_list:
+        specs = [item["spec"] for item in json.loads(call.args[0])["items"]]
+        assert [(spec["schedulerName"], spec.get("nodeName")) for spec in specs] == [("nobody", None)] * 4

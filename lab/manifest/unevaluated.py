@@ -1,0 +1,104 @@
+"""Input that could produce or change a pod but was not evaluated, and how it is listed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from enum import Enum
+
+from lab.core.formatting import count
+from lab.core.model import JSON
+from lab.core.texts import printable
+from lab.manifest.read import Problem
+
+SHOWN = 10
+"""The most entries of a group without --details."""
+
+
+class Reason(Enum):
+    """The noun under which entries are counted, and why they were not evaluated."""
+
+    CHART = "Helm chart", "Helm charts must be rendered"
+    KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
+    RELEASE = "Helm release", "Helm releases must be rendered"
+    CUSTOM = "custom resource", "A controller creates or changes the pods"
+    UNRENDERED = "template", "Values, patches, templates and code must be rendered, or their pods inspected"
+    UNNAMED = "path", "Hidden or linked directories and files with other extensions are read only if named"
+    ARCHIVE = "archive", "Archives must be unpacked, or their pods inspected"
+    FIELD = "unknown field", "kubectl rejects unknown fields, so correct them first"
+    SCOPE = "unmatched object", "These reach no pod; give them and their pods one namespace, file or kustomization"
+    ADMISSION = "admission object", "These affect admission, but are not applied"
+
+    def __init__(self, noun: str, cause: str) -> None:
+        self.noun, self.cause = noun, cause
+
+
+@dataclass(frozen=True, slots=True)
+class Unevaluated:
+    """A directory, file or object, and the command that gives the answer for it."""
+
+    reason: Reason
+    command: str
+    file: str
+    line: int | None = None
+    title: str = ""
+    namespace: str | None = None
+
+    def __str__(self) -> str:
+        location = f"{self.file}:{self.line}" if self.line else self.file
+        return printable(f"{location} ({self.title})" if self.title else location)
+
+    @property
+    def advice(self) -> str:
+        """The cause and the command."""
+        return printable(f"{self.reason.cause}: {self.command}")
+
+    def as_json(self) -> JSON:
+        """Return the JSON representation."""
+        fields = {name: getattr(self, name) for name in ("file", "line", "title", "namespace", "command")}
+        return {"reason": self.advice, **fields}
+
+
+def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> Iterator[tuple[str, bool]]:
+    """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
+    groups: dict[Reason, list[Unevaluated]] = {reason: [] for reason in Reason}
+    for entry in entries:
+        groups[entry.reason].append(entry)
+    for reason, members in groups.items():
+        if not members:
+            continue
+        yield "", False
+        yield f"{reason.cause} ({len(members)}):", True
+        shown, is_shared = members if details else members[:SHOWN], len({entry.command for entry in members}) == 1
+        for entry in shown:
+            if is_shared or entry.line or entry.file not in entry.command:
+                yield f"  {entry}", False
+                yield from [(f"    {printable(entry.command)}", False)] * (not is_shared)
+            else:
+                yield f"  {printable(entry.command)}", False
+        if len(shown) < len(members):
+            yield f"  and {len(members) - len(shown)} more (--details)", False
+        if is_shared:
+            yield f"  Use: {printable(members[0].command)}", False
+
+
+def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = ()) -> str:
+    """Return a sentence that counts the entries and the files with errors; empty if there are none."""
+    nouns = Counter(entry.reason.noun for entry in entries)
+    parts = [count(nouns[reason.noun], reason.noun) for reason in Reason if nouns[reason.noun]]
+    if files := {problem.file for problem in problems if not problem.harmless}:
+        parts.append(f"{count(len(files), 'input')} with errors")
+    return f"Not evaluated: {', '.join(parts)}." if parts else ""
+
+
+def format_problems(problems: Iterable[Problem], *, details: bool = False) -> Iterator[tuple[str, bool]]:
+    """Yield a message for each problem and whether it is harmless. Long runs of one kind are cut short."""
+    seen = Counter[tuple[bool, bool]]()
+    for problem in problems:
+        seen[key := (problem.harmless, problem.is_template)] += 1
+        if details or seen[key] <= SHOWN:
+            yield printable(str(problem)), problem.harmless
+    for (is_harmless, is_template), total in seen.items():
+        if total > SHOWN and not details:
+            yield f"and {count(total - SHOWN, 'more template' if is_template else 'other')} (--details)", is_harmless

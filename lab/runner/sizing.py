@@ -1,0 +1,97 @@
+"""Size a node for the workloads of `lab try`."""
+
+from __future__ import annotations
+
+import math
+import os
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from fractions import Fraction
+from typing import NamedTuple
+
+from lab.core.model import LabError, UsageError
+from lab.manifest.workloads import Workload
+from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list
+from lab.rules.overhead import apply_overhead
+from lab.rules.pods import compute_pod_request
+from lab.rules.qos import Behaviour
+from lab.rules.quantities import parse_memory_bytes
+
+SYSTEM_MIB = 3072
+"""Memory that a node needs besides its pods, including the eviction threshold of 2 GiB."""
+LEAST_MIB = 512
+MAX_OVERCOMMIT = 32
+"""The largest ratio of node to host memory. A node allocates only what it uses, plus 1/64 for page metadata."""
+
+
+class Size(NamedTuple):
+    """CPUs and memory. 0 means that there is no requirement."""
+
+    cpus: int = 0
+    memory_mib: int = 0
+
+
+ANY = Size()
+
+
+def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
+    """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
+    cpus = sum(_iter_requests(workloads, "cpu"))
+    memory = sum(_iter_requests(workloads, "memory")) / (1 << 20)
+    # Under User-Mode Linux, lock contention makes a second CPU a net loss.
+    vcpus = chosen.cpus or max(2 if most_cpus is None else 1, math.ceil(cpus), least.cpus)
+    memory_mib = chosen.memory_mib or max(4096, max(math.ceil(memory * 11 / 10), least.memory_mib) + SYSTEM_MIB)
+    subject = f"{len(workloads)} pods together request" if len(workloads) > 1 else f"{workloads[0].title} requests"
+    advice = "lower the requests, or use `lab why`, which needs no node"
+    errors = []
+    if most_cpus is not None and vcpus > most_cpus:
+        limit = f"without KVM a node has {most_cpus} at most"
+        errors.append(
+            f"--node-cpus {vcpus}: {limit}" if chosen.cpus else f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}"
+        )
+    if not LEAST_MIB <= memory_mib <= (most_mib := MAX_OVERCOMMIT * _read_host_mib()):
+        errors.append(
+            f"--node-memory {memory_mib}Mi: a node on this machine has from {LEAST_MIB}Mi to {most_mib >> 10}Gi"
+            if chosen.memory_mib
+            else f"{subject} {float(memory / 1024):g} GiB of memory, too much for a node here: {advice}"
+        )
+    if errors:
+        raise UsageError("\n".join(errors))
+    return Size(vcpus, memory_mib)
+
+
+def measure_limits(workloads: Sequence[Workload]) -> Size:
+    """Return what real programs may use within their limits, up to the size of this machine."""
+    cpus = memory = Fraction(0)
+    for pod, _ in _iter_pods(workloads):
+        limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
+        cpus, memory = max(cpus, limits.get("cpu", cpus)), memory + limits.get("memory", 0)
+    return Size(min(math.ceil(cpus), os.cpu_count() or 1), min(math.ceil(memory / (1 << 20)), _read_host_mib()))
+
+
+def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:
+    """Return the number of huge pages that the workloads need, by the page sizes of x86-64."""
+    pages = Counter[str]()
+    for size in ("2Mi", "1Gi"):
+        for request in _iter_requests(workloads, f"hugepages-{size}"):
+            pages[size] += math.ceil(request / parse_memory_bytes(size))
+    return dict(+pages)
+
+
+def _iter_requests(workloads: Sequence[Workload], resource: str) -> Iterator[Fraction]:
+    return (compute_pod_request(pod, resource, overhead) for pod, overhead in _iter_pods(workloads))
+
+
+def _iter_pods(workloads: Sequence[Workload]) -> Iterator[tuple[PodResources, dict[str, Fraction]]]:
+    """Yield each pod and its overhead. A pod that cannot be parsed needs no room: the API server rejects it."""
+    for workload in workloads:
+        with suppress(LabError):
+            # Any version will do: defaulting differs, but the total request does not.
+            pod = apply_defaults(workload.spec, Behaviour.FIXED.defaults, workload.get_context("LimitRange"))
+            spec = apply_overhead(workload.spec, workload.get_context("RuntimeClass"))
+            yield pod, dict(parse_resource_list(spec, "overhead"))
+
+
+def _read_host_mib() -> int:
+    return os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") >> 20
