@@ -44,13 +44,13 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
     memory_mib = chosen.memory_mib or max(4096, max(math.ceil(memory * 11 / 10), least.memory_mib) + SYSTEM_MIB)
     subject = f"{len(workloads)} pods together request" if len(workloads) > 1 else f"{workloads[0].title} requests"
     advice = "lower the requests, or use `lab why`, which needs no node"
-    errors = []
+    errors, most_mib = [], MAX_OVERCOMMIT * _read_host_mib()
     if most_cpus is not None and vcpus > most_cpus:
         limit = f"without KVM a node has {most_cpus} at most"
         errors.append(
             f"--node-cpus {vcpus}: {limit}" if chosen.cpus else f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}"
         )
-    if not LEAST_MIB <= memory_mib <= (most_mib := MAX_OVERCOMMIT * _read_host_mib()):
+    if not LEAST_MIB <= memory_mib <= most_mib:
         errors.append(
             f"--node-memory {memory_mib}Mi: a node on this machine has from {LEAST_MIB}Mi to {most_mib >> 10}Gi"
             if chosen.memory_mib
