@@ -14,7 +14,8 @@ NO_PODS = "no pod or pod template found; if an operator creates the pods, use `k
 def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:
     """Return a workload for each placement. Raise UsageError if there is none or a part of the input is unreadable."""
     placed: list[Workload] = []
-    for workload in list(workloads):
+    workloads = list(workloads)
+    for workload in workloads:
         for placement in walker.place(workload.item.file, workload.namespace, workload.kind, workload.name):
             placed.append(
                 replace(
@@ -24,6 +25,8 @@ def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str
             )  # fmt: skip
     if errors := [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]:
         raise UsageError("\n".join(errors))
+    if workloads and not placed:
+        raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
     if not placed:
         raise UsageError("\n".join([f"{source}: {NO_PODS}", *(line for line, _ in format_groups(walker.unevaluated))]))
     walker.skip_context()

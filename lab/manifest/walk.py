@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import functools
 import os
+import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -27,6 +28,7 @@ from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_
 from lab.rules.validation import find_structure_error
 
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
+_CHART_PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
 _CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
 
@@ -123,6 +125,10 @@ class Walker:
         else:
             self._skip_file(file, Reason.UNRENDERED, self._live)
 
+    def skip_scalars(self, text: str, file: str) -> None:
+        """Record YAML without any mapping. Much code is valid as one long scalar."""
+        self.skip_text(re.sub(r"(?m)^[ \t]*#.*", "", text), file)
+
     def skip_template(self, file: str) -> None:
         """Record a file that is a template."""
         self._skip_file(file, Reason.UNRENDERED, self._live)
@@ -146,6 +152,7 @@ class Walker:
             if not (source.named or _is_manifest(source.file)) or source.file.lower().endswith((".tf", ".toml")):
                 self.skip_text(source.text, source.file)
                 continue
+            entry = None
             for entry in read(source.text, source.file):
                 if isinstance(entry, Item):
                     yield from self.split(entry)
@@ -153,6 +160,8 @@ class Walker:
                     self.skip_template(source.file)
                 else:
                     self.add_error(entry, source)
+            if entry is None:
+                self.skip_scalars(source.text, source.file)
 
     def split(self, item: Item) -> Iterator[Workload]:
         """Account for an object and yield its complete workloads."""
@@ -247,7 +256,7 @@ class Walker:
     def _skip_file(self, file: str, reason: Reason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
         chart = self.find_chart(os.path.dirname(file))
-        if chart is None:
+        if chart is None or not (_is_manifest(file) or _CHART_PART.search(Path(os.path.relpath(file, chart)).as_posix())):
             self._add(Unevaluated(reason, command, file))
         elif (flags := _list_helm_flags(chart)) is not None:
             self._add(Unevaluated(Reason.CHART, self._pipe(shlex.join(["helm", "template", *flags, chart])), chart))

@@ -71,7 +71,8 @@ class Scan:
             cause = "a part of a template: use --templates to read it as it is"
             objects: Iterable[Item | Problem] = [Problem(file, 1, cause, Text(text))]
         else:
-            objects = (obj for entry in texts for obj in self._parse(entry, file))
+            objects = (obj for part in texts for obj in self._parse(part, file))
+        entry = None
         for entry in objects:
             if isinstance(entry, Item):
                 self._add_object(entry)
@@ -81,6 +82,8 @@ class Scan:
                 walker.skip_text(entry.source.text, file)
             else:
                 walker.add_error(entry, Source(text, file, named))
+        if entry is None and not (name.endswith(TERRAFORM) or may_configure_runners(text, file)):
+            walker.skip_scalars(text, file)
 
     def _reads_template(self, file: str) -> bool:
         return self._templates or self._walker.is_chart_template(file)

@@ -113,6 +113,7 @@ def test_the_namespace_flag_selects_by_the_namespace_of_the_kustomization():
 
     assert classes("-n x") == [("x", "BestEffort", False)] * 2
     assert [workload.name for workload in load_workloads(".", namespace="z")] == ["web"]
+    assert "namespace of -n" in run("try a.yaml -n other")[1]
     assert [run_json(f"scan . -n {name}")["pod_specs"] for name in "xz"] == [2, 1]
 
 
@@ -141,6 +142,8 @@ UNEVALUATED = {
     "web.yaml.j2": ({"web.yaml.j2": pod()}, "LAB web.yaml.j2"),
     "deploy": ({"deploy": f"kubectl apply -f - <<END\n{pod()}END"}, "LAB --live"),
     ".k8s": ({".k8s/web.yaml": pod()}, "LAB .k8s"),
+    "scalar.yaml": ({"scalar.yaml": "containers = [app]"}, "LAB --live"),
+    "lib/main.tf": ({"lib/Chart.yaml": "type: library", "lib/main.tf": "containers = []"}, "LAB --live"),
     "chart.tgz": ({"chart.tgz": ""}, "LAB --live"),
     "typo.yaml": ({"typo.yaml": pod().replace("containers", "containres")}, "kubectl apply --dry-run=server -f typo.yaml"),
 }  # fmt: skip
