@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.claims import language
-from lab.claims.operands import contains
+from lab.claims.operands import contains, equal
 from lab.core.model import Cell, Outcome
 
 CELL = Cell(distro="upstream", version="v1.37.1")
@@ -123,3 +123,8 @@ def test_values_of_different_types_never_give_a_verdict(pair):
 
 def test_a_string_matches_one_of_several_spellings():
     assert contains("max 100000", ["max", "max 100000"])
+
+
+@pytest.mark.parametrize(("left", "right"), [(["a"], ["a", "b"]), ([], ["a"]), ({"a": 1}, {"a": 1, "b": 1})])
+def test_a_collection_does_not_equal_a_larger_one(left, right):
+    assert (equal(left, right), equal(right, left), equal(right, right)) == (False, False, True)

@@ -65,6 +65,11 @@ def test_an_unknown_field_is_kept():
     assert "futureField: 1" in render_pod(apply(futureField=1))
 
 
+def test_an_optional_reference_is_kept_without_its_object():
+    volumes = [{"name": "a", "configMap": {"name": "absent", "optional": True}}]
+    assert apply(volumes=volumes).pod["spec"].get("volumes") == volumes
+
+
 def test_a_volume_is_kept_if_its_object_exists():
     volumes = [{"name": "a", "secret": {"secretName": "tls"}}]
     assert apply(volumes=volumes, objects={("Secret", "tls"): {}}).pod["spec"]["volumes"] == volumes

@@ -38,6 +38,12 @@ def test_order_with_resizes_ties_exemptions_and_missing_statistics():
     ]
 
 
+def test_a_lower_priority_is_evicted_before_a_larger_excess():
+    pods = [build_pod("large", priority=1000), build_pod("small", priority=-1)]
+    order = predict_order(pods, {"large": {"": 900}, "small": {"": 200}})
+    assert [pod.name for pod in order] == ["small", "large"]
+
+
 def test_proxy_permission_alone_shows_the_weights_of_an_older_runtime():
     reader = Mock(ClusterReader)
     reader.get_node.side_effect = reader.list_pods.side_effect = KubectlError("Error from server (Forbidden): no")

@@ -369,3 +369,11 @@ def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
     process.join()
     notes.wait_for("gone", 2)
     assert lab.store.attempts() == []
+
+
+def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
+    def compute_stamp(digest):
+        monkeypatch.setattr(lifecycle.Lab, "fetch_images", lambda self: [Mock(reference="app:1", digest=digest)])
+        return lab.compute_stamp(by_name["class"], NEW, Options())
+
+    assert compute_stamp("a" * 64) == compute_stamp("a" * 64) != compute_stamp("b" * 64)

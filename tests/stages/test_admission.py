@@ -13,8 +13,9 @@ from lab.stages import admission
 REJECTED = Completed(exit_status=1, stdout="", stderr='The Pod "web" is invalid: spec.x: Forbidden', seconds=0)
 
 
-def admitted(qos="Burstable", overhead=None, **limits):
-    spec = {"overhead": overhead, "containers": [{"name": "a", "resources": {"limits": {"cpu": "1", **limits}}}]}
+def admitted(qos="Burstable", overhead=None, requests=(), **limits):
+    resources = {"requests": dict(requests), "limits": {"cpu": "1", **limits}}
+    spec = {"overhead": overhead, "containers": [{"name": "a", "resources": resources}]}
     pod = json.dumps({"spec": spec, "status": {"qosClass": qos}})
     return Completed(exit_status=0, stdout=pod, stderr="Warning: odd\n", seconds=0)
 
@@ -30,6 +31,7 @@ def check(*responses, **spec):
     [
         (admitted("BestEffort"), "the QoS class is BestEffort instead of Burstable"),
         (admitted(memory="1Gi"), "limits.memory of a is 1Gi instead of unset"),
+        (admitted(requests={"cpu": "1"}), "requests.cpu of a is 1 instead of unset"),
         (admitted(overhead={"cpu": "1"}), "overhead"),
         (REJECTED, "rejects it: spec.x: Forbidden"),
     ],

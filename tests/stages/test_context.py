@@ -5,6 +5,8 @@ from unittest.mock import Mock
 import pytest
 
 from lab.experiment import Experiment
+from lab.experiment.cases import Case
+from lab.nodes.host import Completed
 from lab.stages import context
 from lab.stages.context import StageContext
 from tests.conftest import ROOT
@@ -37,3 +39,15 @@ def test_a_pod_of_an_earlier_stage_is_reused_only_with_the_same_load(tmp_path, c
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
     ctx.create_pods(["b"], **changes)
     assert cluster.kubectl.request_deletion.called == cluster.kubectl.apply.called == is_replaced
+
+
+def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
+    experiment = Experiment.from_cases(tmp_path, {}, {"web": Case(name="web", spec={"containers": [{"name": "a"}]})})
+    cluster = Mock()
+    cluster.kubectl.get.return_value = {"items": []}
+    stderr = 'The Pod "web" is invalid: spec.x: Forbidden'
+    cluster.kubectl.call.return_value = Completed(exit_status=1, stdout="", stderr=stderr, seconds=0)
+    ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+
+    assert ctx.create_pods(["web"]) == {"web": "rejected: spec.x: Forbidden"}
+    cluster.kubectl.apply.assert_not_called()

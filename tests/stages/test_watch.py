@@ -1,7 +1,9 @@
 """The watch stage: its parser, reports, wait and node script."""
 
 import json
+from contextlib import nullcontext
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -118,6 +120,7 @@ def test_timings_need_the_neighbour_and_a_quiet_machine(state, ticks, run_s):
         (build_status(RUNNING), {"populated": 1}, 0),
         (build_status(RUNNING), {"populated": 1, "oom_kill": 1}, 1),
         (build_status(terminated(2, "Error")), {}, 1),
+        (build_status(RUNNING, restartCount=1, lastState=terminated()), {"populated": 1}, 1),
         (build_status(RUNNING), {"populated": 0}, 3),
         (build_status(RUNNING, ready=False), {"populated": 1}, 3),
         (build_status(WAITING, None), {}, 3),
@@ -200,3 +203,18 @@ def test_the_outcome_names_its_cause(status, fields, events, outcome, code):
 def test_the_password_in_a_connection_string_is_masked(value):
     masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"URL": value}}])
     assert masker.mask("user=shop password=s3cr@t host=db") == "user=shop password=*** host=db"
+
+
+def test_no_stored_file_has_the_value_of_a_secret(monkeypatch):
+    monkeypatch.setattr(collect, "_wait", Mock())
+    monkeypatch.setattr(collect, "sample_load", lambda cluster: nullcontext([]))
+    saved, message = {}, {"items": [{"message": "got hunter2"}]}
+    context = Mock(save=saved.__setitem__, create_pods=lambda names: {})
+    context.kubectl.get.return_value, context.kubectl.raw.return_value = message, json.dumps(message)
+    context.host.run.return_value.stdout = json.dumps({"kind": "log", "text": "got hunter2"})
+    masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"key": "hunter2"}}])
+
+    collect._run_window(context, 1, ["web"], masker)
+
+    assert "hunter2" not in str(saved)
+    assert {name for name, text in saved.items() if "got ***" in text} == {"pods-1.json", "events-1.json", "watch-1.jsonl"}
