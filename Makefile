@@ -11,7 +11,7 @@ RESULTS ?= results
 RUN_FLAGS ?=
 PYTEST_FLAGS ?=
 # Directory of Kubernetes binaries. If unset, they are downloaded or built.
-ARTIFACTS ?= $(or $(LAB_ARTIFACTS),$(if $(wildcard ../shared/kubernetes),$(CURDIR)/../shared/kubernetes))
+ARTIFACTS ?= $(LAB_ARTIFACTS)
 ifneq ($(ARTIFACTS),)
 export LAB_ARTIFACTS := $(ARTIFACTS)
 endif

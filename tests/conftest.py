@@ -9,10 +9,12 @@ import hypothesis
 import platformdirs
 import pytest
 
+from lab.explain.why import list_known_minors
+
 ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 NEWEST = "v1.37.1"
-NO_ARTIFACTS = "no Kubernetes binaries: run `make run` first, or set LAB_ARTIFACTS to a folder that holds them"
+NO_BINARIES = "no Kubernetes binaries"
 
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
@@ -24,36 +26,42 @@ hypothesis.settings.register_profile(
 hypothesis.settings.load_profile("ci")
 
 
-def _artifacts() -> Path:
-    """Given, or next to the checkout. One that was given must be there: a spelling mistake would skip every node."""
-    return Path(os.environ.get("LAB_ARTIFACTS") or ROOT.parent / "shared" / "kubernetes").resolve()
+ARTIFACTS = Path(os.environ["LAB_ARTIFACTS"]).resolve() if os.environ.get("LAB_ARTIFACTS") else None
 
 
 def has_version(version: str) -> bool:
     """Whether a version can run without a download or a build."""
     is_cached = (USER_CACHE / "programs" / f"kubernetes-{version}" / "origin.json").exists()
-    return is_cached or any(_artifacts().glob(f"*{version}*"))
+    return is_cached or bool(ARTIFACTS and any(ARTIFACTS.glob(f"*{version}*")))
 
 
 def require_version(version: str) -> None:
     if not has_version(version):
-        pytest.skip(f"no binaries of {version}: run `lab fetch {version}`")
+        pytest.skip(f"{NO_BINARIES} of {version}")
 
 
-def pytest_report_header() -> str:
-    """Say at the top of every report whether nodes are tested."""
-    source = _artifacts() if _artifacts().is_dir() else USER_CACHE
-    return f"real nodes: {f'with binaries from {source}' if has_version(NEWEST) else f'SKIPPED: {NO_ARTIFACTS}'}"
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_terminal_summary(terminalreporter):
+    """End the report with what was not tested, and how to enable it."""
+    result = yield
+    skipped = [report for report in terminalreporter.stats.get("skipped", ()) if NO_BINARIES in str(report.longrepr)]
+    if skipped:
+        versions = ",".join(f"1.{minor}" for minor in list_known_minors())
+        terminalreporter.line(
+            f"SKIPPED: the {len(skipped)} tests above that need real nodes. Enable them with:", yellow=True
+        )
+        terminalreporter.line(f"  .venv/bin/lab fetch {versions}")
+    if not os.environ.get("LAB_TEST_OPENAPI"):
+        terminalreporter.line("The DigitalOcean mock was not validated: set LAB_TEST_OPENAPI (see CONTRIBUTING.md).")
+    return result
 
 
 @pytest.fixture(scope="session")
 def artifacts(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The folder for ``--artifacts``; empty if the binaries are in the cache. Skips the test if there are none."""
-    folder = _artifacts()
-    assert folder.is_dir() or not os.environ.get("LAB_ARTIFACTS"), f"LAB_ARTIFACTS={folder}: no such folder"
-    if not has_version(NEWEST):
-        pytest.skip(NO_ARTIFACTS)
-    return folder if folder.is_dir() else tmp_path_factory.mktemp("no-artifacts")
+    assert ARTIFACTS is None or ARTIFACTS.is_dir(), f"LAB_ARTIFACTS={ARTIFACTS}: no such folder"
+    require_version(NEWEST)
+    return ARTIFACTS or tmp_path_factory.mktemp("no-artifacts")
 
 
 @pytest.fixture(scope="session")

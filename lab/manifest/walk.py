@@ -256,7 +256,9 @@ class Walker:
     def _skip_file(self, file: str, reason: Reason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
         chart = self.find_chart(os.path.dirname(file))
-        if chart is None or not (_is_manifest(file) or _CHART_PART.search(Path(os.path.relpath(file, chart)).as_posix())):
+        if chart is None or not (
+            _is_manifest(file) or _CHART_PART.search(Path(os.path.relpath(file, chart)).as_posix())
+        ):
             self._add(Unevaluated(reason, command, file))
         elif (flags := _list_helm_flags(chart)) is not None:
             self._add(Unevaluated(Reason.CHART, self._pipe(shlex.join(["helm", "template", *flags, chart])), chart))

@@ -1,7 +1,7 @@
 """A mock of DigitalOcean's API on loopback. It creates no machines.
 
 It follows the sources in docs/digitalocean.md, and takes the inconvenient choice where they leave a behaviour open.
-If the OpenAPI description is present (``../shared/digitalocean/openapi.json``), requests and responses are validated.
+If ``LAB_TEST_OPENAPI`` names DigitalOcean's OpenAPI description, requests and responses are validated.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 JSON = dict[str, Any]
-DESCRIPTION = Path(__file__).resolve().parents[3] / "shared" / "digitalocean" / "openapi.json"
+DESCRIPTION = os.environ.get("LAB_TEST_OPENAPI")
 TOKEN = "dop_v1_of_the_tests"
 KINDS = {"tags": "tag", "firewalls": "firewall", "account/keys": "ssh_key", "droplets": "droplet"}
 NOW = "2026-12-21T03:00:00Z"
@@ -282,7 +282,7 @@ def serving(cloud: Cloud) -> Iterator[str]:
                 self.close_connection = True
                 return
             answer = b"" if data is None else json.dumps(data).encode()
-            if DESCRIPTION.exists():
+            if DESCRIPTION:
                 cloud.against_description += validate(self.command, url.path, query, text, status, answer)
             if cloud.proxy_page is not None:
                 status, answer = 200, cloud.proxy_page
@@ -300,7 +300,7 @@ def serving(cloud: Cloud) -> Iterator[str]:
         def log_message(self, *_: Any) -> None:
             pass
 
-    if DESCRIPTION.exists():
+    if DESCRIPTION:
         description()
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     server.daemon_threads = True
@@ -316,7 +316,7 @@ def serving(cloud: Cloud) -> Iterator[str]:
 def description() -> Any:
     from openapi_core import OpenAPI
 
-    spec = json.loads(DESCRIPTION.read_text())
+    spec = json.loads(Path(DESCRIPTION).read_text())
     # A key's ID is marked read-only, although it is a path parameter of requests.
     for name in ("ssh_key_id", "ssh_key_fingerprint"):
         del spec["components"]["schemas"][name]["readOnly"]

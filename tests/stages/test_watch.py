@@ -217,4 +217,8 @@ def test_no_stored_file_has_the_value_of_a_secret(monkeypatch):
     collect._run_window(context, 1, ["web"], masker)
 
     assert "hunter2" not in str(saved)
-    assert {name for name, text in saved.items() if "got ***" in text} == {"pods-1.json", "events-1.json", "watch-1.jsonl"}
+    assert {name for name, text in saved.items() if "got ***" in text} == {
+        "pods-1.json",
+        "events-1.json",
+        "watch-1.jsonl",
+    }
