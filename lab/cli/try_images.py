@@ -11,7 +11,7 @@ from lab.cli import console
 from lab.cli.why_tree import show_caveats
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, JSON, UsageError, combine_exit_codes
 from lab.core.texts import printable
-from lab.experiment.real_rows import NEEDS
+from lab.experiment.substitution.real_rows import NEEDS
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload

@@ -17,13 +17,13 @@ from lab.core.model import JSON, UsageError
 from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
-from lab.experiment.draft import Substituted
 from lab.experiment.files import find_misnamed, hash_folder, read_cases, read_folder
 from lab.experiment.loads import build_command
-from lab.experiment.plain import render_objects, render_pod
 from lab.experiment.program import Program
+from lab.experiment.render import render_objects, render_pod
 from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
-from lab.experiment.substitution import NODE, substitute
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.table import NODE, substitute
 from lab.manifest.workloads import CONFIG_KINDS, get_mapping
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]

@@ -12,7 +12,7 @@ from lab.core.model import JSON
 from lab.experiment.cases import Case
 from lab.experiment.decode import decode
 from lab.experiment.loads import build_command, build_init_command
-from lab.experiment.plain import render_objects
+from lab.experiment.render import render_objects
 from lab.experiment.schema import Load, Preset, TemplateCase
 
 _ARTICLE = ("be", "ctl-burstable", "emp-burstable", "ctl-guaranteed", "emp-guaranteed", "plr-burstable")

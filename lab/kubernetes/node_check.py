@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from lab.core.model import JSON, CommandError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
-from lab.experiment.substitution import NO_SCHEDULER
+from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, summarize_pod
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host

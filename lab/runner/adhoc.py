@@ -11,7 +11,7 @@ from msgspec import structs
 from lab.core.model import JSON, Cell, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
-from lab.experiment.needs import find_references
+from lab.experiment.substitution.needs import find_references
 from lab.manifest.pods import build_pod, make_pod_name, select_metadata
 from lab.manifest.scope import select_security_labels
 from lab.manifest.workloads import CONFIG_KINDS, Object, Workload, drop_nulls, get_mapping, get_namespace

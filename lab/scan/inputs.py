@@ -24,9 +24,9 @@ from lab.rules.validation import find_field_errors
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title, is_running
+from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
+from lab.scan.gitlab.context import RunnerContext
 from lab.scan.live import ClusterReader, KubectlError
-from lab.scan.runner import Runner, is_toml, may_configure_runners, read_runners
-from lab.scan.runner_context import RunnerContext
 from lab.scan.templates import diagnose_template
 from lab.scan.terraform import find_runner_version, split_heredocs
 

@@ -10,8 +10,8 @@ from dataclasses import asdict, dataclass
 
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
-from lab.experiment.draft import Substituted
-from lab.experiment.substitution import NO_SCHEDULER
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
 

@@ -7,8 +7,8 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.experiment.needs import find_hosts
 from lab.experiment.secrets import Masker
+from lab.experiment.substitution.needs import find_hosts
 from lab.manifest.workloads import CONFIG_KINDS
 from lab.runner.adhoc import build_experiment
 from lab.runner.sizing import measure_limits

@@ -7,8 +7,8 @@ import pytest
 from lab.cli.main import main
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.experiment.plain import render_pod
-from lab.experiment.substitution import HANDLER, TABLE, substitute
+from lab.experiment.render import render_pod
+from lab.experiment.substitution.table import HANDLER, TABLE, substitute
 from lab.runner.adhoc import build_experiment
 from tests.conftest import NEWEST, ROOT
 from tests.manifest_helper import load_workloads

@@ -21,8 +21,8 @@ import yaml
 
 from lab.core.model import Cell, Gate
 from lab.experiment.cases import Case
-from lab.experiment.plain import render_pod
-from lab.experiment.substitution import substitute
+from lab.experiment.render import render_pod
+from lab.experiment.substitution.table import substitute
 from lab.explain.why import DEFAULT_NODE_MEMORY, assume_node, explain
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.settings import resolve_gates

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.experiment.cases import Case
-from lab.experiment.substitution import substitute
+from lab.experiment.substitution.table import substitute
 from lab.nodes.host import Completed
 from lab.stages import admission
 

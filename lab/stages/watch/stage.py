@@ -8,7 +8,7 @@ from dataclasses import replace
 from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment import Experiment
-from lab.experiment.plain import render_objects
+from lab.experiment.render import render_objects
 from lab.experiment.secrets import strip_values
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT

@@ -15,10 +15,10 @@ from lab.rules.rejections import find_resource_errors
 from lab.scan.advice import RUNNER_POD_VALUES, advise_runner
 from lab.scan.cure import PATCH_FLAG
 from lab.scan.diagnosis import RUNNER_CONFIG, VERSIONS, Diagnosis
+from lab.scan.gitlab.config import Runner
+from lab.scan.gitlab.patches import Patch, are_enabled, list_value_sources, read_patches
+from lab.scan.gitlab.pod import JobPod, build_job_pod
 from lab.scan.producers import RUNNER, RUNNER_FIRST, RUNNER_FIXED, Producer
-from lab.scan.runner import Runner
-from lab.scan.runner_patches import Patch, are_enabled, list_value_sources, read_patches
-from lab.scan.runner_pod import JobPod, build_job_pod
 
 _RESOURCE_KEY = re.compile(r"(helper_|service_|pod_)?(cpu|memory)_(request|limit)(_overwrite_max_allowed)?")
 _BUG, _FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED

@@ -10,7 +10,7 @@ from typing import Any
 import yaml
 
 from lab.core.texts import UnreadableText, read_text
-from lab.scan.runner_patches import as_list
+from lab.scan.gitlab.patches import as_list
 
 _IMAGE = re.compile(r"gitlab-runner:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
 _VERSION = re.compile(r"\d+\.\d+\.\d+", re.ASCII)

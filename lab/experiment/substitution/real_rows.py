@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from lab.experiment.draft import Draft, Substitution
-from lab.experiment.needs import find_hosts, find_references
+from lab.experiment.substitution.draft import Draft, Substitution
+from lab.experiment.substitution.needs import find_hosts, find_references
 
 
 def _edit_pull_policy(draft: Draft) -> None:

@@ -9,8 +9,8 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
-from lab.scan.runner_patches import Patch, as_list, merge
-from lab.scan.toml_templates import RENDERED
+from lab.scan.gitlab.patches import Patch, as_list, merge
+from lab.scan.gitlab.toml_templates import RENDERED
 
 
 @dataclass(frozen=True, slots=True)

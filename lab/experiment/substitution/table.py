@@ -9,10 +9,10 @@ from typing import Any
 
 from lab.core.model import JSON, UsageError
 from lab.experiment.cases import Case
-from lab.experiment.draft import Draft, Substituted, Substitution, apply_rows
 from lab.experiment.loads import build_command, build_init_command
-from lab.experiment.real_rows import REAL_ROWS
 from lab.experiment.schema import Load
+from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
+from lab.experiment.substitution.real_rows import REAL_ROWS
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.scan.cure import PATCH_FLAG, render_runner_patch
-from tests.scan.test_runner_patches import ENABLED, OVERRIDE, RUNNER, patch, scan
+from tests.scan.gitlab.test_patches import ENABLED, OVERRIDE, RUNNER, patch, scan
 
 BARE = "[[runners]]\n[runners.kubernetes]\n"
 FLAG = f"[runners.feature_flags]\n{PATCH_FLAG} = true\n"

@@ -8,10 +8,10 @@ from dataclasses import replace
 
 from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.scan.diagnosis import Diagnosis
+from lab.scan.gitlab.config import Runner, find_variables
+from lab.scan.gitlab.diagnosis import diagnose_runner
+from lab.scan.gitlab.version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
 from lab.scan.producers import JOB_LABEL
-from lab.scan.runner import Runner, find_variables
-from lab.scan.runner_diagnosis import diagnose_runner
-from lab.scan.runner_version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
 
 Place = tuple[str, str | None]
 """A file and a namespace."""

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.scan.toml_templates import read_toml
+from lab.scan.gitlab.toml_templates import read_toml
 
 WORDS = st.text("abcxyz_", min_size=1, max_size=8)
 VALUES = st.one_of(WORDS.map(lambda word: f'"{word}"'), st.integers(0, 99).map(str), st.just('["a", "b"]'))

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Sequence
 import yaml
 
 from lab.core.model import JSON, canonical_json, sha256_text
-from lab.experiment.draft import Substituted
-from lab.experiment.substitution import DEFAULTS, substitute_object
+from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.table import DEFAULTS, substitute_object
 from lab.manifest.workloads import get_mapping
 
 _SPEC_ORDER = (

@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case
-from lab.experiment.needs import REFERENCES
+from lab.experiment.substitution.needs import REFERENCES
 from lab.manifest.workloads import get_mapping
 
 BUILT_IN = (

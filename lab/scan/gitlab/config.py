@@ -10,8 +10,8 @@ from typing import Any
 from lab.manifest.read import Problem, Text, describe_error
 from lab.manifest.workloads import get_mapping
 from lab.scan.diagnosis import format_title
-from lab.scan.runner_version import infer_versions
-from lab.scan.toml_templates import read_toml
+from lab.scan.gitlab.toml_templates import read_toml
+from lab.scan.gitlab.version import infer_versions
 
 _HEADER = re.compile(r"^\s*\[\[\s*[\"']?runners[\"']?\s*\]\]", re.MULTILINE | re.IGNORECASE)
 _KEYWORDS = re.compile(r"runner.*kubernetes|kubernetes.*runner", re.DOTALL | re.IGNORECASE)

@@ -1,0 +1,1 @@
+"""Diagnose GitLab Runner configurations, whose job pods exist in no manifest."""
