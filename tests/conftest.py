@@ -48,7 +48,7 @@ def pytest_terminal_summary(terminalreporter):
     if skipped:
         versions = ",".join(f"1.{minor}" for minor in list_known_minors())
         terminalreporter.line(
-            f"SKIPPED: the {len(skipped)} tests above that need real nodes. Enable them with:", yellow=True
+            f"Tests on real nodes were SKIPPED ({len(skipped)}, listed above). Enable them with:", yellow=True
         )
         terminalreporter.line(f"  .venv/bin/lab fetch {versions}")
     if not os.environ.get("LAB_TEST_OPENAPI"):

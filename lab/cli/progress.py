@@ -49,7 +49,7 @@ def write_stderr(text: str) -> None:
 
 
 @dataclass(slots=True)
-class Row:
+class Task:
     """A build or a cell. ``due`` is when it should finish, on the monotonic clock; None while it is not running."""
 
     status: str = ""
@@ -78,7 +78,7 @@ class TerminalDisplay(Display):
         self._channel: socket.socket | None = None
         self._build_row = ""
         self._last_line = self._started
-        self._activity = Row()
+        self._activity = Task()
 
     def say(self, text: str) -> None:
         """Print a line that stays on the screen, with the elapsed time. During a build, only warnings stay."""
@@ -95,7 +95,7 @@ class TerminalDisplay(Display):
         """See :class:`lab.core.progress.Display`."""
         if not self._send("update", row, status, seconds_left):
             due = self._activity.due if seconds_left is None else time.monotonic() + seconds_left
-            self._activity = Row(f"{row}: {status}", due)
+            self._activity = Task(f"{row}: {status}", due)
             self.say(self._activity.status)
 
     @contextmanager
@@ -110,7 +110,7 @@ class TerminalDisplay(Display):
                     self.say(", ".join(filter(None, [row.status, _format_left(row.due, now)])))
 
         if self._channel is None:
-            self._activity = Row()
+            self._activity = Task()
             threading.Thread(target=repeat, daemon=True).start()
         try:
             yield
@@ -178,7 +178,7 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
     from rich.live import Live
 
     receiver.settimeout(REDRAW_S)
-    rows: dict[str, Row] = {}
+    rows: dict[str, Task] = {}
     console = Console(stderr=True, highlight=False)
     with suppress(OSError), Live(console=console, auto_refresh=False, transient=True) as live:
         while os.getppid() == parent:
@@ -192,13 +192,13 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
             if kind == "line":
                 console.print(Text(wrap_line(text, console.width)), soft_wrap=True)
             elif kind == "pause":
-                rows[name] = Row(text)
+                rows[name] = Task(text)
             else:
-                due = rows.get(name, Row()).due if seconds_left is None else time.monotonic() + seconds_left
-                rows[name] = Row(text, due)
+                due = rows.get(name, Task()).due if seconds_left is None else time.monotonic() + seconds_left
+                rows[name] = Task(text, due)
 
 
-def render_rows(rows: dict[str, Row], started: float, now: float) -> Table:
+def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
     """Lay out the rows: name, status and estimated time left."""
     table = Table.grid(padding=(0, 2))
     table.add_column(style="bold", overflow="fold")

@@ -171,11 +171,11 @@ def summary(
     experiment, store = _open(folder, results)
     for other in add or ():
         from lab.claims import history
+        from lab.results.importing import import_results
         from lab.results.store import Store
-        from lab.runner import machines
 
         _report_stray_files(Store(other).attempts())
-        if not machines.import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
+        if not import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
             raise UsageError(f"--add {other}: no results found")
     findings, selection = _read_findings(experiment, store, migrate=not check)
     if check:

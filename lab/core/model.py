@@ -127,6 +127,10 @@ class Missing(LabError):
 
 GATED_COMPONENTS = ("apiserver", "kubelet")
 """The components that feature gates can be set for."""
+VERSION_PATTERN = re.compile(
+    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
+)
+"""The versions that a cell may have. Group 1 is the minor version."""
 GATE_PATTERN = re.compile(r"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@(apiserver|kubelet))?$")
 
 
@@ -173,8 +177,6 @@ class Cell:
     @property
     def minor(self) -> int:
         """The minor version: 36 for ``v1.36.3``."""
-        from lab.core.version import VERSION_PATTERN  # That module imports this one.
-
         match = VERSION_PATTERN.fullmatch(self.version)
         if match is None:
             raise UsageError(f"version {self.version!r} is not of the form v1.36.3")

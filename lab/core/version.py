@@ -16,10 +16,6 @@ MINOR = re.compile(r"v?1\.(\d+)(?![0-9a-z])")
 """With ``fullmatch``, a minor version such as ``v1.36``. With ``match``, the start of any version."""
 RELEASE = re.compile(r"v1\.\d+\.\d+")
 RELEASE_OR_PRERELEASE = re.compile(rf"{RELEASE.pattern}(?:-(?:alpha|beta|rc)\.[0-9.]+)?")
-VERSION_PATTERN = re.compile(
-    r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
-)
-"""The versions that a cell may have. Group 1 is the minor version."""
 _PARTS = re.compile(r"v?(\d+\.(\d+)\.\d+)(?:-(alpha|beta|rc)\.(\d+)(?:\.(\d+))?)?[^+]*(?:\+(.+))?")
 
 

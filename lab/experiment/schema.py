@@ -6,8 +6,7 @@ from typing import Annotated, Any, Literal
 
 from msgspec import Meta, field
 
-from lab.core.model import GATE_PATTERN, JSON, canonical_json
-from lab.core.version import VERSION_PATTERN
+from lab.core.model import GATE_PATTERN, JSON, VERSION_PATTERN, canonical_json
 from lab.experiment.decode import Table
 from lab.experiment.files import find_quantity_error
 from lab.nodes import kernel_parameters

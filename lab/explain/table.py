@@ -30,10 +30,10 @@ class Summary(NamedTuple):
     notes: Sequence[str] = ()
 
 
-Row = tuple[Record, Summary]
+WorkloadRow = tuple[Record, Summary]
 
 
-def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Row]:
+def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[WorkloadRow]:
     """Return a row for each record, sorted by namespace."""
     summaries: dict[Case, Summary] = {}
     rows = []
@@ -45,7 +45,7 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Row]:
     return rows
 
 
-def format_table(rows: Sequence[Row], width: int, *, has_files: bool) -> Iterator[str]:
+def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) -> Iterator[str]:
     """Yield the lines of the table. Cells that do not fit continue below their row; nothing is truncated."""
     first = 0 if any(record.namespace for record, _ in rows) else 1
     table = [cells[first : 5 + has_files] for cells in (_HEADER, *map(_format_cells, rows))]
@@ -73,7 +73,7 @@ def format_table(rows: Sequence[Row], width: int, *, has_files: bool) -> Iterato
             yield from _wrap(printable(note), width)
 
 
-def format_totals(rows: Sequence[Row]) -> Iterator[str]:
+def format_totals(rows: Sequence[WorkloadRow]) -> Iterator[str]:
     """Yield the number of workloads and of known replicas per class."""
     replicas: Counter[str] = Counter()
     for record, summary in rows:
@@ -92,7 +92,7 @@ def _wrap(text: str, width: int) -> list[str]:
     return [f"    {line}" for line in lines or [""]]
 
 
-def _format_cells(row: Row) -> tuple[str, ...]:
+def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     record, summary = row
     replicas = "-" if record.replicas is None else str(record.replicas)
     cells = record.namespace or "-", record.workload, replicas, summary.qos, summary.reason, record.location

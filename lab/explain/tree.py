@@ -57,7 +57,7 @@ class PodTree:
 
 
 @dataclass(frozen=True, slots=True)
-class Row:
+class TreeLine:
     """A line of the tree. ``key`` selects its values and is None for a heading."""
 
     text: str
@@ -92,19 +92,19 @@ def build_observed(pod: ObservedPod) -> PodTree:
     )
 
 
-def build_rows(trees: Sequence[PodTree]) -> Iterator[Row]:
+def build_rows(trees: Sequence[PodTree]) -> Iterator[TreeLine]:
     """Yield the rows for one pod on several versions, in the style of systemd-cgls."""
-    yield Row(CLASS, ("", CLASS))
-    yield Row("kubepods")
-    yield Row("└─ slice of the class", ("", SLICE))
-    yield Row("   └─ pod")
-    yield from (Row(f"      │ {file}", ("", file)) for file in _select([tree.files for tree in trees]))
+    yield TreeLine(CLASS, ("", CLASS))
+    yield TreeLine("kubepods")
+    yield TreeLine("└─ slice of the class", ("", SLICE))
+    yield TreeLine("   └─ pod")
+    yield from (TreeLine(f"      │ {file}", ("", file)) for file in _select([tree.files for tree in trees]))
     branches = trees[0].branches
     for branch in branches:
         fork, trunk = ("└─", "  ") if branch is branches[-1] else ("├─", "│ ")
-        yield Row(f"      {fork} {branch.name}" + ("" if branch.kind == CONTAINER else f" ({branch.kind})"))
+        yield TreeLine(f"      {fork} {branch.name}" + ("" if branch.kind == CONTAINER else f" ({branch.kind})"))
         levels = [other.files for tree in trees for other in tree.branches if other.name == branch.name]
-        yield from (Row(f"      {trunk}   {file}", (branch.name, file)) for file in _select(levels))
+        yield from (TreeLine(f"      {trunk}   {file}", (branch.name, file)) for file in _select(levels))
 
 
 def format_value(key: Key, value: int | str | None) -> str:

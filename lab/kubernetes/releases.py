@@ -23,8 +23,8 @@ from filelock import FileLock
 
 from lab import kubernetes
 from lab.core.files import write_atomically
-from lab.core.model import NodeError, UsageError
-from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE, VERSION_PATTERN
+from lab.core.model import VERSION_PATTERN, NodeError, UsageError
+from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE
 from lab.kubernetes import build
 from lab.kubernetes.download import ChecksumError, download_verified
 from lab.nodes import integrity

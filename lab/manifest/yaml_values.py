@@ -205,7 +205,7 @@ class _Reader:
     def _read_key(self, key: Any) -> str:
         if type(key) not in (ScalarEvent, AliasEvent):
             # A template action, {{ … }}, is valid YAML up to this point.
-            raise _make_error("a key that is no text", key)
+            raise _make_error("a key must be a string", key)
         return str(self.read_value(key))
 
     def _resolve_alias(self, event: Any) -> Any:

@@ -58,7 +58,7 @@ class Side:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
+class Quantity:
     """One quantity on both sides. ``change`` is ``same``, ``slight``, ``changed``, or ``missing`` on one side."""
 
     key: Key
@@ -76,7 +76,7 @@ class Diff:
     a: Side
     b: Side
     effects: Sequence[tuple[str, str, EffectValue, EffectValue]]
-    rows: Sequence[Row]
+    rows: Sequence[Quantity]
     software: Sequence[str] = ()
     stamp_differences: Sequence[str] = ()
 
@@ -264,7 +264,7 @@ def compare(a: Side, b: Side) -> Diff:
         effects += [(name, label, left.effects[name], right.effects[name]) for name in shared]
     order = {key: index for index, key in enumerate(key for left in (*a.cells, *b.cells) for key in left.points)}
     rows = [
-        Row(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, key, unit))
+        Quantity(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, key, unit))
         for (key, unit, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
     ]
     software = {
@@ -350,7 +350,7 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
     return "\n\n".join(filter(None, blocks)) + "\n"
 
 
-def _describe_missing(diff: Diff, rows: Sequence[Row], labels: Mapping[str, str]) -> list[str]:
+def _describe_missing(diff: Diff, rows: Sequence[Quantity], labels: Mapping[str, str]) -> list[str]:
     """Return a line for every stage and side, with the pods that lack values there."""
     pods: dict[tuple[str, str], dict[str, list[str]]] = {}
     for row in rows:

@@ -25,7 +25,7 @@ WORST_FIRST = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Row:
+class EffectRow:
     """An effect's text for each cell, and whether it is good (None if neutral)."""
 
     label: str
@@ -132,7 +132,7 @@ class Finding:
             return sentences[0]
         return self.count() if self.claims else f"Measurements on {', '.join(cell.label for cell in self.group.cells)}"
 
-    def effects(self, cells: Sequence[Cell]) -> list[Row]:
+    def effects(self, cells: Sequence[Cell]) -> list[EffectRow]:
         """Return a row for each effect measured on any of these cells, bad effects first."""
         rows = []
         for claim in self.claims:
@@ -141,7 +141,7 @@ class Finding:
             views = {attempt.cell.name: attempt.view for attempt in self.group.comparisons[claim.stage].attempts}
             if any(cell.name in views for cell in cells):
                 texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
-                rows.append(Row(label=claim.effect.label, stage=claim.stage, texts=texts))
+                rows.append(EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts))
         return sorted(rows, key=lambda row: all(good is not False for _, good in row.texts))
 
     def count(self) -> str:

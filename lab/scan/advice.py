@@ -90,7 +90,7 @@ def list_fixes(case: Case) -> tuple[str, ...]:
     if fixes and not (case.owners and case.owners[-1].partition("/")[0] in ROLLOUT_KINDS):
         fixes[0] += suffix
     if case.empty and not case.posted and case.minor in (None, 36):
-        fixes.append(f"or remove it from every new pod of a cluster 1.36: `lab cure | kubectl apply -f -`{suffix}")
+        fixes.append(f"or remove it from every new pod of a 1.36 cluster: `lab cure | kubectl apply -f -`{suffix}")
     if case.minor is None or case.minor >= 34:
         fixes.append(f"or upgrade the API server to 1.37 or later{suffix}")
     return tuple(fixes)

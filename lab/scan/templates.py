@@ -34,7 +34,7 @@ def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
                 note = "its value may be empty, and the key is then rendered with an empty block"
                 yield Diagnosis(
                     file=file, line=text.line(number), path="resources", affected=None, reason=TEMPLATE, classes={},
-                    note="an empty block stands in a text that is read as it is" if literal else note,
+                    note="this unrendered text has an empty block" if literal else note,
                     fixes=(_REMOVE if literal else _suggest_guard(block),),
                 )  # fmt: skip
         for action in _ACTION.findall(line):

@@ -63,7 +63,7 @@ def _wait_for_quota(ctx: StageContext) -> None:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class Response:
     """A response of the API server. ``meaning`` is ``admitted``, ``refused`` (by this quota) or None."""
 
     meaning: str | None
@@ -74,8 +74,8 @@ class Answer:
 class Admission:
     """The responses for one pod, and whether the pod was stored."""
 
-    dry_run: Answer
-    create: Answer
+    dry_run: Response
+    create: Response
     stored: bool
 
     @property
@@ -116,15 +116,15 @@ def parse(raw: Raw) -> Answers:
     )
 
 
-def parse_answer(response: Mapping[str, Any] | None) -> Answer:
+def parse_answer(response: Mapping[str, Any] | None) -> Response:
     """Classify a response. Errors other than a rejection by this quota are inconclusive."""
     if response is None:
-        return Answer(meaning=None, message="not submitted")
+        return Response(meaning=None, message="not submitted")
     message = " ".join(str(response["stderr"]).split())
     if response["exit"] == 0:
-        return Answer(meaning="admitted", message=str(response["stdout"]).strip())
+        return Response(meaning="admitted", message=str(response["stdout"]).strip())
     is_rejected = response["exit"] == 1 and all(part in message for part in REJECTION_PARTS)
-    return Answer(meaning="refused" if is_rejected else None, message=message)
+    return Response(meaning="refused" if is_rejected else None, message=message)
 
 
 def view(answers: Answers) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, Stamp
+from lab.results.importing import import_results
 from lab.results.store import Store
 from lab.runner import machines
 from tests.captures_helper import claims
@@ -28,16 +29,16 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
     there = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
     file = ClaimFile(path=None, text="", claims=claims(), state="clean")
 
-    assert machines.import_results(tmp_path / "there", here, file, "run") == 1
+    assert import_results(tmp_path / "there", here, file, "run") == 1
     _, taken = here.attempts()
     assert (taken.number, taken.run_id, taken.started, taken.countable) == (2, "run", there.started, True)
     assert taken.raw() == {"pods.json": "{}"}
-    machines.import_results(tmp_path / "there", here, file)
+    import_results(tmp_path / "there", here, file)
     assert len(here.attempts()) == 2, "it is here already"
 
     edited = replace(file, claims=tuple(replace(claim, predict="True") for claim in claims()))
     for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():
-        machines.import_results(tmp_path / "there", Store(tmp_path / name), other)
+        import_results(tmp_path / "there", Store(tmp_path / name), other)
         (imported,) = Store(tmp_path / name).attempts()
         assert (imported.countable, imported.claim_digests) == (False, there.claim_digests)
 

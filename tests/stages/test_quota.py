@@ -78,7 +78,7 @@ def test_the_table_shows_answers_that_differ_and_that_are_absent():
     ],
 )  # fmt: skip
 def test_only_this_quotas_refusal_is_a_refusal(said, meaning, message):
-    assert quota.parse_answer(said) == quota.Answer(meaning=meaning, message=message)
+    assert quota.parse_answer(said) == quota.Response(meaning=meaning, message=message)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------

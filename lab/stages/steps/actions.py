@@ -36,7 +36,7 @@ print(json.dumps(Summary(*sys.argv[2:]).read()))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class ActionResult:
     """The exit status and output of kubectl. The defaults stand for an action that makes no API request."""
 
     exit: int = 0
@@ -45,9 +45,9 @@ class Answer:
     """Whether some objects were rejected and others accepted."""
 
 
-def execute(ctx: StageContext, step: Step) -> tuple[Answer, StageContext]:
+def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
     """Execute the action of a step; return the API server's response and the context for later steps."""
-    answer = Answer()
+    answer = ActionResult()
     if step.apply:
         answer = _apply(ctx, to_tuple(step.apply))
     elif step.delete:
@@ -95,20 +95,20 @@ def _list_failed(ctx: StageContext) -> set[str]:
     return {pod["metadata"]["uid"] for pod in pods if pod["status"].get("phase") == "Failed"}
 
 
-def _to_answer(completed: Sequence[Completed]) -> Answer:
+def _to_answer(completed: Sequence[Completed]) -> ActionResult:
     """Return the first rejection, or else the first response. Raise CommandError if kubectl itself failed."""
     if not completed:
-        return Answer()
+        return ActionResult()
     for result in completed:
         if not any(text in result.stderr for text in UNSUPPORTED):
             require_response(result)
     rejections = [result for result in completed if result.exit_status != 0]
     first = (rejections or completed)[0]
     text = " ".join((first.stdout + first.stderr).split())
-    return Answer(exit=first.exit_status, text=text, is_partial=0 < len(rejections) < len(completed))
+    return ActionResult(exit=first.exit_status, text=text, is_partial=0 < len(rejections) < len(completed))
 
 
-def _apply(ctx: StageContext, names: Sequence[str]) -> Answer:
+def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
     completed = []
     for name in names:
         if ctx.experiment.cases[name].static:
@@ -153,7 +153,7 @@ def _start_static_pod(ctx: StageContext, name: str) -> None:
             raise
 
 
-def _delete(ctx: StageContext, names: Sequence[str]) -> Answer:
+def _delete(ctx: StageContext, names: Sequence[str]) -> ActionResult:
     static = [name for name in names if ctx.experiment.cases[name].static]
     pods = [name for name in names if name in ctx.experiment.pods and name not in static]
     for name in static:
@@ -174,7 +174,7 @@ def _delete(ctx: StageContext, names: Sequence[str]) -> Answer:
     return _to_answer(completed)
 
 
-def _resize(ctx: StageContext, resize: Resize) -> Answer:
+def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
     pod = ctx.kubectl.get("pod", resize.pod, "-n", NAMESPACE)
     resources = {"requests": resize.requests, "limits": resize.limits}
     patch: dict[str, Any] = {"resources": {key: value for key, value in resources.items() if value is not None}}

@@ -21,7 +21,7 @@ from lab.stages import inside
 from lab.stages.context import StageContext
 from lab.stages.contract import Options, Stage
 from lab.stages.kernel import list_extra_files, save_extra_files
-from lab.stages.steps.actions import Answer, execute, restarts_component, validate
+from lab.stages.steps.actions import ActionResult, execute, restarts_component, validate
 from lab.stages.steps.observation import StepResults, parse
 from lab.stages.steps.report import notes, tables, values
 from lab.stages.steps.settling import PodsStuck
@@ -87,7 +87,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, logs: _Logs) -> StageC
     return ctx
 
 
-def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: Answer, before: Baseline) -> None:
+def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionResult, before: Baseline) -> None:
     condition = step.wait or step.until
     if answer.exit != 0:
         ctx.progress(f"rejected: {answer.text}")
