@@ -15,8 +15,8 @@ from lab.kubernetes import distro
 from lab.kubernetes.node_facts import parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
-from lab.stages.admission import read_admissions
-from lab.stages.contract import Stage
+from lab.stages.common.admission import read_admissions
+from lab.stages.common.contract import Stage
 
 PROBLEM = "problem.txt"
 """The raw file that explains why collection ended early."""

@@ -219,7 +219,7 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     from lab.nodes import load_provider
     from lab.runner.run import Plan, new_run_id
     from lab.runner.schedule import set_parallel
-    from lab.stages.contract import Options
+    from lab.stages.common.contract import Options
 
     experiment = Experiment.find(flags.folder)
     if experiment.node.real_images:
@@ -324,7 +324,7 @@ def describe_cost(lab: Lab, cost: Estimate) -> str:
 
 def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
     """Return the lines that describe a plan."""
-    from lab.stages.admission import format_substitutions
+    from lab.stages.common.admission import format_substitutions
 
     if not plan.cells:
         return ["Nothing is missing."]

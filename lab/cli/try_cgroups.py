@@ -21,8 +21,8 @@ from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
 from lab.rules.qos import select_behaviour
-from lab.stages.admission import format_substitutions, read_admissions
-from lab.stages.context import REJECTED
+from lab.stages.common.admission import format_substitutions, read_admissions
+from lab.stages.common.context import REJECTED
 from lab.stages.kernel import read_failures
 
 

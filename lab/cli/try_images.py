@@ -17,7 +17,7 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
-from lab.stages.admission import format_substitutions, read_admissions
+from lab.stages.common.admission import format_substitutions, read_admissions
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 

@@ -19,7 +19,7 @@ from lab.manifest.pods import build_pod
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.nodes.host import Command, LocalHost
 from lab.scan.kubeconfig import require_cluster
-from lab.stages.admission import format_rejection, list_warnings
+from lab.stages.common.admission import format_rejection, list_warnings
 
 
 def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:

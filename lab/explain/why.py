@@ -47,8 +47,7 @@ from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtim
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.reasons import CLASSES, Reason, explain_class
-from lab.rules.rejections import find_resource_errors, find_version_errors
-from lab.rules.validation import find_validation_errors
+from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
 
 RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
 DEFAULT_NODE_MEMORY = 4 << 30

@@ -10,7 +10,7 @@ import pandas as pd
 from lab.core.texts import printable
 from lab.report.frames import list_values
 from lab.report.selection import Selection, format_facts
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 
 COLUMNS = ["cell", "stage", "repetition", "pod", "quantity", "value", "unit"]
 _FORMULA = re.compile(r"(?!-[\d.]+$)\s*[=+@-]")

@@ -15,7 +15,7 @@ from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
 from lab.report.selection import Group
 from lab.stages import by_name
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 
 PLACEHOLDER = "-"
 MAX_REASON_CHARS = 200

@@ -8,7 +8,7 @@ from dataclasses import astuple, fields
 import pandas as pd
 
 from lab.results.reading import Reading
-from lab.stages.contract import Stage, Value
+from lab.stages.common.contract import Stage, Value
 
 
 def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:

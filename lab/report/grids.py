@@ -9,7 +9,7 @@ import pandas as pd
 
 from lab.core.model import Cell
 from lab.report.finding import PLACEHOLDER, Finding
-from lab.stages.contract import Entry, Table
+from lab.stages.common.contract import Entry, Table
 
 MAX_COLUMNS = 8
 """The number of value columns that fit on a page."""

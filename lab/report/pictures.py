@@ -20,7 +20,7 @@ from lab.core.texts import printable
 from lab.report.finding import Finding
 from lab.report.grids import Column, Grid, build_grids, list_footnotes
 from lab.report.selection import Comparison
-from lab.stages.contract import Entry, Tone
+from lab.stages.common.contract import Entry, Tone
 
 SERIES = ("#0b5fa5", "#a8440a", "#0a6b50", "#7b3b78", "#6d5a00", "#333333", "#666666", "#8a8a8a")
 """The matplotlib colour cycle: readable on white and distinguishable with colour blindness."""

@@ -11,7 +11,7 @@ from lab.report import notes as notes_md
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import build_grids, list_footnotes, shorten_labels
 from lab.report.selection import Comparison, Selection, format_attempt, get_facts, get_software
-from lab.stages import admission
+from lab.stages.common import admission
 
 OUTCOME_LABELS = {
     Outcome.HELD: "✅ held",

@@ -20,7 +20,7 @@ from lab.rules.expected import iter_containers
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.notation import KINDS, POD_LEVEL, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
-from lab.rules.rejections import find_resource_errors
+from lab.rules.validation import find_resource_errors
 
 CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)
 _ZERO = Fraction(0)

@@ -21,8 +21,8 @@ from lab.runner import sizing
 from lab.runner.records import Lab, Plan, new_run_id
 from lab.runner.schedule import set_parallel
 from lab.stages import by_name, kernel, select
-from lab.stages.contract import Options
-from lab.stages.cpu.check import compute_required_cpus
+from lab.stages.common.contract import Options
+from lab.stages.cpu.stage import compute_required_cpus
 
 USED_MIB = 1000
 """The host memory that a node uses while its pods are idle."""

@@ -9,7 +9,7 @@ from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
 from lab.experiment import Experiment
 from lab.stages import by_name
-from lab.stages.shapes import describe_view
+from lab.stages.common.shapes import describe_view
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:

@@ -16,7 +16,7 @@ from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, com
 from lab.results.importing import import_results
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import select_pending
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 
 
 def build_args(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:

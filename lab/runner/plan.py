@@ -14,8 +14,9 @@ from lab.results.store import Attempt
 from lab.runner import claim_check, images
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import compare_newest, estimate_duration, estimate_phases, find_reusable_attempt
-from lab.stages import by_name, inside
-from lab.stages.contract import Setup
+from lab.stages import by_name
+from lab.stages.common import inside
+from lab.stages.common.contract import Setup
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

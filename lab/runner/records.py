@@ -19,8 +19,8 @@ from lab.nodes.contract import Provider
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Turns
-from lab.stages.contract import Options, Stage
-from lab.stages.watch.check import build_masker
+from lab.stages.common.contract import Options, Stage
+from lab.stages.watch.collect import build_masker
 
 
 def new_run_id() -> str:

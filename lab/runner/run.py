@@ -51,8 +51,8 @@ from lab.runner.schedule import (
     select_pending,
     split_into_batches,
 )
-from lab.stages.context import StageContext
-from lab.stages.contract import Stage
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Stage
 from lab.stages.steps import stage as steps
 from lab.stages.steps import upgrade
 

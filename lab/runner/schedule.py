@@ -16,7 +16,7 @@ from lab.results.reading import read
 from lab.results.store import Attempt
 from lab.runner import cores
 from lab.runner.records import Lab, Plan
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 
 LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
 REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}

@@ -20,7 +20,7 @@ from lab.manifest.workloads import Workload, get_controller, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod, select_defaulting
 from lab.rules.qos import Behaviour, classify, select_behaviour
-from lab.rules.rejections import is_windows
+from lab.rules.validation import is_windows
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority

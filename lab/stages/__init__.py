@@ -8,7 +8,7 @@ from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.observe.node import NodeSnapshot
 from lab.stages import kernel, qos_class, quota
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 from lab.stages.cpu import stage as cpu
 from lab.stages.eviction import stage as eviction
 from lab.stages.steps import stage as steps

@@ -23,9 +23,10 @@ from lab.observe.node import (
     list_mismatches,
     parse_snapshot,
 )
-from lab.stages import inside, qos_class
-from lab.stages.context import StageContext
-from lab.stages.contract import Entry, Labels, Stage, Table, Value, format_known, label_pods
+from lab.stages import qos_class
+from lab.stages.common import inside
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Value, format_known, label_pods
 
 FAILURES_FILE = "not-running.json"
 

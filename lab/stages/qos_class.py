@@ -8,9 +8,9 @@ from typing import Any
 from lab.experiment import Experiment
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
-from lab.stages import inside
-from lab.stages.context import POD_START_S, StageContext, describe_failures
-from lab.stages.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
+from lab.stages.common import inside
+from lab.stages.common.context import POD_START_S, StageContext, describe_failures
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
 
 pods = partial(Experiment.select_pods, stage="class")
 

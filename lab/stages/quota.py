@@ -14,8 +14,8 @@ from typing import Any
 from lab.core.model import ParseError, Raw
 from lab.experiment import Experiment
 from lab.nodes.host import Deadline, wait_until
-from lab.stages.context import StageContext
-from lab.stages.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
 
 NAMESPACE = "lab-quota"
 CHANGES: dict[str, Any] = {"namespace": NAMESPACE, "scheduled": False}

@@ -12,7 +12,7 @@ from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
 from lab.core.model import GATED_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
-from lab.stages.contract import Stage
+from lab.stages.common.contract import Stage
 from tests.captures_helper import cell_of, claims, edit_json, load
 
 

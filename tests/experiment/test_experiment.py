@@ -20,7 +20,7 @@ from lab.experiment.images import list_sources
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.stages import STAGES, by_name
-from lab.stages.contract import Options
+from lab.stages.common.contract import Options
 from lab.stages.steps.upgrade import add_upgrade_steps
 from tests.captures_helper import EXPERIMENT, ROOT
 from tests.pod_strategies import pods

@@ -13,7 +13,7 @@ from lab.manifest.workloads import CONFIG_KINDS
 from lab.runner.adhoc import build_experiment
 from lab.runner.sizing import measure_limits
 from lab.stages import select
-from lab.stages.contract import Setup
+from lab.stages.common.contract import Setup
 from lab.stages.watch.stage import manifests
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads

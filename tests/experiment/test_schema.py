@@ -13,7 +13,7 @@ from lab.cli.main import main
 from lab.core.model import Cell, UsageError
 from lab.experiment import Experiment
 from lab.stages import STAGES, by_name
-from lab.stages.contract import Setup
+from lab.stages.common.contract import Setup
 from tests.conftest import ROOT
 
 STEP = '[[steps]]\nname = "a"\n'

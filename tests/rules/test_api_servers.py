@@ -34,8 +34,7 @@ from lab.rules import qos
 from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
-from lab.rules.rejections import find_resource_errors
-from lab.rules.validation import find_validation_errors
+from lab.rules.validation import find_resource_errors, find_validation_errors
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
 from tests.manifest_helper import parse_workloads

@@ -41,7 +41,7 @@ from lab.results.reading import read
 from lab.results.store import Store
 from lab.runner import run as lifecycle
 from lab.stages import by_name
-from lab.stages.contract import Options
+from lab.stages.common.contract import Options
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")

@@ -9,7 +9,7 @@ import pytest
 from lab.runner import cores, schedule
 from lab.runner import run as lifecycle
 from lab.stages import by_name
-from lab.stages.cpu.stage import sum_cpu_times
+from lab.stages.common.contention import sum_cpu_times
 from tests.captures_helper import cell_of
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying  # noqa: F401
 

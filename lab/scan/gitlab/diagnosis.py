@@ -11,7 +11,7 @@ from lab.core.texts import printable
 from lab.manifest.workloads import Object, get_mapping
 from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
-from lab.rules.rejections import find_resource_errors
+from lab.rules.validation import find_resource_errors
 from lab.scan.advice import RUNNER_POD_VALUES, advise_runner
 from lab.scan.cure import PATCH_FLAG
 from lab.scan.diagnosis import RUNNER_CONFIG, VERSIONS, Diagnosis

@@ -6,31 +6,78 @@ A pair is one repetition: one measurement window for every pod, in alternating o
 from __future__ import annotations
 
 import json
-import os
-import random
+import math
 import statistics
-import threading
-import time
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager
 from dataclasses import dataclass
-from pathlib import Path
+from fractions import Fraction
 from typing import Any
 
-from lab.core.model import Raw
+from lab.core.model import Raw, UsageError
 from lab.experiment import Experiment
-from lab.kubernetes.contract import Cluster
+from lab.experiment.schema import to_tuple
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.nodes.contract import Node
 from lab.observe.pods import parse_lab_pods
 from lab.rules import cgroups
-from lab.stages.context import RunningPod, StageContext
-from lab.stages.contract import Columns, Entry, Labels, Options, Stage, Table, Value, format_range, label_pods
-from lab.stages.cpu.check import select_neighbour, select_pods, validate
-from lab.stages.cpu.window import MAX_OUTSIDE_PODS, NEIGHBOURS, MachineLoad, Usage, parse_window
+from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.pods import compute_pod_request
+from lab.rules.qos import Behaviour
+from lab.stages.common.contention import (
+    NEIGHBOURS,
+    order_pods,
+    sample_load,
+    summarize_load,
+)
+from lab.stages.common.context import RunningPod, StageContext
+from lab.stages.common.contract import (
+    Columns,
+    Entry,
+    Labels,
+    Options,
+    Setup,
+    Stage,
+    Table,
+    Value,
+    format_range,
+    label_pods,
+)
+from lab.stages.cpu.window import MAX_OUTSIDE_PODS, Usage, parse_window
 
 TRIES = 3
 """The maximum number of tries for a valid window. Validity never depends on the pod's CPU share."""
+
+
+def select_neighbour(experiment: Experiment) -> str:
+    """Return the busy neighbour: by default, the built-in one."""
+    return experiment.get_settings("cpu").neighbour or "neighbour"
+
+
+def select_pods(experiment: Experiment) -> tuple[str, ...]:
+    """Return the pods to compare, the baseline first."""
+    return to_tuple(experiment.get_settings("cpu").compare, experiment.pods)
+
+
+def compute_required_cpus(experiment: Experiment) -> dict[str, int]:
+    """Return, for every pod, how many CPUs a node needs to schedule it next to the neighbour."""
+    reserved = _compute_request(experiment, select_neighbour(experiment)) + _compute_request(experiment, "critical")
+    return {name: math.ceil(reserved + _compute_request(experiment, name)) for name in select_pods(experiment)}
+
+
+def validate(setup: Setup) -> None:
+    """Raise UsageError if a pod would be unschedulable."""
+    for name, cpus in compute_required_cpus(setup.experiment).items():
+        if setup.node and cpus > setup.node.cpus:
+            raise UsageError(
+                f"stage cpu: pod {name} does not fit next to the busy neighbour on a node with {setup.node.cpus} CPUs: "
+                f"set `[node] cpus = {cpus}` in cases.toml"
+            )
+
+
+def _compute_request(experiment: Experiment, name: str) -> Fraction:
+    spec = experiment.render_spec(name)
+    # Any behaviour will do: they default spec.resources differently, but the effective request is the same.
+    return compute_pod_request(
+        apply_defaults(spec, Behaviour.FIXED.defaults), "cpu", parse_resource_list(spec, "overhead")
+    )
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
@@ -41,15 +88,6 @@ def manifests(experiment: Experiment) -> dict[str, str]:
         **{name: experiment.render(name, busy=1) for name in select_pods(experiment)},
         **experiment.render_stage("cpu", "critical", "namespace"),
     }
-
-
-def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
-    """Return the order of the pods in a pair, which is counted from 0."""
-    turn = list(names)
-    if mode == "alternate":
-        return turn if pair % 2 == 0 else turn[::-1]
-    random.Random(f"{seed}/{pair}").shuffle(turn)
-    return turn
 
 
 def collect(ctx: StageContext) -> None:
@@ -100,58 +138,6 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     if problem:
         ctx.progress(problem)
     return list(parse_window(text, load, ctx.params)[1])
-
-
-def _read_host_load(node: Node) -> dict[str, Any]:
-    """Read the load of the CPUs that a local node may use. Work on the others does not disturb it."""
-    if node.controller_address is None:
-        return {}
-    cpus = os.sched_getaffinity(0)
-    return {
-        "stat": sum_cpu_times(Path("/proc/stat").read_text(), cpus),
-        "loadavg": Path("/proc/loadavg").read_text().strip(),
-        "free_cores": max(0, len(cpus) - int(node.facts["vcpus"])),
-    }
-
-
-def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:
-    """Return a ``cpu`` line of /proc/stat for these CPUs. If a container renumbers them, it covers all."""
-    lines = {name: ticks for name, *ticks in map(str.split, stat.splitlines())}
-    names = [f"cpu{cpu}" for cpu in cpus]
-    rows = [lines[name] for name in (names if lines.keys() >= set(names) else ["cpu"])]
-    return " ".join(["cpu", *(str(sum(map(int, column))) for column in zip(*rows, strict=True))])
-
-
-@contextmanager
-def sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
-    """Sample the CPU usage of this machine, the node and the control plane every second."""
-    snapshots: list[dict[str, Any]] = []
-    stop = threading.Event()
-
-    def sample() -> None:
-        snapshots.append(
-            {
-                "wall": time.time(),
-                "control_plane_s": dict(cluster.plane_cpu_s()),
-                "node_s": cluster.node.cpu_s(),
-                **_read_host_load(cluster.node),
-            }
-        )
-
-    def watch() -> None:
-        while not stop.wait(1.0):
-            sample()
-        sample()
-
-    # The first sample must precede the block, so it is not left to the thread.
-    sample()
-    watcher = threading.Thread(target=watch, name="snapshots")
-    watcher.start()
-    try:
-        yield snapshots
-    finally:
-        stop.set()
-        watcher.join()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -329,19 +315,6 @@ def notes(shares: Shares, labels: Labels) -> list[str]:
         for window in shares.windows
         if window.problems
     ]
-
-
-def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
-    """Return the load of the machine that runs a local node, if it is known for every window."""
-    others = [max(0.0, load.other_cores) for load in loads if load.other_cores is not None]
-    if not others or len(others) < len(loads):
-        return {}
-    samples: dict[str, Sequence[float | None]] = {
-        "control plane": [sum(filter(None, load.control_plane_cores.values())) for load in loads],
-        "other processes": others,
-        "CPU steal time": [load.stolen_cores for load in loads],
-    }
-    return {f"host: {name} (cores)": format_range(cores, "{:.2f}") for name, cores in samples.items()}
 
 
 def values(shares: Shares) -> list[Value]:

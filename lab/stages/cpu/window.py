@@ -11,6 +11,13 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
+from lab.stages.common.contention import (
+    NEIGHBOURS,
+    TICKS,
+    MachineLoad,
+    compute_load,
+    find_load_problems,
+)
 
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""
@@ -20,40 +27,12 @@ MAX_STEAL = 0.1
 """The maximum steal time. KVM counts every wait of a vCPU, also one for the lab's own control plane."""
 MAX_OUTSIDE_PODS = 0.5
 """The maximum cores that a remote node uses outside its pods. In the article, k3s and the system used about 0.3."""
-MAX_OTHER_WORK = 0.1
-"""The maximum cores used on this machine by anything except the node and its control plane."""
-FREE_CORE_SHARE = 0.5
-"""The fraction of the free cores that other work may use in addition."""
-MAX_VCPU_WAIT = 0.1
-"""The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
 MAX_OTHER_PODS = 0.02
 """The maximum cores used by all pods except the target and the neighbour."""
 MAX_GAP = 2.0
 """The maximum gap between samples, in sampling intervals."""
 
-NEIGHBOURS = 2
-"""The minimum number of busy processes in the neighbour; it runs one per CPU."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
-TICKS = 100
-"""Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class MachineLoad:
-    """The load on this machine during a window, in cores.
-
-    ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
-    steal time. A control plane process that exited during the window maps to None. ``free_cores`` are those that the
-    node does not need; results that do not record them get no allowance for them.
-    """
-
-    seconds: float
-    control_plane_cores: Mapping[str, float | None]
-    node_cores: float | None
-    other_cores: float | None
-    stolen_cores: float | None
-    free_cores: int = 0
-    vcpu_wait: float | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -162,50 +141,6 @@ def _compute_pressure(first: str, last: str, seconds: float) -> float | None:
     return round((totals[1] - totals[0]) / 1e6 / seconds, 4) if len(totals) == 2 else None
 
 
-def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: float) -> MachineLoad | None:
-    """Return the load between the closest snapshots that enclose ``start`` and ``end``, if any do."""
-    before = [entry for entry in snapshots if entry["wall"] <= start]
-    after = [entry for entry in snapshots if entry["wall"] >= end]
-    if not before or not after or after[0]["wall"] <= before[-1]["wall"]:
-        return None
-    first, last = before[-1], after[0]
-    seconds = last["wall"] - first["wall"]
-
-    def rate(then: float | None, now: float | None) -> float | None:
-        return None if then is None or now is None else round((now - then) / seconds, 4)
-
-    plane = {
-        name: rate(first["control_plane_s"].get(name), last["control_plane_s"].get(name))
-        for name in sorted({*first["control_plane_s"], *last["control_plane_s"]})
-    }
-    if "stat" not in first and first["node_s"] is None:
-        return MachineLoad(
-            seconds=round(seconds, 2), control_plane_cores=plane, node_cores=None, other_cores=None, stolen_cores=None
-        )
-    spent = [
-        (int(now) - int(then)) / TICKS / seconds
-        for then, now in zip(first["stat"].split()[1:9], last["stat"].split()[1:9], strict=True)
-    ]
-    idle, waiting, stolen = spent[3], spent[4], spent[7]
-    known = sum(cores for cores in plane.values() if cores is not None)
-    waited: float | None = None
-    if "vcpus" in first:
-        node = None
-        waits = [(last["vcpus"][name]["wait_ns"] - then["wait_ns"]) / 1e9 for name, then in first["vcpus"].items()]
-        waited = round(max(waits) / seconds, 4) if waits else None
-    else:
-        node = rate(first["node_s"], last["node_s"])
-    return MachineLoad(
-        seconds=round(seconds, 2),
-        control_plane_cores=plane,
-        node_cores=node,
-        other_cores=None if node is None else round(sum(spent) - idle - waiting - stolen - node - known, 4),
-        stolen_cores=round(stolen, 4),
-        free_cores=first.get("free_cores", 0),
-        vcpu_wait=waited,
-    )
-
-
 def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: float | None = None) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
     cores = {name: used for name in USED if (used := usage.cores.get(name)) is not None}
@@ -233,17 +168,3 @@ def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: flo
     if too_short or usage.longest_gap_s > MAX_GAP * params["interval_s"]:
         reasons.append(f"sampled {usage.seconds} s with a gap of {usage.longest_gap_s} s")
     return (*reasons, *find_load_problems(usage.controller))
-
-
-def find_load_problems(load: MachineLoad | None) -> list[str]:
-    """Return the reasons why the load of this machine invalidates a measurement."""
-    if load is None:
-        return ["the load of this machine was not recorded for the whole window"]
-    reasons = []
-    if (load.other_cores or 0) > MAX_OTHER_WORK + FREE_CORE_SHARE * load.free_cores:
-        reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
-    if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
-        reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")
-    if exited := [name for name, used in load.control_plane_cores.items() if used is None]:
-        reasons.append(f"control plane not read: {', '.join(exited)}")
-    return reasons

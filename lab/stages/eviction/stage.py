@@ -7,28 +7,91 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 import statistics
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypeVar
 
-from lab.core.model import NodeError, Raw, WaitTimeout
+from lab.core.model import NodeError, Raw, UsageError, WaitTimeout
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.nodes.host import Command
 from lab.rules import ranking
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.pods import compute_eviction_request
+from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.context import RunningPod, StageContext
-from lab.stages.contract import UNKNOWN, Entry, Labels, Options, Stage, Table, Tone, Value, format_known, format_range
-from lab.stages.eviction.check import OVERHEAD_MIB, validate
+from lab.rules.ranking import RankedPod
+from lab.stages.common.context import RunningPod, StageContext
+from lab.stages.common.contract import (
+    UNKNOWN,
+    Entry,
+    Labels,
+    Options,
+    Setup,
+    Stage,
+    Table,
+    Tone,
+    Value,
+    format_known,
+    format_range,
+)
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, MIB, Repetition, parse_repetition, shorten_names
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
 
 The eviction manager keeps its own interval, and reads the node's memory on demand."""
+OVERHEAD_MIB = 1
+"""The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
+SYSTEM_MIB = 300
+"""The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
+
+
+def validate(setup: Setup, names: Sequence[str]) -> None:
+    """Raise UsageError if the named pods do not fit, or if the claims cannot be judged with them."""
+    experiment = setup.experiment
+    specs = {name: experiment.render_spec(name) for name in names}
+    usage_mib = {name: experiment.cases[name].allocated_mib + OVERHEAD_MIB for name in names}
+    for name, spec in specs.items():
+        case, (first, *others) = experiment.cases[name], spec["containers"]
+        allocations = [(spec, usage_mib[name]), (first, case.memory_mib)]
+        allocations += [(container, case.get_load(container["name"]).memory_mib) for container in others]
+        for owner, allocated in allocations:
+            limit = owner.get("resources", {}).get("limits", {}).get("memory")
+            if allocated and limit is not None and parse_memory_bytes(str(limit)) <= allocated * MIB:
+                raise UsageError(f"pod {name} cannot allocate {allocated} MiB of memory: its limit is {limit}")
+    threshold = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
+    needed = threshold + sum(usage_mib.values()) + SYSTEM_MIB
+    if setup.node and setup.node.memory_mib < needed:
+        raise UsageError(
+            f"the pods use {sum(usage_mib.values())} MiB, and the kubelet evicts below {threshold} MiB available: "
+            f"the node needs {needed} MiB (`[node] memory_mib` in cases.toml)"
+        )
+    for name, short in shorten_names(names).items():
+        full = name.partition("/")[2]
+        if short != full and any(f"'{full}'" in text or f'"{full}"' in text for text in setup.expressions):
+            raise UsageError(f"an eviction claim refers to {full!r}, but `orders` calls that pod {short!r}")
+    # Only the API server can resolve a PriorityClass to the priority that the ranking uses.
+    has_priority = any(spec.get("priorityClassName") for spec in specs.values())
+    if any(re.search(r"\bmodels\b", text) for text in setup.expressions) and not has_priority:
+        for cell in setup.cells:
+            gates = cell.select_gates("apiserver")
+            planned = [
+                RankedPod(
+                    name=name,
+                    qos=classify(spec, select_behaviour(cell.minor, gates)),
+                    memory_request_bytes=compute_eviction_request(
+                        read_pod(spec), parse_resource_list(spec, "overhead")
+                    ),
+                    usage_bytes=usage_mib[name] * MIB,
+                )
+                for name, spec in specs.items()
+            ]
+            ranking.check_sizes(planned, LEAST_DISTANCE_MIB * MIB)
 
 
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:

@@ -16,9 +16,9 @@ from lab.kubernetes.kubectl import require_response, summarize_pod
 from lab.kubernetes.readback import query_kubelet
 from lab.nodes.host import Command, Completed, Deadline, put_texts, wait_until
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.admission import NAMESPACE_NOT_READY
-from lab.stages.context import POD_STOP_S, StageContext
-from lab.stages.contract import Setup
+from lab.stages.common.admission import NAMESPACE_NOT_READY
+from lab.stages.common.context import POD_STOP_S, StageContext
+from lab.stages.common.contract import Setup
 from lab.stages.steps.waits import poll, validate_condition
 
 HOG_UNIT = "lab-press.service"

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.observe.timeline import Event, Kind
-from lab.stages.contract import Entry, Labels, Table, Tone, Value, format_known, format_range, label_pods
+from lab.stages.common.contract import Entry, Labels, Table, Tone, Value, format_known, format_range, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
 from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults

@@ -10,8 +10,8 @@ from lab.core.model import JSON, NodeError
 from lab.experiment import NODE
 from lab.kubernetes.kubectl import summarize_pod
 from lab.rules.quantities import parse_quantity
-from lab.stages.context import StageContext
-from lab.stages.startup import CONFIRM_S, NODE_FAULTS, StartWatch
+from lab.stages.common.context import StageContext
+from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
 
 RETRY_S = 15.0
 """The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""

@@ -17,9 +17,9 @@ from lab.nodes.host import Command
 from lab.nodes.journal import Position
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, select_lines
 from lab.observe.pods import parse_lab_pods
-from lab.stages import inside
-from lab.stages.context import StageContext
-from lab.stages.contract import Options, Stage
+from lab.stages.common import inside
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Options, Stage
 from lab.stages.kernel import list_extra_files, save_extra_files
 from lab.stages.steps.actions import ActionResult, execute, restarts_component, validate
 from lab.stages.steps.observation import StepResults, parse

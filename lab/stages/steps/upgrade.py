@@ -14,7 +14,7 @@ from lab.core.model import Cell
 from lab.core.version import Version
 from lab.experiment import Experiment
 from lab.stages import Observation
-from lab.stages.contract import Labels
+from lab.stages.common.contract import Labels
 from lab.stages.steps.observation import PodSnapshot, StepResults
 
 COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}

@@ -14,7 +14,7 @@ from lab.kubernetes.kubectl import summarize_pod
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.journal import Position
 from lab.observe.kubelet_log import MARKS, parse_events, select_lines
-from lab.stages.context import StageContext
+from lab.stages.common.context import StageContext
 from lab.stages.steps.settling import SettleWatch, list_statuses
 
 SETTLED = "settled"

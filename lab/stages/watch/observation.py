@@ -16,8 +16,8 @@ from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
 from lab.rules.expected import CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.cpu.window import MachineLoad, compute_load, find_load_problems
-from lab.stages.startup import NODE_FAULTS, STARTING, explain_stuck
+from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
+from lab.stages.common.startup import NODE_FAULTS, STARTING, explain_stuck
 
 _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")

@@ -12,10 +12,9 @@ from lab.experiment.render import render_objects
 from lab.experiment.secrets import strip_values
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
-from lab.stages.contract import UNKNOWN, Entry, Labels, Options, Stage, Table, Value
-from lab.stages.cpu.stage import summarize_load
-from lab.stages.watch.check import select_pods, validate
-from lab.stages.watch.collect import SCRIPT, collect
+from lab.stages.common.contention import summarize_load
+from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table, Value
+from lab.stages.watch.collect import SCRIPT, collect, select_pods, validate
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse, view
 
 UNREPRESENTATIVE = (

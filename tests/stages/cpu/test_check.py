@@ -7,8 +7,8 @@ import pytest
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
-from lab.stages.contract import Setup
-from lab.stages.cpu.check import validate
+from lab.stages.common.contract import Setup
+from lab.stages.cpu.stage import validate
 
 
 def test_pods_must_fit_next_to_the_neighbour(tmp_path):

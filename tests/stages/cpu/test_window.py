@@ -9,8 +9,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from lab.stages.common import contention
+from lab.stages.common.contention import MachineLoad
 from lab.stages.cpu import window as cpu_window
-from lab.stages.cpu.window import MachineLoad, Usage, find_problems, parse_window
+from lab.stages.cpu.window import Usage, find_problems, parse_window
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
 POD = "/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podaa.slice"
@@ -157,9 +159,9 @@ def test_a_window_within_every_limit_counts():
         {"longest_gap_s": 2.0},
         {"seconds": 4.0},
         {"seconds": 3.999},
-        {"controller": load(other_cores=cpu_window.MAX_OTHER_WORK)},
+        {"controller": load(other_cores=contention.MAX_OTHER_WORK)},
         {"controller": load(other_cores=None)},
-        {"controller": load(other_cores=None, vcpu_wait=cpu_window.MAX_VCPU_WAIT)},
+        {"controller": load(other_cores=None, vcpu_wait=contention.MAX_VCPU_WAIT)},
     ],
 )
 def test_a_window_at_a_limit_counts(changed):

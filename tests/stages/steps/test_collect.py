@@ -11,7 +11,7 @@ from lab.experiment import Experiment
 from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
 from lab.stages import by_name
-from lab.stages.context import StageContext
+from lab.stages.common.context import StageContext
 from lab.stages.steps.actions import execute
 
 ADMITTED = 'kubelet_desired_pods{static=""} 1\n'

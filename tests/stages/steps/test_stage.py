@@ -12,7 +12,7 @@ from lab.core.model import Cell, UsageError, WaitTimeout
 from lab.experiment import Experiment
 from lab.observe.timeline import VICTIM, Kind
 from lab.results.store import Store
-from lab.stages.contract import Setup
+from lab.stages.common.contract import Setup
 from lab.stages.steps import stage as steps
 from lab.stages.steps import upgrade, waits
 from tests.captures_helper import read_tables

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.stages import startup
+from lab.stages.common import startup
 
 
 def watch(monkeypatch, reason, uid="1", conditions=()):

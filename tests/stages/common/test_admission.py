@@ -8,7 +8,7 @@ import pytest
 from lab.experiment.cases import Case
 from lab.experiment.substitution.table import substitute
 from lab.nodes.host import Completed
-from lab.stages import admission
+from lab.stages.common import admission
 
 REJECTED = Completed(exit_status=1, stdout="", stderr='The Pod "web" is invalid: spec.x: Forbidden', seconds=0)
 

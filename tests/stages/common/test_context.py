@@ -7,8 +7,8 @@ import pytest
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.nodes.host import Completed
-from lab.stages import context
-from lab.stages.context import StageContext
+from lab.stages.common import context
+from lab.stages.common.context import StageContext
 from tests.conftest import ROOT
 
 

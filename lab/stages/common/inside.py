@@ -11,7 +11,7 @@ from lab.experiment.loads import find_write_error
 from lab.nodes.host import Deadline, wait_until
 from lab.observe import inside
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.stages.context import StageContext
+from lab.stages.common.context import StageContext
 
 SCRIPT = "pod_inside.py"
 

@@ -14,8 +14,9 @@ from lab.experiment.cases import Case
 from lab.experiment.loads import build_init_command
 from lab.experiment.schema import Load
 from lab.results.store import Store
-from lab.stages import by_name, inside
-from lab.stages.contract import Options
+from lab.stages import by_name
+from lab.stages.common import inside
+from lab.stages.common.contract import Options
 from tests.captures_helper import ROOT
 from tests.stages.node_programs import SCRIPTS
 

@@ -17,8 +17,8 @@ from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response, summarize_pod
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
-from lab.stages import admission
-from lab.stages.startup import StartWatch
+from lab.stages.common import admission
+from lab.stages.common.startup import StartWatch
 
 POD_START_S = 400.0
 POD_STOP_S = 240.0

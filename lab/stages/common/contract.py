@@ -18,7 +18,7 @@ from lab.experiment.schema import NodeSettings
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
 
-    from lab.stages.context import StageContext
+    from lab.stages.common.context import StageContext
 
 ObservationT = TypeVar("ObservationT", default=Any)
 Labels = Mapping[str, str]

@@ -1,0 +1,1 @@
+"""What the stages share: their interface, their context, and the creation of pods."""

@@ -1,0 +1,178 @@
+"""The conditions of a measurement next to a busy neighbour: the order of the pods, and the load of this machine."""
+
+from __future__ import annotations
+
+import os
+import random
+import threading
+import time
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from lab.kubernetes.contract import Cluster
+from lab.nodes.contract import Node
+from lab.stages.common.contract import format_range
+
+MAX_OTHER_WORK = 0.1
+"""The maximum cores used on this machine by anything except the node and its control plane."""
+FREE_CORE_SHARE = 0.5
+"""The fraction of the free cores that other work may use in addition."""
+MAX_VCPU_WAIT = 0.1
+"""The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
+NEIGHBOURS = 2
+"""The minimum number of busy processes in the neighbour; it runs one per CPU."""
+TICKS = 100
+"""Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class MachineLoad:
+    """The load on this machine during a window, in cores.
+
+    ``other_cores`` excludes the node and its control plane, and is None for a remote node. ``stolen_cores`` is CPU
+    steal time. A control plane process that exited during the window maps to None. ``free_cores`` are those that the
+    node does not need; results that do not record them get no allowance for them.
+    """
+
+    seconds: float
+    control_plane_cores: Mapping[str, float | None]
+    node_cores: float | None
+    other_cores: float | None
+    stolen_cores: float | None
+    free_cores: int = 0
+    vcpu_wait: float | None = None
+
+
+def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: float) -> MachineLoad | None:
+    """Return the load between the closest snapshots that enclose ``start`` and ``end``, if any do."""
+    before = [entry for entry in snapshots if entry["wall"] <= start]
+    after = [entry for entry in snapshots if entry["wall"] >= end]
+    if not before or not after or after[0]["wall"] <= before[-1]["wall"]:
+        return None
+    first, last = before[-1], after[0]
+    seconds = last["wall"] - first["wall"]
+
+    def rate(then: float | None, now: float | None) -> float | None:
+        return None if then is None or now is None else round((now - then) / seconds, 4)
+
+    plane = {
+        name: rate(first["control_plane_s"].get(name), last["control_plane_s"].get(name))
+        for name in sorted({*first["control_plane_s"], *last["control_plane_s"]})
+    }
+    if "stat" not in first and first["node_s"] is None:
+        return MachineLoad(
+            seconds=round(seconds, 2), control_plane_cores=plane, node_cores=None, other_cores=None, stolen_cores=None
+        )
+    spent = [
+        (int(now) - int(then)) / TICKS / seconds
+        for then, now in zip(first["stat"].split()[1:9], last["stat"].split()[1:9], strict=True)
+    ]
+    idle, waiting, stolen = spent[3], spent[4], spent[7]
+    known = sum(cores for cores in plane.values() if cores is not None)
+    waited: float | None = None
+    if "vcpus" in first:
+        node = None
+        waits = [(last["vcpus"][name]["wait_ns"] - then["wait_ns"]) / 1e9 for name, then in first["vcpus"].items()]
+        waited = round(max(waits) / seconds, 4) if waits else None
+    else:
+        node = rate(first["node_s"], last["node_s"])
+    return MachineLoad(
+        seconds=round(seconds, 2),
+        control_plane_cores=plane,
+        node_cores=node,
+        other_cores=None if node is None else round(sum(spent) - idle - waiting - stolen - node - known, 4),
+        stolen_cores=round(stolen, 4),
+        free_cores=first.get("free_cores", 0),
+        vcpu_wait=waited,
+    )
+
+
+def find_load_problems(load: MachineLoad | None) -> list[str]:
+    """Return the reasons why the load of this machine invalidates a measurement."""
+    if load is None:
+        return ["the load of this machine was not recorded for the whole window"]
+    reasons = []
+    if (load.other_cores or 0) > MAX_OTHER_WORK + FREE_CORE_SHARE * load.free_cores:
+        reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
+    if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
+        reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")
+    if exited := [name for name, used in load.control_plane_cores.items() if used is None]:
+        reasons.append(f"control plane not read: {', '.join(exited)}")
+    return reasons
+
+
+def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
+    """Return the load of the machine that runs a local node, if it is known for every window."""
+    others = [max(0.0, load.other_cores) for load in loads if load.other_cores is not None]
+    if not others or len(others) < len(loads):
+        return {}
+    samples: dict[str, Sequence[float | None]] = {
+        "control plane": [sum(filter(None, load.control_plane_cores.values())) for load in loads],
+        "other processes": others,
+        "CPU steal time": [load.stolen_cores for load in loads],
+    }
+    return {f"host: {name} (cores)": format_range(cores, "{:.2f}") for name, cores in samples.items()}
+
+
+@contextmanager
+def sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
+    """Sample the CPU usage of this machine, the node and the control plane every second."""
+    snapshots: list[dict[str, Any]] = []
+    stop = threading.Event()
+
+    def sample() -> None:
+        snapshots.append(
+            {
+                "wall": time.time(),
+                "control_plane_s": dict(cluster.plane_cpu_s()),
+                "node_s": cluster.node.cpu_s(),
+                **_read_host_load(cluster.node),
+            }
+        )
+
+    def watch() -> None:
+        while not stop.wait(1.0):
+            sample()
+        sample()
+
+    # The first sample must precede the block, so it is not left to the thread.
+    sample()
+    watcher = threading.Thread(target=watch, name="snapshots")
+    watcher.start()
+    try:
+        yield snapshots
+    finally:
+        stop.set()
+        watcher.join()
+
+
+def _read_host_load(node: Node) -> dict[str, Any]:
+    """Read the load of the CPUs that a local node may use. Work on the others does not disturb it."""
+    if node.controller_address is None:
+        return {}
+    cpus = os.sched_getaffinity(0)
+    return {
+        "stat": sum_cpu_times(Path("/proc/stat").read_text(), cpus),
+        "loadavg": Path("/proc/loadavg").read_text().strip(),
+        "free_cores": max(0, len(cpus) - int(node.facts["vcpus"])),
+    }
+
+
+def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:
+    """Return a ``cpu`` line of /proc/stat for these CPUs. If a container renumbers them, it covers all."""
+    lines = {name: ticks for name, *ticks in map(str.split, stat.splitlines())}
+    names = [f"cpu{cpu}" for cpu in cpus]
+    rows = [lines[name] for name in (names if lines.keys() >= set(names) else ["cpu"])]
+    return " ".join(["cpu", *(str(sum(map(int, column))) for column in zip(*rows, strict=True))])
+
+
+def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:
+    """Return the order of the pods in a pair, which is counted from 0."""
+    turn = list(names)
+    if mode == "alternate":
+        return turn if pair % 2 == 0 else turn[::-1]
+    random.Random(f"{seed}/{pair}").shuffle(turn)
+    return turn
