@@ -44,9 +44,9 @@ class Api:
     def __exit__(self, *_: object) -> None:
         self._session.close()
 
-    def get(self, path: str) -> str:
+    def get(self, path: str, timeout_s: float = _TIMEOUT_S) -> str:
         """Return the response body of a GET request, or raise CommandError."""
-        return self._request("GET", path)
+        return self._request("GET", path, timeout_s=timeout_s)
 
     def list_objects(self, *args: str) -> dict[str, Any] | None:
         """Emulate ``kubectl get KINDS`` with -A or -n NAMESPACE. Return None for unsupported arguments."""
@@ -75,21 +75,17 @@ class Api:
             )
         return True
 
-    def _request(self, method: str, path: str, body: Any = None) -> str:
+    def _request(self, method: str, path: str, body: Any = None, timeout_s: float = _TIMEOUT_S) -> str:
         url = f"{self._url}/{path.lstrip('/')}"
         headers = {"Content-Type": "application/apply-patch+yaml"} if body is not None else {}
         data = None if body is None else json.dumps(body)
         try:
-            response = self._session.request(method, url, data=data, headers=headers, timeout=_TIMEOUT_S)
+            response = self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
         except requests.RequestException as error:
             raise CommandError(f"cannot reach the API server: {error}") from error
         if not response.ok:
-            raise RejectedError(_extract_message(response))
+            raise CommandError(_extract_message(response))
         return response.text
-
-
-class RejectedError(CommandError):
-    """The API server rejected a request. The message is the server's."""
 
 
 def _extract_message(response: requests.Response) -> str:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.core.model import CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
+from lab.kubernetes.status import read_status
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
@@ -69,26 +70,17 @@ class Kubectl:
         """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock."""
         self.apply(f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n")
 
-        def probe() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool, str]:
             items = self.get("nodes,serviceaccounts", "-A")["items"]
             accounts = {item["metadata"]["namespace"] for item in items if item["kind"] == "ServiceAccount"}
-            states = {
-                entry["type"]: entry["status"]
-                for item in items
-                if item["metadata"]["name"] == NODE
-                for entry in item["status"]["conditions"]
-                if entry["lastHeartbeatTime"] >= since
-            }
-            ready = states.get("Ready") == "True" and states.get("MemoryPressure") == "False"
-            return (True if ready and {NAMESPACE, "kube-system"} <= accounts else None), f"{states}, {accounts}"
+            node = read_status(next((item for item in items if item["metadata"]["name"] == NODE), None))
+            is_current = all(
+                (node.find(name).last_heartbeat_time or "") >= since for name in ("Ready", "MemoryPressure")
+            )
+            is_ready = node.is_healthy and is_current and {NAMESPACE, "kube-system"} <= accounts
+            return is_ready, f"{node.summarize_conditions()}{'' if is_current else ' (outdated)'}, {accounts}"
 
         wait_until("the node to be Ready", probe, deadline, interval_s=0.3)
-
-    def delete(self, namespace: str, names: Sequence[str], *, deadline: Deadline) -> None:
-        """Delete pods and wait until the API server no longer lists them."""
-        if names:
-            self.request_deletion(namespace, names)
-            self.wait_deleted(namespace, names, deadline)
 
     def request_deletion(self, namespace: str, names: Sequence[str], grace_s: int = 1) -> None:
         """Delete pods gracefully, so that they stay listed until the kubelet has stopped their containers."""
@@ -96,16 +88,6 @@ class Kubectl:
         args = ("-n", namespace, "--ignore-not-found", f"--grace-period={max(1, grace_s)}", "--wait=false")
         # --ignore-not-found makes a retry safe.
         self.call("delete", *pods, *args, repeatable=True)
-
-    def wait_deleted(self, namespace: str, names: Sequence[str], deadline: Deadline) -> None:
-        """Wait until the API server no longer lists these pods."""
-
-        def probe() -> tuple[bool | None, str]:
-            existing = [item["metadata"]["name"] for item in self.get("pods", "-n", namespace)["items"]]
-            remaining = sorted(set(existing) & set(names))
-            return (None if remaining else True), f"remaining: {', '.join(remaining)}"
-
-        wait_until(f"pods to be deleted: {', '.join(names)}", probe, deadline, interval_s=0.2)
 
 
 def require_response(result: Completed) -> Completed:
@@ -124,19 +106,3 @@ def parse_object(text: str) -> dict[str, Any]:
     if not isinstance(value, dict):
         raise ParseError("not a JSON object", text)
     return value
-
-
-def summarize_pod(pod: dict[str, Any] | None) -> str:
-    """Summarize a pod's status. It is ``Running`` only if every container is ready."""
-    if pod is None:
-        return "absent"
-    status = pod.get("status", {})
-    phase = str(status.get("phase", "unknown"))
-    containers = status.get("containerStatuses", [])
-    if phase == "Running" and containers and all(entry.get("ready") for entry in containers):
-        return "Running"
-    if phase == "Failed":
-        return f"Failed ({status.get('reason') or status.get('message') or 'no reason'})"
-    states = [entry.get("state", {}) for entry in containers]
-    waiting = [state["waiting"].get("reason", "") for state in states if "waiting" in state]
-    return " ".join(["not ready" if phase == "Running" else phase, *waiting]).strip()

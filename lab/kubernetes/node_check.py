@@ -10,7 +10,8 @@ from collections.abc import Callable, Collection, Sequence
 from lab.core.model import JSON, CommandError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.substitution.table import NO_SCHEDULER
-from lab.kubernetes.kubectl import Kubectl, summarize_pod
+from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.status import read_status
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host
 
@@ -97,9 +98,9 @@ def find_foreign_pods(pods: Sequence[JSON], objects: Collection[tuple[str, str]]
         )
 
     return [
-        f"{pod['metadata']['namespace']}/{pod['metadata']['name']} ({summarize_pod(pod)})"
+        f"{pod['metadata']['namespace']}/{pod['metadata']['name']} ({read_status(pod).summarize()})"
         for pod in pods
-        if pod["status"].get("phase") not in ("Succeeded", "Failed")
+        if not read_status(pod).is_finished
         and not is_own(pod["metadata"])
         and pod.get("spec", {}).get("schedulerName") != NO_SCHEDULER
     ]

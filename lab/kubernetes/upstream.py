@@ -15,9 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import requests
-
-from lab.core.model import GATED_COMPONENTS, Cell
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError
 from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
@@ -210,20 +208,13 @@ class Installation:
         """Wait for the API server, then start the components that would exit without it."""
         folder = self._folder
 
-        def probe() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool, str]:
             self.check_alive()
             try:
-                with requests.Session() as session:
-                    session.trust_env = False
-                    response = session.get(
-                        f"https://127.0.0.1:{self._port}/readyz",
-                        verify=f"{folder}/ca.crt",
-                        cert=(f"{folder}/admin.crt", f"{folder}/admin.key"),
-                        timeout=5,
-                    )
-            except requests.RequestException as error:
-                return None, str(error)
-            return (True if response.ok else None), response.text
+                with Api(f"https://127.0.0.1:{self._port}", folder) as api:
+                    return True, api.get("readyz", timeout_s=5)
+            except CommandError as error:
+                return False, str(error)
 
         wait_until("the API server", probe, Deadline.after(START_S), interval_s=0.1)
         self._start(

@@ -91,13 +91,13 @@ class Deadline:
 def wait_until(
     description: str, probe: Callable[[], tuple[T | None, str]], deadline: Deadline, *, interval_s: float = 0.5
 ) -> T:
-    """Poll ``probe``, which returns (value, state), until the value is not None, and return the value.
+    """Poll ``probe``, which returns (value, state), until the value is neither None nor False, and return it.
 
     The probe runs at least once, and again at the deadline. WaitTimeout includes the last state.
     """
     while True:
         value, state = probe()
-        if value is not None:
+        if value is not None and value is not False:
             return value
         if deadline.remaining_s() <= 0:
             raise WaitTimeout(f"timed out waiting for {description}; last state: {state or 'unknown'}")

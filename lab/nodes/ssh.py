@@ -184,11 +184,11 @@ class SshHost:
     def wait_ready(self, deadline: Deadline, interval_s: float) -> None:
         """Retry connecting until it succeeds or the deadline passes."""
 
-        def probe() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool, str]:
             try:
                 self.connect()
             except TransportError as error:
-                return None, str(error)
+                return False, str(error)
             return True, ""
 
         wait_until(f"ssh on {self.name}", probe, deadline, interval_s=interval_s)

@@ -9,7 +9,6 @@ from typing import Any
 
 from lab.observe.lines import Record, parse_records
 from lab.observe.pods import Container, ListedPod
-from lab.rules.expected import CONTAINER
 
 FILE = "inside.jsonl"
 WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
@@ -126,11 +125,11 @@ def _read_variable(record: Record | None, name: str) -> Sourced:
 
 def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
     """Return the outcome in the running instance of a container, or in the last one if none runs."""
-    if container.running:
+    if container.status.is_running:
         match = WRITE_REPORT.search(record["report"] or "") if record else None
         return Sourced(match[1], f"{FILE}:{record['line']}") if record and match else Sourced()
-    match = WRITE_REPORT.search(container.last_message)
-    if not match and container.ended != "OOMKilled":
+    ended = container.status.last_termination
+    match = WRITE_REPORT.search(ended.message)
+    if not match and ended.reason != "OOMKilled":
         return Sourced()
-    statuses = "containerStatuses" if container.kind == CONTAINER else "initContainerStatuses"
-    return Sourced(match[1] if match else container.ended, pod.source("status", statuses, container.position))
+    return Sourced(match[1] if match else ended.reason, pod.source(*container.path))

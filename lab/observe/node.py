@@ -111,7 +111,7 @@ class ObservedPod:
     @property
     def status_class(self) -> str | None:
         """The QoS class that the API server stored."""
-        return self.listed.status_class if self.listed else None
+        return self.listed.status.qos_class if self.listed else None
 
     @property
     def cgroup_class(self) -> str | None:
@@ -136,7 +136,7 @@ class ObservedPod:
         """Return the ``file:line`` of the status with an init container's termination message, or an empty string."""
         for container in self.listed.containers if self.listed else ():
             if container.name == name and container.termination_message:
-                return self.source("status", "initContainerStatuses", container.position)
+                return self.source(*container.path)
         return ""
 
     def view(self) -> dict[str, Any]:
@@ -284,9 +284,10 @@ def _observe_container(
         files = CgroupFiles.parse(reported, line=None)
         tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
     else:
-        matches = (record for record in levels if container.id and container.id in record["path"])
+        container_id = container.status.id
+        matches = (record for record in levels if container_id and container_id in record["path"])
         files = _parse_files(next((record for record in matches if record["level"] == "container"), None), extra)
-        tasks = [task for task in processes if container.id and container.id in (task["cgroup"] or "")]
+        tasks = [task for task in processes if container_id and container_id in (task["cgroup"] or "")]
     scores = [int(task["oom_score"]) for task in tasks if task["oom_score"] is not None]
     return ObservedContainer(
         name=container.name,
@@ -301,7 +302,7 @@ def _observe_container(
 
 def _compute_parent_weights(listed: Iterable[ListedPod], cpus: int) -> dict[str, int]:
     """Follow ``setCPUCgroupConfig`` (``pkg/kubelet/cm/qos_container_manager_linux.go``)."""
-    burstable = [pod.spec for pod in listed if pod.status_class == cgroups.BURSTABLE]
+    burstable = [pod.spec for pod in listed if pod.status.qos_class == cgroups.BURSTABLE]
     milli = sum(
         int(compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead")) * 1000)
         for spec in burstable

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import functools
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 import yaml
 
-from lab.core.model import ParseError
+from lab.core.model import JSON, ParseError
+from lab.kubernetes.status import ContainerStatus, Status, read_status
 from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
@@ -20,42 +21,40 @@ MIRROR = "kubernetes.io/config.hash"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Container:
-    """A container's status. ``position`` is its index in the status list.
-
-    ``id`` has no runtime prefix and is None until the container is created; ``ids`` includes the previous instance.
-    ``ended`` is the last termination reason, such as ``OOMKilled``. ``last_message`` is the message of that
-    termination. ``termination_message`` is set only for an init container that has exited.
-    """
+    """A container of the spec. ``path`` leads to its status in the pod's JSON, and is empty until it has one."""
 
     name: str
     kind: str
-    id: str | None
-    ids: tuple[str, ...]
-    restarts: int
-    running: bool
-    ended: str
-    last_message: str
-    termination_message: str
-    position: int
+    spec: Mapping[str, Any]
+    status: ContainerStatus
+    path: tuple[str | int, ...]
+
+    @property
+    def termination_message(self) -> str:
+        """The message of an init container that has exited."""
+        terminated = self.status.state.terminated
+        return terminated.message if terminated and self.kind == INIT else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ListedPod:
-    """A stored pod. ``uid`` is the kubelet's; ``resize`` holds conditions such as ``PodResizeInProgress Error``."""
+    """A stored pod. ``uid`` is the kubelet's; ``item`` is the undecoded object."""
 
     namespace: str
     name: str
     uid: str
     spec: Mapping[str, Any]
-    status_class: str | None
-    phase: str | None
-    reason: str
-    message: str
-    restarts: int
-    resize: str
+    status: Status
     containers: tuple[Container, ...]
+    item: JSON
     lines: PodLines
     position: int
+
+    @property
+    def resize(self) -> str:
+        """The conditions of a resize, such as ``PodResizeInProgress Error``."""
+        resizing = [condition for condition in self.status.conditions if condition.type.startswith("PodResize")]
+        return " ".join(f"{condition.type} {condition.reason}".strip() for condition in resizing)
 
     @property
     def is_measured(self) -> bool:
@@ -119,47 +118,33 @@ def find_critical_pods(text: str) -> set[str]:
     return {f"{pod.namespace}/{pod.name}" for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY}
 
 
-def _parse_pod(item: Mapping[str, Any], position: int, lines: PodLines) -> ListedPod:
-    metadata, spec, status = item["metadata"], item["spec"], item.get("status", {})
-    resizing = [entry for entry in status.get("conditions", []) if entry["type"].startswith("PodResize")]
-    containers = tuple(_parse_containers(spec, status))
+def _parse_pod(item: JSON, position: int, lines: PodLines) -> ListedPod:
+    metadata, spec, status = item["metadata"], item["spec"], read_status(item)
     return ListedPod(
         namespace=metadata["namespace"],
         name=metadata["name"],
         uid=str(metadata.get("annotations", {}).get(MIRROR, metadata["uid"])),
         spec=spec,
-        status_class=status.get("qosClass"),
-        phase=status.get("phase"),
-        reason=status.get("reason", ""),
-        message=status.get("message", ""),
-        restarts=sum(container.restarts for container in containers),
-        resize=" ".join(f"{entry['type']} {entry.get('reason', '')}".strip() for entry in resizing),
-        containers=containers,
+        status=status,
+        containers=(
+            *_join_statuses(spec, "container", status.container_statuses),
+            *_join_statuses(spec, "initContainer", status.init_container_statuses),
+        ),
+        item=item,
         lines=lines,
         position=position,
     )
 
 
-def _parse_containers(spec: Mapping[str, Any], status: Mapping[str, Any]) -> Iterator[Container]:
-    """Yield the regular containers, then the init containers."""
-    for key, statuses in (("containers", "containerStatuses"), ("initContainers", "initContainerStatuses")):
-        by_name = {entry["name"]: (index, entry) for index, entry in enumerate(status.get(statuses, []))}
-        for entry in spec.get(key, []):
-            kind = CONTAINER if key == "containers" else SIDECAR if entry.get("restartPolicy") == "Always" else INIT
-            index, current = by_name.get(entry["name"], (0, {}))
-            terminations = [current.get(state, {}).get("terminated") for state in ("state", "lastState")]
-            ids = [instance.get("containerID", "") for instance in (current, *terminations) if instance]
-            yield Container(
-                name=entry["name"],
-                kind=kind,
-                ids=tuple(dict.fromkeys(id.rpartition("//")[2] for id in ids if id)),
-                restarts=current.get("restartCount", 0),
-                running="running" in current.get("state", {}),
-                last_message=next((instance.get("message", "") for instance in terminations if instance), ""),
-                ended=next((instance.get("reason", "") for instance in terminations if instance), ""),
-                id=current.get("containerID", "").rpartition("//")[2] or None,
-                termination_message=current.get("state", {}).get("terminated", {}).get("message", "")
-                if kind == INIT
-                else "",
-                position=index,
-            )
+def _join_statuses(spec: Mapping[str, Any], prefix: str, statuses: Sequence[ContainerStatus]) -> Iterator[Container]:
+    """Yield the containers or the init containers in the order of the spec. The kubelet sorts statuses by name."""
+    positions = {status.name: position for position, status in enumerate(statuses)}
+    for entry in spec.get(f"{prefix}s", []):
+        position = positions.get(entry["name"])
+        yield Container(
+            name=entry["name"],
+            kind=CONTAINER if prefix == "container" else SIDECAR if entry.get("restartPolicy") == "Always" else INIT,
+            spec=entry,
+            status=ContainerStatus() if position is None else statuses[position],
+            path=() if position is None else ("status", f"{prefix}Statuses", position),
+        )

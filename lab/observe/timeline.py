@@ -8,14 +8,13 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
-from typing import Any
 
-from lab.core.model import JSON
+from lab.kubernetes.status import StateDetails, strip_runtime
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
 
@@ -82,7 +81,6 @@ class Timeline:
 
     def add(self, evidence: Evidence) -> tuple[Event, ...]:
         """Add a period and return its events."""
-        items = json.loads(evidence.pods[1])["items"]
         pods = [pod for pod in parse_pod_list(evidence.pods[1], evidence.pods[0]) if pod.is_measured]
         lines = [
             (f"{name}:{line.line}", line)
@@ -91,15 +89,15 @@ class Timeline:
         ]
         earlier = dict(self._uids)
         self._learn(pods, [line for _, line in lines])
-        found = [
+        candidates = [
             *self._read_kubelet_log(lines, earlier),
-            *self._read_terminations(pods, items, lines, infers_oom=evidence.kernel_log is None),
+            *self._read_terminations(pods, lines, infers_oom=evidence.kernel_log is None),
             *(_read_api_events(evidence.events[1]) if evidence.events else ()),
             # The status comes last: it reports a preemption or an eviction only after the containers have ended.
-            *(entry for pod in pods for entry in _read_status(pod, items[pod.position])),
+            *(entry for pod in pods for entry in _read_status(pod)),
         ]
         new = list(self._read_kernel_log(evidence.kernel_log, pods)) if evidence.kernel_log else []
-        for key, event in found:
+        for key, event in candidates:
             if (key := (event.kind, event.uid, event.container, key)) not in self._seen:
                 self._seen.add(key)
                 new.append(event)
@@ -129,10 +127,10 @@ class Timeline:
                 self._names[uid] = name = strip_namespace(line.pods[0])
                 self._uids[name] = uid
                 if line.kind == "exited":
-                    self._containers[_get_id(line.detail)] = uid, line.detail["containerName"]
+                    self._containers[_get_id(line)] = uid, line.detail["containerName"]
         for pod in pods:
             self._names[pod.uid], self._uids[pod.name] = pod.name, pod.uid
-            self._containers |= {id: (pod.uid, status.name) for status in pod.containers for id in status.ids}
+            self._containers |= {id: (pod.uid, item.name) for item in pod.containers for id in item.status.ids}
 
     def _read_kubelet_log(
         self, lines: Sequence[tuple[str, EvictionEvent]], earlier: dict[str, str]
@@ -147,33 +145,28 @@ class Timeline:
                 yield source if line.kind == "evicting" else None, replace(event, source=source)
 
     def _read_terminations(
-        self,
-        pods: Sequence[ListedPod],
-        items: Sequence[JSON],
-        lines: Sequence[tuple[str, EvictionEvent]],
-        *,
-        infers_oom: bool,
+        self, pods: Sequence[ListedPod], lines: Sequence[tuple[str, EvictionEvent]], *, infers_oom: bool
     ) -> Iterator[tuple[Hashable, Event]]:
         """Merge the status with the log, which also covers the containers of deleted and evicted pods."""
         states = {
-            _get_id(state): state
+            state.id: state
             for pod in pods
-            for status in _list_statuses(items[pod.position])
-            for key in ("lastState", "state")
+            for status in pod.status.containers.values()
+            for state in reversed(status.terminations)
             # Without an ID the kubelet has lost the container, and the exit code is its guess.
-            if (state := status.get(key, {}).get("terminated", {})).get("containerID")
+            if state.id
         }
-        times = {id: _parse_time(state.get("finishedAt")) for id, state in states.items()}
-        codes: dict[str, int] = {id: state["exitCode"] for id, state in states.items()}
+        times = {id: _parse_time(state.finished_at) for id, state in states.items()}
+        codes = {id: state.exit_code for id, state in states.items() if state.exit_code is not None}
         for _, line in lines:
             if line.kind == "exited":
-                times[_get_id(line.detail)] = line.time_s
+                times[_get_id(line)] = line.time_s
             elif line.kind == "finished":
-                times.setdefault(_get_id(line.detail), line.time_s)
-                codes.setdefault(_get_id(line.detail), int(line.detail["exitCode"]))
+                times.setdefault(_get_id(line), line.time_s)
+                codes.setdefault(_get_id(line), int(line.detail["exitCode"]))
         known = {key[-1] for key in self._seen if isinstance(key, tuple) and key[0] is Kind.TERMINATED}
         for id in (id for id in times if id in self._containers):
-            (uid, name), code, reason = self._containers[id], codes.get(id), states.get(id, {}).get("reason", "")
+            (uid, name), code, reason = self._containers[id], codes.get(id), states.get(id, StateDetails()).reason
             event = partial(Event, time_s=times[id], pod=self._names[uid], uid=uid, container=name)
             if (id, True) not in known:
                 yield (id, code is not None), event(kind=Kind.TERMINATED, message=reason, exit_code=code)
@@ -182,7 +175,10 @@ class Timeline:
 
     def _read_kernel_log(self, log: File, pods: Sequence[ListedPod]) -> Iterator[Event]:
         """Yield every killed process. A status has only a container's last two IDs, so older ones go by restarts."""
-        older = {pod.uid: [item.name for item in pod.containers if item.restarts >= len(item.ids)] for pod in pods}
+        older = {
+            pod.uid: [item.name for item in pod.containers if item.status.restart_count >= len(item.status.ids)]
+            for pod in pods
+        }
         for number, line in enumerate(log[1].splitlines(), start=1):
             if "oom-kill:" not in line:
                 continue
@@ -200,34 +196,32 @@ class Timeline:
                 yield event(pod=NO_POD, uid="", source=f"{log[0]}:{number}")
 
 
-def _read_status(pod: ListedPod, item: JSON) -> Iterator[tuple[Hashable, Event]]:
-    event, starts = partial(Event, pod=pod.name, uid=pod.uid), []
-    for status in _list_statuses(item):
-        states = [status.get(key, {}) for key in ("state", "lastState")]
-        instances = [state.get("running") or state.get("terminated") or {} for state in states]
-        times = [time for instance in instances if (time := _parse_time(instance.get("startedAt")))]
+def _read_status(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
+    event, status, starts = partial(Event, pod=pod.name, uid=pod.uid), pod.status, []
+    for container in status.containers.values():
+        instances = [state.running or state.terminated for state in (container.state, container.last_state)]
+        times = [time for instance in instances if instance and (time := _parse_time(instance.started_at))]
         starts += times
-        for count, time in zip(range(status.get("restartCount", 0), -1, -1), times, strict=False):
+        for count, time in zip(range(container.restart_count, -1, -1), times, strict=False):
             kind = Kind.RESTARTED if count else Kind.STARTED
-            yield count, event(kind=kind, time_s=time, container=status["name"])
-    if pod.reason == "Evicted" and not pod.message.startswith("Pod was rejected"):
+            yield count, event(kind=kind, time_s=time, container=container.name)
+    if status.reason == "Evicted" and not status.message.startswith("Pod was rejected"):
         # The eviction manager logs no success if the kill takes longer than it waits.
         yield None, event(kind=Kind.EVICTED, time_s=None)
-    for condition in item.get("status", {}).get("conditions", ()):
-        name, reason = condition["type"], condition.get("reason", "")
-        time = _parse_time(condition.get("lastTransitionTime"))
-        key = time, reason, condition.get("observedGeneration")
-        message = ": ".join(filter(None, [reason, condition.get("message")]))
-        if name == "Ready" and condition["status"] == "True":
+    for condition in status.conditions:
+        name, reason, time = condition.type, condition.reason, _parse_time(condition.last_transition_time)
+        key = time, reason, condition.observed_generation
+        message = ": ".join(filter(None, [reason, condition.message]))
+        if name == "Ready" and condition.status == "True":
             yield time, event(kind=Kind.READY, time_s=time)
-        elif name == "Ready" and pod.phase == "Running" and time and starts and time > min(starts):
+        elif name == "Ready" and status.phase == "Running" and time and starts and time > min(starts):
             yield time, event(kind=Kind.UNREADY, time_s=time)
         elif name == "PodResizePending":
             yield key, event(kind=Kind.RESIZE_PENDING, time_s=time, message=message)
         elif name == "PodResizeInProgress" and reason:
             yield key, event(kind=Kind.RESIZE_FAILED, time_s=time, message=message)
-        elif name == "DisruptionTarget" and (reason == "PreemptionByScheduler" or pod.reason == "Preempting"):
-            yield None, event(kind=Kind.PREEMPTED, time_s=time, message=pod.message or condition.get("message", ""))
+        elif name == "DisruptionTarget" and (reason == "PreemptionByScheduler" or status.reason == "Preempting"):
+            yield None, event(kind=Kind.PREEMPTED, time_s=time, message=status.message or condition.message)
 
 
 def _read_api_events(text: str) -> Iterator[tuple[Hashable, Event]]:
@@ -248,13 +242,8 @@ def strip_namespace(pod: str) -> str:
     return pod.removeprefix("lab/")
 
 
-def _list_statuses(item: JSON) -> list[JSON]:
-    status = item.get("status", {})
-    return [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
-
-
-def _get_id(owner: Mapping[str, Any]) -> str:
-    return str(owner["containerID"]).rpartition("//")[2]
+def _get_id(line: EvictionEvent) -> str:
+    return strip_runtime(line.detail["containerID"])
 
 
 def _parse_time(text: str | None) -> float | None:

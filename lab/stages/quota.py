@@ -13,8 +13,8 @@ from typing import Any
 
 from lab.core.model import ParseError, Raw
 from lab.experiment import Experiment
-from lab.nodes.host import Deadline, wait_until
-from lab.stages.common.context import StageContext
+from lab.nodes.host import Deadline
+from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
 
 NAMESPACE = "lab-quota"
@@ -46,20 +46,22 @@ def collect(ctx: StageContext) -> None:
             ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
     ctx.save("quota-after.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", NAMESPACE))
     ctx.save("pods-after.json", kubectl.get_text("pods", "-n", NAMESPACE))
-    kubectl.delete(NAMESPACE, names, deadline=Deadline.after(60))
+    if names:
+        kubectl.request_deletion(NAMESPACE, names)
+        ctx.wait_deleted(names, NAMESPACE)
 
 
 def _wait_for_quota(ctx: StageContext) -> None:
     """Wait for the quota's status and the default ServiceAccount, without which every pod is rejected."""
 
-    def probe() -> tuple[bool | None, str]:
+    def probe() -> tuple[bool, str]:
         quota = ctx.kubectl.get("resourcequota", "no-besteffort", "-n", NAMESPACE)
         account = ctx.kubectl.call("get", "serviceaccount", "default", "-n", NAMESPACE, check=False, repeatable=True)
         status = quota.get("status", {})
         ready = "pods" in status.get("used", {}) and account.exit_status == 0
-        return (True if ready else None), f"status {status}, account {account.stderr.strip()[-100:]}"
+        return ready, f"status {status}, account {account.stderr.strip()[-100:]}"
 
-    wait_until("the quota's status", probe, Deadline.after(60), interval_s=0.5)
+    poll(ctx, "the quota's status", probe, Deadline.after(60))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -280,14 +280,14 @@ class DropletProvider(folders.FolderProvider):
         except NodeError as error:
             self._progress(f"the firewall is attached by tag only (by ID needs the scope firewall:update): {error}")
 
-        def probe() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool, str]:
             droplet = client.find(f"droplets/{droplet_id}", "droplet") or {}
             firewall = client.find(f"firewalls/{firewall_id}", "firewall") or {}
             has_tag = resources.name in (droplet.get("tags") or ())
             if not has_tag and droplet_id not in (firewall.get("droplet_ids") or ()):
-                return None, "attached neither by ID nor by tag"
+                return False, "attached neither by ID nor by tag"
             status, pending = firewall.get("status", "not found"), firewall.get("pending_changes") or []
-            return (status == "succeeded" and not pending) or None, f"{status}, {len(pending)} pending changes"
+            return status == "succeeded" and not pending, f"{status}, {len(pending)} pending changes"
 
         wait_until(f"the firewall of {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
 

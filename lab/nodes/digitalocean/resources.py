@@ -130,24 +130,24 @@ class Resources:
         if failures:
             raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
 
-    def _build_deletion_probe(self, kind: Kind) -> Callable[[], tuple[bool | None, str]]:
+    def _build_deletion_probe(self, kind: Kind) -> Callable[[], tuple[bool, str]]:
         """Return a probe that retries deletion until the API confirms it."""
         existed = False
 
-        def probe() -> tuple[bool | None, str]:
+        def probe() -> tuple[bool, str]:
             nonlocal existed
             try:
                 resource_id = self.requested[kind.path][0] or self._find_id(kind)
                 if resource_id and self.client.delete(f"{kind.path}/{resource_id}"):
                     existed = True
                     # Only droplets are deleted asynchronously.
-                    return (None if kind is DROPLET else True), "it still exists"
+                    return kind is not DROPLET, "it still exists"
             except NodeError as error:
                 if isinstance(error, ApiError) and error.is_auth_error:
                     raise
-                return None, str(error)
+                return False, str(error)
             is_past_lag = time.time() - self.requested[kind.path][1] > LAG_S
-            return (True if existed or is_past_lag else None), "it was requested and may still appear"
+            return existed or is_past_lag, "it was requested and may still appear"
 
         return probe
 

@@ -44,13 +44,13 @@ def start(
 def kill_all(folder: Path) -> None:
     """Kill all processes of a node. Uses SIGKILL, because User-Mode Linux panics and spins on SIGTERM."""
 
-    def probe() -> tuple[bool | None, str]:
+    def probe() -> tuple[bool, str]:
         pids = _find_pids(folder)
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 # Kill the group: User-Mode Linux's helper processes lack the environment variable.
                 os.killpg(os.getpgid(pid), signal.SIGKILL)
-        return (None if pids else True), f"processes {pids}"
+        return not pids, f"processes {pids}"
 
     try:
         wait_until("its processes to exit", probe, Deadline.after(KILLED_S), interval_s=0.05)

@@ -371,12 +371,12 @@ def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadli
     Polling the forwarded port does not work: it accepts connections immediately, and each costs the node a process.
     """
 
-    def probe() -> tuple[bool | None, str]:
+    def probe() -> tuple[bool, str]:
         console = (folder / "console.log").read_text(errors="replace")
         tail = "\n".join(line for line in console.splitlines()[-40:] if line.strip())
         if any(process.poll() is not None for process in running):
             raise NodeError(f"{folder.name} exited during boot; console output:\n{tail}")
-        return (True if "Started ssh.service" in console else None), f"console output:\n{tail}"
+        return "Started ssh.service" in console, f"console output:\n{tail}"
 
     wait_until(f"{folder.name} to boot", probe, deadline, interval_s=0.05)
 

@@ -7,6 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
+from functools import partial
 
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
@@ -73,12 +74,20 @@ def _create_replicas(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
 
 def _dry_run(kubectl: Kubectl, pod: JSON) -> Completed:
     path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods?dryRun=All&fieldValidation=Strict"
+    create = partial(
+        kubectl.call, "create", "--raw", path, "-f", "-", stdin=json.dumps(pod), check=False, repeatable=True
+    )
+    return require_response(wait_for_namespace(create))
+
+
+def wait_for_namespace(create_pod: Callable[[], Completed]) -> Completed:
+    """Repeat a request while every pod is rejected, because the controllers lag behind a new namespace or quota."""
 
     def probe() -> tuple[Completed | None, str]:
-        result = kubectl.call("create", "--raw", path, "-f", "-", stdin=json.dumps(pod), check=False, repeatable=True)
+        result = create_pod()
         return (None if any(text in result.stderr for text in NAMESPACE_NOT_READY) else result), result.stderr
 
-    return require_response(wait_until("the namespace to accept pods", probe, Deadline.after(60), interval_s=0.3))
+    return wait_until("the namespace to accept pods", probe, Deadline.after(60), interval_s=0.3)
 
 
 def _compare(original: JSON, substituted: JSON) -> Iterator[str]:

@@ -39,7 +39,6 @@ class MachineLoad:
 
     seconds: float
     control_plane_cores: Mapping[str, float | None]
-    node_cores: float | None
     other_cores: float | None
     stolen_cores: float | None
     free_cores: int = 0
@@ -63,9 +62,7 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
         for name in sorted({*first["control_plane_s"], *last["control_plane_s"]})
     }
     if "stat" not in first and first["node_s"] is None:
-        return MachineLoad(
-            seconds=round(seconds, 2), control_plane_cores=plane, node_cores=None, other_cores=None, stolen_cores=None
-        )
+        return MachineLoad(seconds=round(seconds, 2), control_plane_cores=plane, other_cores=None, stolen_cores=None)
     spent = [
         (int(now) - int(then)) / TICKS / seconds
         for then, now in zip(first["stat"].split()[1:9], last["stat"].split()[1:9], strict=True)
@@ -82,7 +79,6 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
     return MachineLoad(
         seconds=round(seconds, 2),
         control_plane_cores=plane,
-        node_cores=node,
         other_cores=None if node is None else round(sum(spent) - idle - waiting - stolen - node - known, 4),
         stolen_cores=round(stolen, 4),
         free_cores=first.get("free_cores", 0),

@@ -3,25 +3,32 @@
 from __future__ import annotations
 
 import itertools
+import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, TypeVar
 
 import yaml
 
 from lab.core.model import JSON, CommandError, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
-from lab.kubernetes.kubectl import Kubectl, require_response, summarize_pod
+from lab.kubernetes.kubectl import Kubectl, require_response
+from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.stages.common import admission
 from lab.stages.common.startup import StartWatch
 
+T = TypeVar("T")
+NO_DEADLINE = Deadline(math.inf)
+"""For a probe that ends the wait by itself."""
 POD_START_S = 400.0
 POD_STOP_S = 240.0
+USUAL_S = 10.0
+"""The time within which pods usually start or stop."""
 POLICY_S = 3.0
 """``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
 REJECTED = "rejected: "
@@ -130,7 +137,7 @@ class StageContext:
     def delete_other_pods(self, cases: Sequence[str]) -> None:
         """Delete the pods of the lab's namespace, except those of these cases that are running."""
         pods = self.list_pods()
-        self.delete_pods([name for name in pods if name not in cases or summarize_pod(pods[name]) != "Running"])
+        self.delete_pods([name for name in pods if name not in cases or not read_status(pods[name]).is_running])
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
@@ -161,7 +168,7 @@ class StageContext:
             name: RunningPod(
                 name=name,
                 uid=pod["metadata"]["uid"],
-                container_id=_get_first_status(pod)["containerID"].rpartition("//")[2],
+                container_id=read_status(pod).containers[pod["spec"]["containers"][0]["name"]].id,
             )
             for name, pod in pods.items()
             if name not in stuck
@@ -195,21 +202,18 @@ class StageContext:
 
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
         deadline, watch, reported = Deadline.after(POD_START_S), StartWatch(self.kubectl), set[str]()
-        # Checking the kubelet takes CPU time from the pods, so wait until they are slow.
-        usual = Deadline.after(10)
-        while True:
+
+        def probe() -> tuple[tuple[dict[str, JSON], dict[str, str]] | None, str]:
             pods = self.find_pods(cases)
             stuck = watch.find_stuck(pods) | {name: "was deleted or preempted" for name in cases if name not in pods}
             for name in stuck.keys() - reported:
                 reported.add(name)
                 self.progress(f"{name}: {stuck[name]}")
-            states = {name: summarize_pod(pod) for name, pod in pods.items() if name not in stuck}
+            states = {name: read_status(pod).summarize() for name, pod in pods.items() if name not in stuck}
             late = {name: f"{state} after {POD_START_S:g} s" for name, state in states.items() if state != "Running"}
-            if not late or not deadline.remaining_s():
-                return pods, stuck | late
-            if stuck or not usual.remaining_s():
-                self.cluster.check_processes()
-            time.sleep(0.2)
+            return (None if late and deadline.remaining_s() else (pods, stuck | late)), ""
+
+        return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 
     def apply_objects(self, stage: str, **changes: Any) -> None:
         """Apply the objects of a stage, such as a PriorityClass, and delete those of earlier stages."""
@@ -249,22 +253,24 @@ class StageContext:
         self.kubectl.request_deletion(NAMESPACE, names)
         self.host.run(Command(argv=("sh", "-c", KILL_PODS, "sh", *uids), check=False, repeatable=True))
 
-    def wait_deleted(self, names: Sequence[str]) -> None:
-        """Wait until these pods of the lab's namespace are gone."""
-        self.kubectl.wait_deleted(NAMESPACE, names, Deadline.after(POD_STOP_S))
+    def wait_deleted(self, names: Sequence[str], namespace: str = NAMESPACE, grace_s: float = 0) -> None:
+        """Wait until these pods are gone."""
+
+        def probe() -> tuple[bool, str]:
+            remaining = self.list_pods(namespace).keys() & set(names)
+            return not remaining, f"remaining: {', '.join(sorted(remaining))}"
+
+        poll(self, "pods to be deleted", probe, Deadline.after(POD_STOP_S + grace_s), interval_s=0.2, trust_s=USUAL_S)
 
     def wait_healthy(self) -> None:
         """Wait until the node is Ready and has neither memory pressure nor taints."""
 
-        def probe() -> tuple[bool | None, str]:
-            self.cluster.check_processes()
+        def probe() -> tuple[bool, str]:
             node = self.kubectl.get("nodes", "-A")["items"][0]
-            state = {entry["type"]: entry["status"] for entry in node["status"]["conditions"]}
-            taints = [taint["key"] for taint in node["spec"].get("taints", [])]
-            healthy = state.get("MemoryPressure") == "False" and state.get("Ready") == "True" and not taints
-            return (True if healthy else None), f"{state}, taints {taints}"
+            status, taints = read_status(node), [taint["key"] for taint in node["spec"].get("taints", [])]
+            return status.is_healthy and not taints, f"{status.summarize_conditions()}, taints {taints}"
 
-        wait_until("the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
+        poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
     def ensure_critical(self, *, wait: bool = True) -> None:
         """Wait for a healthy node and start the critical pod that substitutes for CoreDNS.
@@ -272,18 +278,19 @@ class StageContext:
         Without ``wait``, other pods can start alongside it; call this again before measuring.
         """
         self.wait_healthy()
-        pod = self.list_pods("kube-system").get("critical")
-        if pod and summarize_pod(pod) != "Running" and pod["status"].get("phase") != "Pending":
+        status = read_status(self.list_pods("kube-system").get("critical"))
+        if not status.is_running and status.phase not in ("absent", "Pending"):
             self.delete_critical()
         if not wait:
             self.create_pods(["critical"])
-        elif summarize_pod(pod) != "Running":
+        elif not status.is_running:
             self.add_pod("critical")
 
     def delete_critical(self) -> None:
         """Delete the critical pod, if it exists."""
         if "critical" in self.list_pods("kube-system"):
-            self.kubectl.delete("kube-system", ["critical"], deadline=Deadline.after(POD_STOP_S))
+            self.kubectl.request_deletion("kube-system", ["critical"])
+            self.wait_deleted(["critical"], "kube-system")
 
     def get_journal_cursor(self) -> journal.Position:
         """Return the position of the newest entry in the node's journal."""
@@ -301,6 +308,29 @@ class StageContext:
         return self.kubectl.get_text("node", NODE)
 
 
+def poll(
+    ctx: StageContext,
+    description: str,
+    probe: Callable[[], tuple[T | None, str]],
+    deadline: Deadline = NO_DEADLINE,
+    *,
+    interval_s: float = 0.5,
+    trust_s: float = 0.0,
+) -> T:
+    """Wait as :func:`lab.nodes.host.wait_until` does, but raise NodeFault as soon as a component exits.
+
+    Checking the components takes CPU time from the pods, so it can be postponed by ``trust_s``.
+    """
+    trusted = Deadline.after(trust_s)
+
+    def checked_probe() -> tuple[T | None, str]:
+        if not trusted.remaining_s():
+            ctx.cluster.check_processes()
+        return probe()
+
+    return wait_until(description, checked_probe, deadline, interval_s=interval_s)
+
+
 def describe_failures(failures: Mapping[str, str]) -> str:
     """Join the reasons why pods are not running."""
     return "; ".join(f"pod {name}: {reason}" for name, reason in failures.items())
@@ -308,9 +338,3 @@ def describe_failures(failures: Mapping[str, str]) -> str:
 
 def _get_command(spec: JSON) -> object:
     return spec["containers"][0].get("command")
-
-
-def _get_first_status(pod: JSON) -> JSON:
-    """Return the status of the first container. The kubelet sorts statuses by name."""
-    statuses: dict[str, JSON] = {status["name"]: status for status in pod["status"]["containerStatuses"]}
-    return statuses[pod["spec"]["containers"][0]["name"]]

@@ -8,10 +8,10 @@ from collections.abc import Iterable, Sequence
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.loads import find_write_error
-from lab.nodes.host import Deadline, wait_until
+from lab.nodes.host import Deadline
 from lab.observe import inside
 from lab.observe.pods import ListedPod, parse_pod_list
-from lab.stages.common.context import StageContext
+from lab.stages.common.context import StageContext, poll
 
 SCRIPT = "pod_inside.py"
 
@@ -43,7 +43,7 @@ def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
 def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
     """Wait until every container that writes has finished doing so, or is reported as not running."""
 
-    def probe() -> tuple[bool | None, str]:
+    def probe() -> tuple[bool, str]:
         pods = [pod for pod in parse_pod_list(ctx.kubectl.get_text("pods", "-A")) if inside.list_writers(pod.spec)]
         records = inside.parse_inside(_read(ctx, pods))
         pending = [
@@ -51,19 +51,20 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
             for pod in pods
             for name, outcome in inside.observe_inside(pod, records).writes.items()
             for container in pod.containers
-            if container.name == name and container.running and outcome.value != "done"
+            if container.name == name and container.status.is_running and outcome.value != "done"
         ]
         pending += [pod.name for pod in pods if _has_stale_phase(pod)]
-        return not pending or None, f"still writing: {', '.join(pending)}"
+        return not pending, f"still writing: {', '.join(pending)}"
 
     if any(case.get_load(name).write_mib for case in ctx.experiment.cases.values() for name in case.containers):
-        wait_until("the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
+        poll(ctx, "the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
 
 
 def _has_stale_phase(pod: ListedPod) -> bool:
     """After the last container has exited, the phase remains Running until the sandbox has stopped."""
-    has_ended = all(container.ended and not container.running for container in pod.containers)
-    return has_ended and pod.phase == "Running" and pod.spec.get("restartPolicy") == "Never"
+    statuses = [container.status for container in pod.containers]
+    has_ended = all(status.last_termination.reason and not status.is_running for status in statuses)
+    return has_ended and pod.status.phase == "Running" and pod.spec.get("restartPolicy") == "Never"
 
 
 def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
@@ -73,9 +74,9 @@ def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
             "uid": pod.uid,
             "volumes": inside.list_memory_volumes(pod.spec),
             "containers": [
-                {"name": item.name, "id": item.id, "variables": inside.list_variables(pod.spec)[item.name]}
+                {"name": item.name, "id": item.status.id, "variables": inside.list_variables(pod.spec)[item.name]}
                 for item in pod.containers
-                if item.running and item.id
+                if item.status.is_running and item.status.id
             ],
         }
         for pod in pods

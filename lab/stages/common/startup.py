@@ -7,7 +7,8 @@ import time
 from collections.abc import Mapping, Sequence
 
 from lab.core.model import JSON
-from lab.kubernetes.kubectl import Kubectl, parse_object, summarize_pod
+from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.status import ContainerStatus, StateDetails, read_status
 from lab.rules.quantities import parse_memory_bytes
 
 STARTING = ("", "ContainerCreating", "PodInitializing")
@@ -54,27 +55,25 @@ class StartWatch:
 
 def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
     """Return why the scheduler, kubelet or runtime does not run a pod; an empty string if it runs or is starting."""
-    if summarize_pod(pod) == "Running":
+    status = read_status(pod)
+    if status.is_running:
         return ""
-    status = pod.get("status", {})
-    if status.get("phase") == "Failed" and (text := status.get("message") or status.get("reason")):
+    if status.phase == "Failed" and (text := status.message or status.reason):
         return f"failed: {text}"
-    conditions = {condition["type"]: condition for condition in status.get("conditions", ())}
-    if (text := conditions.get("PodScheduled", {}).get("message")) and not status.get("nominatedNodeName"):
+    if (text := status.find("PodScheduled").message) and not status.nominated_node_name:
         text = text.partition(" no new claims to deallocate")[0].partition(" preemption:")[0]
         return f"cannot be scheduled: {text}{HUGE_PAGES if 'Insufficient hugepages' in text else ''}"
-    for key in ("initContainerStatuses", "containerStatuses"):
-        for entry in status.get(key, ()):
-            if text := _explain_container(entry, may_exit=key == "initContainerStatuses"):
-                return f"container {entry['name']} {text}"
-    if conditions.get("PodReadyToStartContainers", {}).get("status") != "True":
+    for name, container in status.containers.items():
+        if text := _explain_container(container, may_exit=container in status.init_container_statuses):
+            return f"container {name} {text}"
+    if status.find("PodReadyToStartContainers").status != "True":
         for event in reversed(events):
             is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
             if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
                 if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
                     return f"does not start: {NO_SYSCTL} {match[1]}; try without it"
                 return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
-    return "failed: no reason given" if status.get("phase") == "Failed" else ""
+    return "failed: no reason given" if status.phase == "Failed" else ""
 
 
 def _hint_units(pod: JSON) -> str:
@@ -86,14 +85,10 @@ def _hint_units(pod: JSON) -> str:
     return ""
 
 
-def _explain_container(status: JSON, *, may_exit: bool) -> str:
-    state = status.get("state", {})
-    waiting, terminated = state.get("waiting", {}), state.get("terminated")
-    if waiting.get("reason") == "CrashLoopBackOff":
-        terminated = status.get("lastState", {}).get("terminated")
-    if terminated and (terminated["exitCode"] or not may_exit):
-        detail = terminated.get("message") if terminated.get("reason") == "StartError" else None
-        return f"terminated: {terminated.get('reason', '')}: {detail or 'exit code ' + str(terminated['exitCode'])}"
-    if waiting.get("reason", "") not in STARTING:
-        return f"does not start: {waiting['reason']}: {waiting.get('message', '')}"
-    return ""
+def _explain_container(status: ContainerStatus, *, may_exit: bool) -> str:
+    waiting = status.state.waiting or StateDetails()
+    terminated = (status.last_state if waiting.reason == "CrashLoopBackOff" else status.state).terminated
+    if terminated and (terminated.exit_code or not may_exit):
+        detail = terminated.message if terminated.reason == "StartError" else None
+        return f"terminated: {terminated.reason}: {detail or f'exit code {terminated.exit_code}'}"
+    return "" if waiting.reason in STARTING else f"does not start: {waiting.reason}: {waiting.message}"

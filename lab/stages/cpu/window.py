@@ -39,7 +39,7 @@ USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 class Usage:
     """The measurements of a window. ``cores`` maps cgroups to their usage, or to None if a counter is missing.
 
-    ``line`` locates the last sample. ``busy``, ``steal``, ``running`` and ``pressure_some`` are fractions.
+    ``line`` locates the last sample. ``busy``, ``steal`` and ``running`` are fractions.
     ``outside_pods`` is the cores that the node used for anything but pods.
     """
 
@@ -56,8 +56,6 @@ class Usage:
     steal: float
     outside_pods: float | None
     running: Mapping[str, float]
-    pressure_some: float | None
-    sampler_cores: float
     controller: MachineLoad | None
 
 
@@ -117,8 +115,6 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
             name: round(sum(record["running"][name] >= wanted for record in samples) / len(samples), 4)
             for name, wanted in (("target", 1), ("neighbour", NEIGHBOURS))
         },
-        pressure_some=_compute_pressure(first["pressure"], last["pressure"], seconds),
-        sampler_cores=round((last["own_s"] - first["own_s"]) / seconds, 4),
         controller=compute_load(snapshots, first["t"] + offset, last["t"] + offset),
     )
 
@@ -133,12 +129,6 @@ def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
     spent = [after - before for before, after in zip(begin, end, strict=True)]
     total, idle, stolen = sum(spent), spent[3] + spent[4], spent[7]
     return round(1 - idle / total, 4), round(stolen / total, 4), (total - idle - stolen) / TICKS
-
-
-def _compute_pressure(first: str, last: str, seconds: float) -> float | None:
-    """Return the fraction of the window in which a task waited for a CPU, or None without PSI."""
-    totals = [int(text.rpartition("total=")[2]) for text in (first, last) if "total=" in text]
-    return round((totals[1] - totals[0]) / 1e6 / seconds, 4) if len(totals) == 2 else None
 
 
 def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: float | None = None) -> tuple[str, ...]:

@@ -40,7 +40,7 @@ def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) ->
     """Return the inputs of the kubelet's ranking; raise Missing if a pod is not in the pod list."""
     last = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")[-1]["summary"]["pods"]
     short = shorten_names(cases)
-    pods = {name: (pod, pod.status_class) for name, pod in parse_lab_pods(pod_list).items() if pod.status_class}
+    pods = {name: (pod, qos) for name, pod in parse_lab_pods(pod_list).items() if (qos := pod.status.qos_class)}
     if absent := sorted(set(cases) - set(pods)):
         raise Missing(f"the pod list does not have {', '.join(absent)}")
     return [

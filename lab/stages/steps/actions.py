@@ -6,20 +6,22 @@ import json
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any
 
 from lab.core.model import LabError, UsageError, WaitTimeout
 from lab.experiment import HELPERS, NAMESPACE, NODE, Experiment
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.kubectl import require_response, summarize_pod
+from lab.kubernetes.kubectl import require_response
 from lab.kubernetes.readback import query_kubelet
-from lab.nodes.host import Command, Completed, Deadline, put_texts, wait_until
+from lab.kubernetes.status import read_status
+from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.common.admission import NAMESPACE_NOT_READY
-from lab.stages.common.context import POD_STOP_S, StageContext
+from lab.stages.common.admission import wait_for_namespace
+from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Setup
-from lab.stages.steps.waits import poll, validate_condition
+from lab.stages.steps.waits import validate_condition
 
 HOG_UNIT = "lab-press.service"
 MIRROR_POD_S = 60.0
@@ -92,7 +94,7 @@ def _restart(ctx: StageContext, component: str, change: str, step: Step) -> Stag
 
 def _list_failed(ctx: StageContext) -> set[str]:
     pods = ctx.kubectl.get("pods", "-A")["items"]
-    return {pod["metadata"]["uid"] for pod in pods if pod["status"].get("phase") == "Failed"}
+    return {pod["metadata"]["uid"] for pod in pods if read_status(pod).phase == "Failed"}
 
 
 def _to_answer(completed: Sequence[Completed]) -> ActionResult:
@@ -114,23 +116,13 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
         if ctx.experiment.cases[name].static:
             _start_static_pod(ctx, name)
         elif name in ctx.experiment.pods:
-            completed.append(_create_pod(ctx, name))
+            completed.append(wait_for_namespace(partial(ctx.create_pod, name)))
         else:
             args = ("apply", "--server-side", "--force-conflicts", "-f", "-")
             completed.append(ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False))
             # A later pod of the same step must be subject to the policy.
             ctx.wait_for_policies([name])
     return _to_answer(completed)
-
-
-def _create_pod(ctx: StageContext, name: str) -> Completed:
-    """Create a pod. Until the controllers have processed a new quota, every pod is rejected."""
-
-    def probe() -> tuple[Completed | None, str]:
-        result = ctx.create_pod(name)
-        return (None if any(text in result.stderr for text in NAMESPACE_NOT_READY) else result), result.stderr
-
-    return wait_until("the namespace to accept pods", probe, Deadline.after(60))
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:
@@ -142,7 +134,7 @@ def _start_static_pod(ctx: StageContext, name: str) -> None:
     put_texts(ctx.host, {_locate_manifest(ctx, name): (ctx.experiment.render(name), 0o600)})
 
     def probe() -> tuple[bool, str]:
-        state = summarize_pod(ctx.list_pods().get(f"{name}-{NODE}"))
+        state = read_status(ctx.list_pods().get(f"{name}-{NODE}")).summarize()
         return not state.startswith(("absent", "Pending")), state
 
     try:
@@ -161,12 +153,7 @@ def _delete(ctx: StageContext, names: Sequence[str]) -> ActionResult:
     grace = {name: ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30) for name in pods}
     for seconds in sorted(set(grace.values())):
         ctx.kubectl.request_deletion(NAMESPACE, [name for name in pods if grace[name] == seconds], seconds)
-
-    def probe() -> tuple[bool, str]:
-        remaining = ctx.list_pods().keys() & {*pods, *(f"{name}-{NODE}" for name in static)}
-        return not remaining, f"remaining: {', '.join(sorted(remaining))}"
-
-    poll(ctx, "pods to be deleted", probe, Deadline.after(POD_STOP_S + max(grace.values(), default=0)))
+    ctx.wait_deleted([*pods, *(f"{name}-{NODE}" for name in static)], grace_s=max(grace.values(), default=0))
     objects = [name for name in names if name not in ctx.experiment.pods]
     args = ("delete", "--ignore-not-found", "-f", "-")
     completed = [ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False) for name in objects]
@@ -212,7 +199,7 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         usage = json.loads(ctx.host.run(Command(argv=argv, repeatable=True)).stdout).get("pods", {})
         for name in ctx.experiment.pods:
             reported, expected = (usage.get(f"{NAMESPACE}/{name}") or 0) >> 20, ctx.experiment.cases[name].allocated_mib
-            if summarize_pod(pods.get(name)) == "Running" and reported < expected:
+            if read_status(pods.get(name)).is_running and reported < expected:
                 lagging[name] = f"{reported} of {expected} MiB"
         return not lagging, str(lagging)
 

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from lab.core.formatting import count
 from lab.core.model import Extended, Raw
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
@@ -18,9 +19,6 @@ from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Evidence, File, Kind,
 from lab.rules.quantities import parse_quantity
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.FILE)
-POD_OVER_TIME = ("uid", "phase", "reason", "message", "restarts", "resize")
-CONTAINER_OVER_TIME = ("restarts", "ended")
-"""The additional attributes that claims can use in this stage."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,29 +39,29 @@ class PodSnapshot:
     @property
     def incarnation(self) -> tuple[str, int]:
         """A value that changes on a restart or recreation. A kubelet upgrade can change the UID of a static pod."""
-        return self.listed.uid, self.listed.restarts
+        return self.listed.uid, self.listed.status.restarts
 
     @property
     def state(self) -> str:
         """A summary based on the cgroup, because a mirror pod's status can remain stale after a kubelet upgrade."""
+        status, containers = self.listed.status, self.listed.containers
         if self.observed.cgroup_class is None:
-            return str(self.listed.reason or self.listed.phase)
-        counts = [f"{status.name} {status.restarts}" for status in self.listed.containers if status.restarts]
-        breakdown = f" ({', '.join(counts)})" if len(self.listed.containers) > 1 else ""
-        restarts = f", {self.listed.restarts} restart{'s' * (self.listed.restarts > 1)}{breakdown}" if counts else ""
-        is_same = self.listed.status_class == self.observed.cgroup_class
-        mismatch = "" if is_same else f" (status: {self.listed.status_class})"
+            return str(status.reason or status.phase)
+        counts = [f"{item.name} {item.status.restart_count}" for item in containers if item.status.restart_count]
+        breakdown = f" ({', '.join(counts)})" if len(containers) > 1 else ""
+        restarts = f", {count(status.restarts, 'restart')}{breakdown}" if counts else ""
+        mismatch = "" if status.qos_class == self.observed.cgroup_class else f" (status: {status.qos_class})"
         return f"{self.observed.cgroup_class}, weight {self.observed.files.cpu_weight}{mismatch}{restarts}"
 
     def view(self, ending: Ending) -> dict[str, Any]:
         """Return the names available to claims."""
-        view = self.observed.view()
+        view, status = self.observed.view(), self.listed.status
         for container in self.listed.containers:
-            values = view["containers"][container.name] | {
-                name: getattr(container, name) for name in CONTAINER_OVER_TIME
-            }
+            values = view["containers"][container.name]
+            values |= {"restarts": container.status.restart_count, "ended": container.status.last_termination.reason}
             view["containers"][container.name] = Extended(values, {"exit_code": ending.exit_codes.get(container.name)})
-        view |= {name: getattr(self.listed, name) for name in POD_OVER_TIME}
+        view |= {"uid": self.listed.uid, "phase": status.phase, "reason": status.reason, "message": status.message}
+        view |= {"restarts": status.restarts, "resize": self.listed.resize}
         return Extended(view, {"shutdown_s": ending.shutdown_s})
 
 
@@ -205,7 +203,7 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     )
     events = timeline.add(evidence)
     uids = {event.pod: event.uid for event in timeline.events} | {name: pod.listed.uid for name, pod in pods.items()}
-    running = {name for name, pod in pods.items() if pod.listed.phase not in ("Succeeded", "Failed")}
+    running = {name for name, pod in pods.items() if not pod.listed.status.is_finished}
     return Snapshot(
         number=number,
         node=_parse_node(files["node.json"]),

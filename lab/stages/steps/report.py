@@ -73,18 +73,22 @@ def _describe_event(event: Event) -> str:
 
 def _iter_state(row: tuple[str, str], pod: PodSnapshot) -> Iterator[Entry]:
     listed, observed = pod.listed, pod.observed
-    state = format_known(listed.reason or listed.phase)
+    state = format_known(listed.status.reason or listed.status.phase)
     yield Entry(row, state, "State", is_default=state == "Running")
     yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
     if qos := observed.cgroup_class:
         yield Entry(row, qos, "Class of the cgroup", choose_tone(qos))
-        yield Entry(row, format_known(listed.status_class), "status.qosClass", is_default=listed.status_class == qos)
+        yield Entry(
+            row, format_known(listed.status.qos_class), "status.qosClass", is_default=listed.status.qos_class == qos
+        )
         for file in ("cpu.weight", "cpu.max", "memory.max"):
             text = format_file(file, observed.files)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for container in listed.containers:
         column = "Restarts" if len(listed.containers) == 1 else f"Restarts of {container.name}"
-        yield Entry(row, format_known(container.restarts), column, is_default=not container.restarts)
+        yield Entry(
+            row, format_known(container.status.restart_count), column, is_default=not container.status.restart_count
+        )
 
 
 def notes(results: StepResults, labels: Labels) -> list[str]:
@@ -114,12 +118,12 @@ def _iter_values(step: StepResult) -> Iterator[tuple[str, str, float | str | Non
     locate = step.snapshot.source
     for name, pod in step.snapshot.pods.items():
         listed, files, first = pod.listed, pod.observed.files, pod.observed.first
-        yield name, "class", listed.status_class, locate(listed.source("status", "qosClass"))
+        yield name, "class", listed.status.qos_class, locate(listed.source("status", "qosClass"))
         yield name, "class of the cgroup", pod.observed.cgroup_class, locate(files.source)
         yield name, "pod cpu.weight", files.cpu_weight, locate(files.source)
         yield name, "oom_score_adj", first.oom_score_adj if first else None, locate(first.oom_source if first else "")
-        yield name, "phase", listed.phase, locate(listed.source("status", "phase"))
-        yield name, "restarts", listed.restarts, locate(listed.source("status", "containerStatuses"))
+        yield name, "phase", listed.status.phase, locate(listed.source("status", "phase"))
+        yield name, "restarts", listed.status.restarts, locate(listed.source("status", "containerStatuses"))
         yield from ((name, label, item.value, locate(item.source)) for label, item in pod.observed.inside.items())
     for number, eviction in enumerate(step.snapshot.select(Kind.EVICTING), start=1):
         yield eviction.pod, "evicted as number", number, eviction.source

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping
-from typing import Any
 
 from lab.core.model import JSON, NodeError
 from lab.experiment import NODE
-from lab.kubernetes.kubectl import summarize_pod
+from lab.kubernetes.status import Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
 from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
@@ -47,7 +45,7 @@ class SettleWatch:
         self._since = {key: self._since.get(key, now) for key in (blocked | dict.fromkeys(failing, "")).items()}
         ages = {name: now - since for (name, _), since in self._since.items()}
         reasons = {
-            name: failing.get(name) or _explain_delay(pods[name])
+            name: failing.get(name) or _explain_delay(read_status(pods[name]))
             for name in states
             if name not in blocked or ages[name] < CONFIRM_S
         }
@@ -62,64 +60,58 @@ class SettleWatch:
         return {
             name: reason
             for name, reason in self._starts.find_stuck(pods).items()
-            if pods[name]["status"]["phase"] == "Pending" or any(error in reason for error in START_ERRORS)
+            if read_status(pods[name]).phase == "Pending" or any(error in reason for error in START_ERRORS)
         }
 
     def _is_node_starting(self) -> bool:
         return any(taint["key"] == NOT_READY for taint in self._ctx.kubectl.get("node", NODE)["spec"].get("taints", ()))
 
 
-def list_statuses(pod: Mapping[str, Any] | None) -> list[JSON]:
-    """Return the statuses of the init containers and containers."""
-    keys = ("initContainerStatuses", "containerStatuses")
-    return [entry for key in keys for entry in pod["status"].get(key, [])] if pod else []
-
-
 def get_transient_state(pod: JSON) -> str:
     """Return the state of a pod, or an empty string if it has terminated or runs as its spec says."""
-    metadata, status, state = pod["metadata"], pod["status"], summarize_pod(pod)
+    metadata, status = pod["metadata"], read_status(pod)
     # The QoS class is immutable, so after a kubelet upgrade a mirror pod's status may be rejected forever.
-    if "kubernetes.io/config.mirror" in metadata.get("annotations", {}) or state.startswith(("Failed", "Succeeded")):
+    if "kubernetes.io/config.mirror" in metadata.get("annotations", {}) or status.is_finished:
         return ""
     if "deletionTimestamp" in metadata:
         return "is terminating"
-    conditions = {entry["type"]: entry for entry in status.get("conditions", [])}
-    if conditions.get("PodScheduled", {}).get("reason") == "Unschedulable":
-        return "is preempting other pods" if status.get("nominatedNodeName") else UNSCHEDULABLE
+    if status.find("PodScheduled").reason == "Unschedulable":
+        return "is preempting other pods" if status.nominated_node_name else UNSCHEDULABLE
     # A status or condition of an older generation describes the previous resize.
-    generation, pending = metadata.get("generation", 0), conditions.get("PodResizePending")
-    if "PodResizeInProgress" in conditions or (pending or status).get("observedGeneration", generation) < generation:
+    pending = status.find("PodResizePending")
+    observed = (pending if pending.type else status).observed_generation
+    if status.find("PodResizeInProgress").type or (observed is not None and observed < metadata.get("generation", 0)):
         return RESIZING
-    if pending:
+    if pending.type:
         return RESIZE_PENDING
-    return _compare_with_spec(pod) if state == "Running" else state
+    return _compare_with_spec(pod, status) if status.is_running else status.summarize()
 
 
-def _compare_with_spec(pod: JSON) -> str:
-    spec, statuses = pod["spec"], {entry["name"]: entry for entry in list_statuses(pod)}
+def _compare_with_spec(pod: JSON, status: Status) -> str:
+    spec, statuses = pod["spec"], status.containers
     sidecars = [entry for entry in spec.get("initContainers", ()) if entry.get("restartPolicy") == "Always"]
-    if any("running" not in statuses.get(entry["name"], {}).get("state", {}) for entry in sidecars):
+    if not all(statuses.get(entry["name"], ContainerStatus()).is_running for entry in sidecars):
         return "has a sidecar that is not running"
     if pod["metadata"].get("generation") == 1:
         return ""
     applied = all(_has_resources(entry, statuses[entry["name"]]) for entry in (*sidecars, *spec["containers"]))
-    return "" if applied and _has_pod_limits(pod) else RESIZING
+    return "" if applied and _has_pod_limits(spec, status) else RESIZING
 
 
-def _has_resources(container: JSON, status: JSON) -> bool:
+def _has_resources(container: JSON, status: ContainerStatus) -> bool:
     """Compare what can be resized. The status may also list limits that are inherited from the pod."""
     for kind in ("requests", "limits"):
-        desired, actual = (owner.get("resources", {}).get(kind, {}) for owner in (container, status))
+        desired, actual = container.get("resources", {}).get(kind, {}), status.resources.get(kind, {})
         for name in desired.keys() & ROUNDING.keys():
             if name not in actual or parse_quantity(actual[name]) != parse_quantity(desired[name]):
                 return False
     return True
 
 
-def _has_pod_limits(pod: JSON) -> bool:
+def _has_pod_limits(spec: JSON, status: Status) -> bool:
     """Compare pod-level limits. The status has those of the cgroup, which are rounded and include the overhead."""
-    desired, actual = (pod[part].get("resources", {}).get("limits", {}) for part in ("spec", "status"))
-    overhead = pod["spec"].get("overhead", {})
+    desired, actual = spec.get("resources", {}).get("limits", {}), status.resources.get("limits", {})
+    overhead = spec.get("overhead", {})
     return all(
         abs(parse_quantity(actual[name]) - parse_quantity(desired[name]) - parse_quantity(overhead.get(name, 0))) < unit
         for name, unit in ROUNDING.items()
@@ -127,8 +119,8 @@ def _has_pod_limits(pod: JSON) -> bool:
     )
 
 
-def _explain_delay(pod: JSON) -> str:
+def _explain_delay(status: Status) -> str:
     """Return the kubelet's reasons for an unfinished resize and for waiting containers."""
-    states = [entry for entry in pod["status"].get("conditions", []) if entry["type"] == "PodResizeInProgress"]
-    states += [status.get("state", {}).get("waiting", {}) for status in list_statuses(pod)]
-    return "; ".join(f"{state['reason']}: {state['message']}" for state in states if state.get("message"))
+    waiting = [container.state.waiting for container in status.containers.values()]
+    states: list[Condition | StateDetails | None] = [status.find("PodResizeInProgress"), *waiting]
+    return "; ".join(f"{state.reason}: {state.message}" for state in states if state and state.message)

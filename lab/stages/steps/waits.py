@@ -6,16 +6,15 @@ import re
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from lab.core.model import UsageError, WaitTimeout
 from lab.experiment import NODE, Experiment
-from lab.kubernetes.kubectl import summarize_pod
-from lab.nodes.host import Deadline, wait_until
+from lab.kubernetes.status import Status, read_status
+from lab.nodes.host import Deadline
 from lab.nodes.journal import Position
 from lab.observe.kubelet_log import MARKS, parse_events, select_lines
-from lab.stages.common.context import StageContext
-from lab.stages.steps.settling import SettleWatch, list_statuses
+from lab.stages.common.context import StageContext, poll
+from lab.stages.steps.settling import SettleWatch
 
 SETTLED = "settled"
 ENDED = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
@@ -33,11 +32,11 @@ class Baseline:
     @classmethod
     def capture(cls, ctx: StageContext) -> Baseline:
         """Capture the current state."""
-        pods = ctx.list_pods()
+        statuses = _read_statuses(ctx)
         return cls(
             cursor=ctx.get_journal_cursor(),
-            restarts={name: _count_restarts(pod) for name, pod in pods.items()},
-            evicted=frozenset(name for name, pod in pods.items() if _is_evicted(pod)),
+            restarts={name: status.restarts for name, status in statuses.items()},
+            evicted=frozenset(name for name, status in statuses.items() if status.reason == "Evicted"),
         )
 
 
@@ -51,24 +50,26 @@ class Wait:
     names_pod: bool = False
 
 
+def _read_statuses(ctx: StageContext) -> dict[str, Status]:
+    return {name: read_status(pod) for name, pod in ctx.list_pods().items()}
+
+
 def _probe_node(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    conditions = {entry["type"]: entry["status"] for entry in ctx.kubectl.get("node", NODE)["status"]["conditions"]}
+    conditions = read_status(ctx.kubectl.get("node", NODE)).summarize_conditions()
     return conditions.get(args[0]) == (args[1] or "True"), str(conditions)
 
 
 def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
     pod = ctx.list_pods().get(args[0])
-    count = 0 if pod is None else _count_restarts(pod) - before.restarts.get(args[0], 0)
+    count = 0 if pod is None else read_status(pod).restarts - before.restarts.get(args[0], 0)
     return count > 0, f"{args[0]} has restarted {count} times"
 
 
 def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    pod = ctx.list_pods().get(args[0])
-    state = summarize_pod(pod)
+    status = read_status(ctx.list_pods().get(args[0]))
+    state = status.summarize()
     # A pod can be Running while a sidecar is waiting.
-    waiting = [
-        entry["state"]["waiting"].get("reason", "") for entry in list_statuses(pod) if "waiting" in entry["state"]
-    ]
+    waiting = [container.state.waiting.reason for container in status.containers.values() if container.state.waiting]
     # The state is Running only if all containers are ready.
     return args[1].replace("Ready", "Running") in [*re.split(r"[ ()]", state), *waiting], f"{args[0]} is {state}"
 
@@ -77,21 +78,18 @@ def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> 
     log = ctx.read_journal(before.cursor, unit=None)
     killed, ended = log.count("Killed process "), set(ENDED.findall(log))
     # The pod status reports a terminated container a few seconds late.
-    late = (
-        [name for name, pod in ctx.list_pods().items() if ended & _list_running_ids(pod)]
-        if killed >= int(args[0])
-        else []
-    )
+    late = [
+        name
+        for name, status in (_read_statuses(ctx) if killed >= int(args[0]) else {}).items()
+        if any(container.is_running and container.id in ended for container in status.containers.values())
+    ]
     states = [f"{killed} processes were killed", *(f"{name} is still reported as running" for name in late)]
     return killed >= int(args[0]) and not late, ", ".join(states)
 
 
-def _list_running_ids(pod: Mapping[str, Any]) -> set[str]:
-    return {entry["containerID"].rpartition("//")[2] for entry in list_statuses(pod) if "running" in entry["state"]}
-
-
 def _probe_evictions(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    evicted = [name for name, pod in ctx.list_pods().items() if _is_evicted(pod) and name not in before.evicted]
+    statuses = _read_statuses(ctx)
+    evicted = [name for name in statuses if statuses[name].reason == "Evicted" and name not in before.evicted]
     return len(evicted) >= int(args[0]), f"evicted: {', '.join(evicted) or 'none'}"
 
 
@@ -155,28 +153,3 @@ def wait_for(ctx: StageContext, step: str, condition: str, before: Baseline, dea
     else:
         wait, args = _parse(condition)
         poll(ctx, description, lambda: wait.probe(ctx, args, before), deadline)
-
-
-def poll(
-    ctx: StageContext,
-    description: str,
-    probe: Callable[[], tuple[bool, str]],
-    deadline: Deadline,
-    interval_s: float = 0.5,
-) -> None:
-    """Wait until ``probe`` returns True. Raise NodeFault as soon as a component exits."""
-
-    def checked_probe() -> tuple[bool | None, str]:
-        ctx.cluster.check_processes()
-        holds, state = probe()
-        return holds or None, state
-
-    wait_until(description, checked_probe, deadline, interval_s=interval_s)
-
-
-def _is_evicted(pod: Mapping[str, Any]) -> bool:
-    return bool(pod["status"].get("reason") == "Evicted")
-
-
-def _count_restarts(pod: Mapping[str, Any]) -> int:
-    return sum(entry["restartCount"] for entry in list_statuses(pod))

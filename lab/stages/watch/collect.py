@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import time
 from collections.abc import Sequence
 
 from lab.core.model import JSON, CommandError, ParseError, UsageError
@@ -12,9 +11,10 @@ from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.experiment.secrets import Masker
 from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline
 from lab.stages.common.contention import NEIGHBOURS, order_pods, sample_load
-from lab.stages.common.context import POD_START_S, StageContext, describe_failures
+from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
 from lab.stages.common.contract import Setup
 from lab.stages.common.startup import StartWatch
 
@@ -107,28 +107,26 @@ def _wait(ctx: StageContext, names: Sequence[str]) -> None:
     """Wait for the duration after the last container's first start, or until no pod can run any more."""
     duration_s = ctx.experiment.get_settings("watch").duration_s
     startup, end = Deadline.after(POD_START_S), Deadline.after(0)
-    watch, seen = StartWatch(ctx.kubectl), set[tuple[str, str]]()
-    while True:
+    watch, known = StartWatch(ctx.kubectl), set[tuple[str, str]]()
+
+    def probe() -> tuple[bool, str]:
+        nonlocal end
         pods = ctx.find_pods(names)
-        active = {name: pod for name, pod in pods.items() if pod["status"].get("phase") not in ("Succeeded", "Failed")}
-        started = {(name, container) for name, pod in active.items() for container in _list_started(pod)}
-        if started - seen:
-            seen, end = seen | started, Deadline.after(duration_s)
-        starting = {name: pod for name, pod in active.items() if _is_starting(pod)}
+        active = {name: status for name, pod in pods.items() if not (status := read_status(pod)).is_finished}
+        started = {(name, key) for name in active for key, status in active[name].containers.items() if status.id}
+        if started - known:
+            known.update(started)
+            end = Deadline.after(duration_s)
+        starting = {name: pods[name] for name, status in active.items() if _is_starting(pods[name]["spec"], status)}
         is_starting = starting and starting.keys() - watch.find_stuck(starting).keys() and startup.remaining_s()
-        if not is_starting and not (started and end.remaining_s()):
-            return
-        ctx.cluster.check_processes()
-        time.sleep(0.5)
+        return not is_starting and not (started and end.remaining_s()), ""
+
+    poll(ctx, "the end of the window", probe)
 
 
-def _list_started(pod: JSON) -> list[str]:
-    statuses = [*pod["status"].get("initContainerStatuses", ()), *pod["status"].get("containerStatuses", ())]
-    return [status["name"] for status in statuses if status.get("containerID")]
-
-
-def _is_starting(pod: JSON) -> bool:
+def _is_starting(spec: JSON, status: Status) -> bool:
     """Return whether the pod waits for the node, rather than for one of its init containers."""
-    started, inits = _list_started(pod), pod["status"].get("initContainerStatuses", ())
-    is_blocked = any(status["name"] in started and not status.get("ready") for status in inits)
-    return not is_blocked and any(container["name"] not in started for container in pod["spec"]["containers"])
+    is_blocked = any(container.id and not container.ready for container in status.init_container_statuses)
+    return not is_blocked and sum(bool(container.id) for container in status.container_statuses) < len(
+        spec["containers"]
+    )

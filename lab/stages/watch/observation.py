@@ -11,6 +11,7 @@ from typing import Any
 
 from lab.core.model import JSON, Raw
 from lab.experiment.secrets import MASK
+from lab.kubernetes.status import StateDetails
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
@@ -135,7 +136,6 @@ class _Window:
     def __init__(self, raw: Raw, number: int, neighbour: str | None) -> None:
         self._file, pods_file = f"watch-{number}.jsonl", f"pods-{number}.json"
         self._records = parse_records(raw[self._file], "pod-watch")
-        self._items = json.loads(raw[pods_file])["items"]
         events = f"events-{number}.json", raw[f"events-{number}.json"]
         self._warnings = [event for event in json.loads(events[1])["items"] if event.get("type") != "Normal"]
         self._events = Timeline().add(Evidence(pods=(pods_file, raw[pods_file]), events=events))
@@ -147,16 +147,17 @@ class _Window:
         if neighbour:
             self._invalid = find_load_problems(self.load)
             pod = self.pods.get(neighbour)
-            if not pod or pod.restarts or not all(item.running for item in pod.containers if item.kind == CONTAINER):
+            statuses = [item.status for item in pod.containers if item.kind == CONTAINER] if pod else []
+            if not pod or pod.status.restarts or not all(status.is_running for status in statuses):
                 self._invalid.append("the neighbour did not run throughout")
 
     def read_pod(self, name: str) -> WatchedPod:
         pod = self.pods[name]
         ordered = sorted(pod.containers, key=lambda container: container.kind == CONTAINER)
         containers = {container.name: self._read_container(pod, container) for container in ordered}
-        problem = f"{pod.reason}: {pod.message}" if pod.reason else ""
-        if not problem and not any(container.id for container in pod.containers):
-            problem = explain_stuck(self._items[pod.position], self._warnings) or "did not start in time"
+        problem = f"{pod.status.reason}: {pod.status.message}" if pod.status.reason else ""
+        if not problem and not any(container.status.id for container in pod.containers):
+            problem = explain_stuck(pod.item, self._warnings) or "did not start in time"
         warnings = {
             (event["reason"], event.get("message", "").partition(":")[0]): event.get("message", "").strip(": \n")
             for event in self._warnings
@@ -164,7 +165,7 @@ class _Window:
         }
         return WatchedPod(
             containers=containers,
-            qos=pod.status_class,
+            qos=pod.status.qos_class,
             is_cpu_shared="cpu" in pod.spec.get("resources", {}).get("limits", {}),
             usage=self._read_usage(pod, pod.spec, 1),
             problem=problem,
@@ -203,23 +204,23 @@ class _Window:
         )
 
     def _read_container(self, pod: ListedPod, container: Container) -> WatchedContainer:
-        prefix = "container" if container.kind == CONTAINER else "initContainer"
-        statuses = self._items[pod.position]["status"].get(f"{prefix}Statuses")
-        if not statuses:
+        status, path = container.status, container.path
+        if not path:
             return WatchedContainer(kind=container.kind)
-        status, path = statuses[container.position], ("status", f"{prefix}Statuses", container.position)
-        spec = next(spec for spec in pod.spec[f"{prefix}s"] if spec["name"] == container.name)
-        key = "state" if "terminated" in status["state"] else "lastState"
-        ended, waiting = status.get(key, {}).get("terminated", {}), status["state"].get("waiting", {})
-        state = "Running" if container.running else waiting.get("reason", "Terminated")
-        cgroups = self._select("cgroup", id=container.id or "")
+        key = "state" if status.state.terminated else "lastState"
+        ended, waiting = status.last_termination, status.state.waiting or StateDetails()
+        state = "Running" if status.is_running else waiting.reason or "Terminated"
+        cgroups = self._select("cgroup", id=status.id)
         # The status lags behind the exit of a container.
-        is_stale = container.running and any(not record.get("populated") for record in cgroups)
-        is_starting = state in STARTING and not any(item.ids for item in pod.containers)
+        is_stale = status.is_running and any(not record.get("populated") for record in cgroups)
+        is_starting = state in STARTING and not any(item.status.ids for item in pod.containers)
         waits_for_node = is_starting or any(fault in state for fault in NODE_FAULTS)
-        instance_id = (ended or status).get("containerID", "").rpartition("//")[2]
+        instance_id = ended.id if status.terminations else status.id
         instance = next(iter(self._select("instance", id=instance_id)), None)
-        lines, usage = self._select("log", id=instance_id), self._read_usage(pod, spec, container.restarts + 1)
+        lines, usage = (
+            self._select("log", id=instance_id),
+            self._read_usage(pod, container.spec, status.restart_count + 1),
+        )
         sources = {
             "ready": pod.source(*path, "ready"),
             "restarts": pod.source(*path, "restartCount"),
@@ -239,17 +240,17 @@ class _Window:
                 0, Event(kind=Kind.OOM_KILL, time_s=None, pod=pod.name, uid=pod.uid, container=container.name)
             )
         run_s = None
-        if ended and instance and 0 < (instance["started_ns"] or 0) < (instance["finished_ns"] or 0):
+        if status.terminations and instance and 0 < (instance["started_ns"] or 0) < (instance["finished_ns"] or 0):
             run_s = round((instance["finished_ns"] - instance["started_ns"]) / 1e9, 3)
         return WatchedContainer(
             kind=container.kind,
             state="exited, status pending" if is_stale else state,
-            ready=None if is_stale or waits_for_node else status["ready"],
+            ready=None if is_stale or waits_for_node else status.ready,
             # A container that never started must not satisfy `restarts == 0`.
-            restarts=container.restarts if container.ids else None,
-            reason=ended.get("reason", state if container.ids and not is_stale else None),
-            exit_code=ended.get("exitCode"),
-            message=(ended or waiting).get("message", ""),
+            restarts=status.restart_count if status.ids else None,
+            reason=ended.reason or (state if status.ids and not is_stale else None),
+            exit_code=ended.exit_code,
+            message=(ended if status.terminations else waiting).message,
             run_s=run_s,
             usage=usage,
             log=log if instance else None,

@@ -1,0 +1,160 @@
+"""The status of a pod or node of the lab's cluster, decoded once into typed records."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from msgspec import Struct, ValidationError, convert, field
+
+from lab.core.model import JSON, ParseError
+
+
+class _Record(Struct, frozen=True, rename="camel"):
+    pass
+
+
+class Condition(_Record, frozen=True):
+    """A condition of a pod or node."""
+
+    type: str = ""
+    status: str = ""
+    reason: str = ""
+    message: str = ""
+    last_transition_time: str | None = None
+    last_heartbeat_time: str | None = None
+    observed_generation: int | None = None
+
+
+class StateDetails(_Record, frozen=True):
+    """The details of a running, waiting or terminated container."""
+
+    reason: str = ""
+    message: str = ""
+    exit_code: int | None = None
+    started_at: str | None = None
+    finished_at: str | None = None
+    container_id: str = field(default="", name="containerID")
+
+    @property
+    def id(self) -> str:
+        """The ID of a terminated container; empty if the kubelet has lost it."""
+        return strip_runtime(self.container_id)
+
+
+class ContainerState(_Record, frozen=True):
+    """The state of a container. At most one field is set."""
+
+    running: StateDetails | None = None
+    waiting: StateDetails | None = None
+    terminated: StateDetails | None = None
+
+
+class ContainerStatus(_Record, frozen=True):
+    """The status of a container."""
+
+    name: str = ""
+    ready: bool | None = None
+    restart_count: int = 0
+    container_id: str = field(default="", name="containerID")
+    state: ContainerState = ContainerState()
+    last_state: ContainerState = ContainerState()
+    resources: JSON = {}
+
+    @property
+    def id(self) -> str:
+        """The ID of the current instance; empty until the container is created."""
+        return strip_runtime(self.container_id)
+
+    @property
+    def ids(self) -> tuple[str, ...]:
+        """The IDs of the current and the previous instance."""
+        return tuple(dict.fromkeys(filter(None, [self.id, *(ended.id for ended in self.terminations)])))
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the current instance runs."""
+        return self.state.running is not None
+
+    @property
+    def terminations(self) -> list[StateDetails]:
+        """The terminations of the current and the previous instance, the newest first."""
+        return [state.terminated for state in (self.state, self.last_state) if state.terminated]
+
+    @property
+    def last_termination(self) -> StateDetails:
+        """The newest termination; an empty one if there is none."""
+        return next(iter(self.terminations), StateDetails())
+
+
+class Status(_Record, frozen=True):
+    """The status of a pod or node."""
+
+    phase: str | None = None
+    reason: str = ""
+    message: str = ""
+    qos_class: str | None = None
+    nominated_node_name: str = ""
+    observed_generation: int | None = None
+    resources: JSON = {}
+    conditions: tuple[Condition, ...] = ()
+    init_container_statuses: tuple[ContainerStatus, ...] = ()
+    container_statuses: tuple[ContainerStatus, ...] = ()
+
+    @property
+    def containers(self) -> dict[str, ContainerStatus]:
+        """The init containers and containers by name."""
+        return {status.name: status for status in (*self.init_container_statuses, *self.container_statuses)}
+
+    @property
+    def restarts(self) -> int:
+        """The restarts of all containers."""
+        return sum(status.restart_count for status in self.containers.values())
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the phase is Running and every container is ready."""
+        statuses = self.container_statuses
+        return self.phase == "Running" and bool(statuses) and all(status.ready for status in statuses)
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the pod is in a terminal phase."""
+        return self.phase in ("Succeeded", "Failed")
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the node is Ready and has no memory pressure."""
+        return self.find("Ready").status == "True" and self.find("MemoryPressure").status == "False"
+
+    def find(self, condition: str) -> Condition:
+        """Return a condition; an empty one if it is absent."""
+        return next((entry for entry in self.conditions if entry.type == condition), Condition())
+
+    def summarize_conditions(self) -> dict[str, str]:
+        """Return the status of every condition by type."""
+        return {condition.type: condition.status for condition in self.conditions}
+
+    def summarize(self) -> str:
+        """Describe a pod in a few words. It is ``Running`` only if every container is ready."""
+        if self.is_running:
+            return "Running"
+        if self.phase == "Failed":
+            return f"Failed ({self.reason or self.message or 'no reason'})"
+        waiting = [status.state.waiting.reason for status in self.container_statuses if status.state.waiting]
+        return " ".join(["not ready" if self.phase == "Running" else self.phase or "unknown", *waiting]).strip()
+
+
+def read_status(obj: Mapping[str, Any] | None) -> Status:
+    """Decode the status of a pod or node, or raise ParseError. One that does not exist has the phase ``absent``."""
+    if obj is None:
+        return Status(phase="absent")
+    try:
+        return convert(obj.get("status", {}), Status)
+    except ValidationError as error:
+        raise ParseError(f"not the status of a pod or node ({error})", str(obj["status"])) from error
+
+
+def strip_runtime(container_id: str) -> str:
+    """Return a container ID without a prefix such as ``containerd://``."""
+    return container_id.rpartition("//")[2]
