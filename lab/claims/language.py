@@ -23,6 +23,7 @@ import yaml
 from lab.claims import operands
 from lab.claims.blocks import Block, find_blocks
 from lab.claims.operands import OperandError, abbreviate
+from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, Cell, Extended, Missing, Outcome, UsageError, Verdict, sha256_json
 from lab.manifest.yaml_values import read_values
 
@@ -488,7 +489,7 @@ def _mib(text: Any) -> float:
     """Convert a quantity, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
     if not isinstance(text, str):
         raise OperandError(f"mib() requires a string, got {abbreviate(text)}; divide a number of bytes by 1048576")
-    return operands.to_numbers([text])[0] / (1 << 20)
+    return operands.to_numbers([text])[0] / MIB
 
 
 _FUNCTIONS: Mapping[str, Callable[..., Any]] = {

@@ -10,7 +10,6 @@ import json
 import os
 import socket
 import sys
-import textwrap
 import threading
 import time
 from collections.abc import Iterator
@@ -23,6 +22,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
+from lab.core.formatting import wrap
 from lab.core.model import mask_secrets
 from lab.core.progress import Display
 from lab.core.texts import printable
@@ -217,7 +217,7 @@ def wrap_line(line: str, width: int) -> str:
     """Wrap a log line between words, below its timestamp. A command stays on one line, so that it can be pasted."""
     if " --" in line or "\n" in line:
         return line
-    return textwrap.fill(line, width, subsequent_indent=" " * 9, break_long_words=False, break_on_hyphens=False)
+    return "\n".join(wrap(line, width, hang=9))
 
 
 def _format_left(due: float | None, now: float) -> str:

@@ -24,6 +24,7 @@ from lab.cli.results import (
 )
 from lab.cli.setup import Distro, VerboseOption, is_verbose, make_cells, make_lab, set_verbose
 from lab.core.files import explain_os_error, write_atomically
+from lab.core.formatting import count
 from lab.core.model import EXIT_NODE, EXIT_OK, Gate, ResultsError, UsageError, combine_exit_codes
 from lab.nodes import preflight
 
@@ -317,9 +318,8 @@ def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
 
 def describe_cost(lab: Lab, cost: Estimate) -> str:
     """Return the number of nodes, the duration and the cost."""
-    count = f"{cost.nodes} node{'' if cost.nodes == 1 else 's'}"
     price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
-    return f"{count} ({lab.provider.name}), roughly {cost.minutes} min{price}"
+    return f"{count(cost.nodes, 'node')} ({lab.provider.name}), roughly {cost.minutes} min{price}"
 
 
 def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
@@ -337,7 +337,7 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
     running = [stage.name for stage in plan.stages]
     if skipped := [claim for claim in lab.claims.claims if claim.stage not in running]:
         stages = ", ".join(dict.fromkeys(claim.stage for claim in skipped))
-        lines.append(f"{len(skipped)} claim{'s' * (len(skipped) > 1)} will not be judged; skipped stages: {stages}")
+        lines.append(f"{count(len(skipped), 'claim')} will not be judged; skipped stages: {stages}")
     pods = {name: lab.experiment.substitute(name) for stage in plan.stages for name in stage.pods(lab.experiment)}
     return lines + format_substitutions({name: pod.describe() if pod else [] for name, pod in pods.items()})
 
@@ -409,15 +409,15 @@ def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
         _show_tables(tables)
         for text in footnotes:
             console.show(f"{text}.")
-    count = f"{finding.count()}."
+    total = f"{finding.count()}."
     answer = format_answer(finding)
-    console.show("" if answer == count else f"\n{answer}\n", "bold")
+    console.show("" if answer == total else f"\n{answer}\n", "bold")
     verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
     _show_tables([build_effects_table(finding), verdicts])
     for text in finding.list_failed_stages():
         console.show(f"The stage {text}")
     typer.echo(format_upgrades(finding.group.attempts, lab.experiment), nl=False)
-    console.show(count)
+    console.show(total)
 
 
 def _show_tables(tables: Sequence[tuple[list[str], list[list[str]]]]) -> None:

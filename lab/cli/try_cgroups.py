@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.cli import console
 from lab.cli.why_tree import show_caveats, show_tree
+from lab.core.formatting import MIB, format_gib
 from lab.core.model import (
     EXIT_OK,
     EXIT_UNKNOWN,
@@ -13,13 +14,13 @@ from lab.core.model import (
 )
 from lab.core.texts import printable
 from lab.explain import tree
-from lab.explain.tree import PodTree
 from lab.explain.why import explain
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
+from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import format_substitutions, read_admissions
 from lab.stages.common.context import REJECTED
@@ -30,8 +31,8 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     """Print the readings, which are grouped by stage. Return an exit code."""
     codes = [_show_pod(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads]
     _show_substitutions(titles, readings["kernel"])
-    memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) / 1024
-    console.show(f"oom_score_adj is for a node with {memory:.1f} GiB; see `lab why --node-memory`.", "dim")
+    memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) * MIB
+    console.show(f"oom_score_adj is for a node with {format_gib(memory)}; see `lab why --node-memory`.", "dim")
     if "cpu" in readings:
         codes.append(_show_cpu(workloads, readings["cpu"]))
     return combine_exit_codes(codes)

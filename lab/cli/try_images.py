@@ -9,6 +9,7 @@ from rich.text import Text
 
 from lab.cli import console
 from lab.cli.why_tree import show_caveats
+from lab.core.formatting import count, format_gib, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, JSON, UsageError, combine_exit_codes
 from lab.core.texts import printable
 from lab.experiment.substitution.real_rows import NEEDS
@@ -64,7 +65,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Map
     for line in format_substitutions(substitutions):
         console.show(printable(line), "dim")
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
-    node = f"{facts.cpus} CPU{'s' * (facts.cpus > 1)}, {facts.memory_kib / (1 << 20):.1f} GiB and Linux {facts.kernel}"
+    node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
     console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, without Services or DNS.", "dim")
     if first.is_user_mode:
         console.show(f"* {stage.UNREPRESENTATIVE}", "dim")
@@ -92,9 +93,7 @@ def choose_exit_code(pod: WatchedPod) -> int:
 
 
 def _show_outcome(title: str, pods: Mapping[str, WatchedPod]) -> None:
-    versions: dict[str, list[str]] = {}
-    for version, pod in pods.items():
-        versions.setdefault(stage.describe_outcome(pod).rstrip(". "), []).append(version)
+    versions = group_pairs((stage.describe_outcome(pod).rstrip(". "), version) for version, pod in pods.items())
     texts = [text if len(versions) == 1 else f"on {' and '.join(names)}, {text}" for text, names in versions.items()]
     is_healthy = all(choose_exit_code(pod) == EXIT_OK for pod in pods.values())
     console.show(printable(f"{title}: {'; '.join(texts)}."), "green" if is_healthy else "bold red")

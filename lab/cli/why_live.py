@@ -7,6 +7,7 @@ from dataclasses import asdict
 from typing import Any
 
 from lab.cli import console
+from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
 from lab.explain.live import Comparison, LiveReport, inspect_pod
 from lab.explain.live_eviction import Candidate
@@ -29,7 +30,7 @@ def explain_live_pod(workload: Workload, kubectl_flags: Sequence[str], as_json: 
 def _show(report: LiveReport, workload: Workload) -> None:
     console.show("")
     if node := report.node:
-        size = f"{node.cpus:g} CPU{'s' * (node.cpus != 1)}, {node.memory_bytes / (1 << 30):.1f} GiB"
+        size = f"{count(node.cpus, 'CPU')}, {format_gib(node.memory_bytes)}"
         console.show(printable(f"Node {node.name}: {size}, kubelet {node.version}, {node.runtime}"), "bold")
     if kill := report.last_oom_kill:
         when = kill.time or "an unknown time"
@@ -82,4 +83,4 @@ def _show_order(order: Sequence[Candidate], workload: Workload) -> None:
 
 
 def _format_size(size: int | None) -> str:
-    return "-" if size is None else f"{size / (1 << 20):.1f} MiB"
+    return "-" if size is None else format_mib(size, ".1f")

@@ -15,13 +15,14 @@ from lab.cli import console
 from lab.core.texts import printable
 from lab.explain import why as rules
 from lab.explain.inventory import Record
-from lab.explain.tree import Key, PodTree, build_rows, format_value
+from lab.explain.tree import build_rows, format_value
 from lab.explain.why import Answer, Explanation
 from lab.manifest.fragments import find_doubt
 from lab.manifest.scope import cite
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.rules.advice import Change, describe_limits
 from lab.rules.cgroups import BURSTABLE
+from lab.rules.expected import Key, PodTree
 from lab.rules.mistakes import find_blank_quantities
 
 SHOWN_PARTS = 3

@@ -1,13 +1,54 @@
-"""Formatting that all output shares."""
+"""Formatting that all output shares: counts, sizes, wrapped text, aligned columns and JSON."""
 
 import json
+import textwrap
+from collections.abc import Iterable, Sequence
+from typing import TypeVar
+
+from rich.cells import cell_len, set_cell_size
+
+K = TypeVar("K")
+V = TypeVar("V")
+MIB = 1 << 20
 
 encode_json = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 
 
-def count(number: int, noun: str) -> str:
-    """Format a count, as in ``1 pod`` or ``2 pods``."""
-    return f"{number} {noun}{'' if number == 1 else 's'}"
+def count(number: float, noun: str) -> str:
+    """Format a count, as in ``1 pod`` or ``0.5 CPUs``."""
+    return f"{number:{'g' if isinstance(number, float) else ''}} {noun}{'' if number == 1 else 's'}"
+
+
+def format_mib(size_bytes: float, spec: str = "g") -> str:
+    """Format a size in MiB."""
+    return f"{size_bytes / MIB:{spec}} MiB"
+
+
+def format_gib(size_bytes: float) -> str:
+    """Format the memory of a machine."""
+    return f"{size_bytes / (1 << 30):.1f} GiB"
+
+
+def group_pairs(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
+    """Group values by key, both in their order, so that a text which several versions share is shown once."""
+    groups: dict[K, list[V]] = {}
+    for key, value in pairs:
+        groups.setdefault(key, []).append(value)
+    return groups
+
+
+def wrap(text: str, width: int, indent: str = "", hang: int = 0) -> list[str]:
+    """Wrap a text between words, so that paths and flags stay whole. Later lines are indented by ``hang`` more."""
+    later = indent + " " * hang
+    return textwrap.wrap(
+        text, width, initial_indent=indent, subsequent_indent=later, break_long_words=False, break_on_hyphens=False
+    )
+
+
+def align(rows: Sequence[Sequence[str]]) -> list[str]:
+    """Pad every column to its widest cell on a terminal, with two spaces before it."""
+    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
+    return ["  " + "  ".join(map(set_cell_size, row, widths)) for row in rows]
 
 
 def merge_encoded(first: str, second: str) -> str:

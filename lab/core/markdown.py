@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
-from tabulate import tabulate
-
 from lab.core.texts import printable
 
 _MARKUP = re.compile(
@@ -25,6 +23,17 @@ def escape(text: str) -> str:
     return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), printable(" ".join(text.split())))
 
 
+def escape_literal(text: str) -> str:
+    """Escape all markup, so that a name or path appears as it is, also in a table."""
+    return re.sub(r"([\\`*_\[\]<>|~&$])", r"\\\1", text)
+
+
+def escape_outside_code(text: str) -> str:
+    """Escape all markup except code spans, in which only the separator of table cells is escaped."""
+    parts = enumerate(text.split("`"))
+    return "`".join(part.replace("|", "\\|") if index % 2 else escape_literal(part) for index, part in parts)
+
+
 def paragraph(text: str) -> str:
     """Escape a line so that it also starts no heading, list, quote, code block or link definition."""
     return _BLOCK_START.sub(r"\1\\", escape(text))
@@ -37,6 +46,8 @@ def escape_controls(document: str) -> str:
 
 def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     """Format a table; an empty string if there are no rows. Only the header keeps its line breaks."""
+    # `lab scan` works without this package.
+    from tabulate import tabulate
 
     def escape_cell(text: str) -> str:
         return escape(text).replace("|", "\\|")

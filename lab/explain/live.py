@@ -17,9 +17,8 @@ from lab.explain.live_eviction import (
     predict_order,
 )
 from lab.explain.live_stats import Cgroup, Throttling, find_cgroup, parse_cgroups, parse_working_sets
-from lab.explain.tree import OOM, WEIGHT, Files, build_computed
 from lab.manifest.workloads import Object, get_mapping
-from lab.rules.cgroups import LINEAR, LOG_QUADRATIC, WeightFormula
+from lab.rules.cgroups import LINEAR, LOG_QUADRATIC, OOM, WEIGHT, Files, WeightFormula
 from lab.rules.defaults import read_pod
 from lab.rules.expected import NodeRules, compute_expected
 from lab.scan.live import ClusterReader, KubectlError, NodeInfo
@@ -138,7 +137,7 @@ def _compare(
     # The node's memory affects only oom_score_adj, which the kubelet does not report.
     rules = NodeRules(kubelet_minor=minor, formula=formula, memory_bytes=1, pod_level=minor >= 34)
     spec, statuses = build_allocated_spec(pod), index_statuses(pod)
-    tree = build_computed(compute_expected(spec, read_pod(spec), pod["status"]["qosClass"], rules))
+    tree = compute_expected(spec, read_pod(spec), pod["status"]["qosClass"], rules)
     levels = [("", get_node_uid(pod), tree.files)]
     for branch in tree.branches:
         status = statuses.get(branch.name, {})

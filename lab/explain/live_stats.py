@@ -10,8 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from lab.core.model import ParseError
-from lab.explain.tree import CPU_MAX, MEMORY_MAX, WEIGHT, Files
-from lab.rules.cgroups import MAX_SHARES, MIN_SHARES
+from lab.rules.cgroups import CPU_MAX, MAX_SHARES, MEMORY_MAX, MIN_SHARES, WEIGHT, Files
 
 _SAMPLE = re.compile(r"^container_((?:spec|cpu_cfs)_\w+)\{(.*)\} (\S+)(?: -?\d+)?$", re.MULTILINE)
 _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')

@@ -1,12 +1,12 @@
 """Summarize many workloads in a table with totals."""
 
-import textwrap
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from rich.cells import cell_len
 
+from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.inventory import Case, Explainer, Record
 from lab.explain.running import REJECTED
@@ -84,12 +84,7 @@ def format_totals(rows: Sequence[WorkloadRow]) -> Iterator[str]:
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    lines = (
-        [text]
-        if len(text) + 4 <= width
-        else textwrap.wrap(text, max(width - 4, 1), break_long_words=False, break_on_hyphens=False)
-    )
-    return [f"    {line}" for line in lines or [""]]
+    return [f"    {text}"] if len(text) + 4 <= width else wrap(text, max(width, 5), "    ") or ["    "]
 
 
 def _format_cells(row: WorkloadRow) -> tuple[str, ...]:

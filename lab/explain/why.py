@@ -14,9 +14,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
-from lab.explain import tree
 from lab.explain.running import apply_status, classify_recreated, read_resize_state
-from lab.explain.tree import Key, PodTree
 from lab.manifest.quantities import (
     fill_placeholders,
     find_invalid_quantity,
@@ -38,7 +36,7 @@ from lab.rules.defaults import (
     read_pod,
     select_defaulting,
 )
-from lab.rules.expected import NodeRules, compute_expected
+from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
 from lab.rules.formulas import explain_container_values, explain_pod_values
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.mistakes import find_blank_quantities, find_conflicting_defaults, find_unit_mistakes
@@ -310,7 +308,7 @@ def explain(
 
 
 def _build_answer(spec: Object, pod: PodResources, reason: Reason, minor: int, node: NodeRules) -> Answer:
-    values = tree.build_computed(compute_expected(spec, pod, reason.qos, node))
+    values = compute_expected(spec, pod, reason.qos, node)
     derive = cache(partial(_derive_formulas, spec, pod, reason.qos, node))
     return Answer(minors=(minor,), reason=reason, tree=values, derive=derive)
 

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.observe.lines import Record, parse_records
 from lab.observe.pods import Container, ListedPod
 
 FILE = "inside.jsonl"
 WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
-MIB = 1 << 20
 
 
 @dataclass(frozen=True, slots=True)

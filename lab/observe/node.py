@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import Raw
@@ -15,13 +15,14 @@ from lab.observe.inside import FILE, Inside, observe_inside, parse_inside
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules import cgroups, qos
+from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files
 from lab.rules.defaults import parse_resource_list, read_pod
-from lab.rules.expected import ContainerValues, NodeRules, PodValues, compute_expected
-from lab.rules.pods import CgroupValues, compute_pod_request
+from lab.rules.expected import NodeRules, PodTree, compute_expected
+from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 
-FILES = ("cpu.weight", "cpu.max", "memory.max", "memory.min", "memory.low", "memory.high", "memory.swap.max")
-COMPARED = ("cpu_weight", "cpu_max", "memory_max")
+FILES = (WEIGHT, CPU_MAX, MEMORY_MAX, "memory.min", "memory.low", "memory.high", "memory.swap.max")
+COMPARED = (WEIGHT, CPU_MAX, MEMORY_MAX)
 CGROUPS = "/sys/fs/cgroup"
 EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$", re.MULTILINE)
 KEYED_VALUE = re.compile(r"^([a-zA-Z_][\w.]*) (\d+)$", re.MULTILINE)
@@ -32,33 +33,16 @@ up``). The ratio is unchanged, so such values are scaled back to the period that
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class CgroupFiles:
-    """The files of a cgroup; None if not read. ``more`` holds additional files requested by the experiment."""
+class ObservedCgroup:
+    """A cgroup that was read at ``source``. ``more`` holds the additional files that the experiment requests."""
 
-    cpu_weight: int | None = None
-    cpu_max: str | None = None
-    memory_max: str | None = None
-    memory_min: str | None = None
-    memory_low: str | None = None
-    memory_high: str | None = None
-    memory_swap_max: str | None = None
+    files: Files = field(default_factory=lambda: dict.fromkeys(FILES))
     more: Mapping[str, Any] = field(default_factory=dict)
     source: str = ""
 
-    @classmethod
-    def parse(
-        cls, contents: Mapping[str, str | None], *, line: int | None, more: Mapping[str, Any] = {}
-    ) -> CgroupFiles:
-        """Parse file contents, keyed by file name."""
-        values: dict[str, Any] = {name.replace(".", "_"): contents.get(name) for name in FILES}
-        weight = values.pop("cpu_weight")
-        source = "" if line is None else f"cgroups.jsonl:{line}"
-        return cls(cpu_weight=None if weight is None else int(weight), more=more, source=source, **values)
-
     def view(self) -> dict[str, Any]:
-        """Return the values available to claims, with ``_`` for ``.`` in file names."""
-        values = asdict(self)
-        return {key: values[key] for key in values if key not in ("more", "source")} | dict(self.more)
+        """Return the values available to claims."""
+        return _build_view(self.files) | dict(self.more)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,11 +51,11 @@ class ObservedContainer:
 
     name: str
     kind: str
-    files: CgroupFiles
+    cgroup: ObservedCgroup
     oom_score_adjs: tuple[int, ...]
     oom_score: int | None
     oom_source: str
-    expected: ContainerValues
+    expected: Files
 
     @property
     def oom_score_adj(self) -> int | None:
@@ -82,9 +66,9 @@ class ObservedContainer:
         """Return the values available to claims."""
         return {
             "kind": self.kind,
-            **self.files.view(),
+            **self.cgroup.view(),
             **self.oom_view(),
-            "expected": {**_build_view(self.expected.cgroup), "oom_score_adj": self.expected.oom_score_adj},
+            "expected": _build_view(self.expected),
         }
 
     def oom_view(self) -> dict[str, Any]:
@@ -103,9 +87,9 @@ class ObservedPod:
     name: str
     listed: ListedPod | None
     path: str | None
-    files: CgroupFiles
+    cgroup: ObservedCgroup
     containers: tuple[ObservedContainer, ...]
-    expected: PodValues | None
+    expected: PodTree | None
     inside: Inside = field(default_factory=Inside)
 
     @property
@@ -150,16 +134,16 @@ class ObservedPod:
             "expected_class": computed.qos if computed else None,
             "class": self.status_class,
             "path": self.path,
-            "pod": self.files.view(),
-            "container": first.files.view() if first else CgroupFiles().view(),
+            "pod": self.cgroup.view(),
+            "container": first.cgroup.view() if first else ObservedCgroup().view(),
             **(first.oom_view() if first else {"oom_score_adj_all": [], "oom_score_adj": None, "oom_score": None}),
             "expected": None
             if computed is None
             else {
                 "class": computed.qos,
-                "pod": _build_view(computed.cgroup),
-                "container": _build_view(computed.containers[0].cgroup),
-                "oom_score_adj": computed.containers[0].oom_score_adj,
+                "pod": _build_view(computed.files),
+                "container": _build_view({name: computed.branches[0].files[name] for name in COMPARED}),
+                "oom_score_adj": computed.branches[0].files[OOM],
             },
             "containers": {item.name: item.view() | self.inside.view_container(item.name) for item in self.containers},
             "volumes": self.inside.view_volumes(),
@@ -171,14 +155,15 @@ class NodeSnapshot:
     """The lab's pods and their parent slices on one node at one point in time."""
 
     pods: Mapping[str, ObservedPod]
-    parents: Mapping[str, CgroupFiles]
+    parents: Mapping[str, ObservedCgroup]
     parents_expected: Mapping[str, int]
     behaviour: Behaviour
     container_formula: str
 
 
-def _build_view(values: CgroupValues) -> dict[str, Any]:
-    return {"cpu_weight": values.weight, "cpu_max": values.cpu_max, "memory_max": values.memory_max}
+def _build_view(files: Files) -> dict[str, Any]:
+    """Claims write ``_`` for ``.`` in file names."""
+    return {name.replace(".", "_"): value for name, value in files.items()}
 
 
 def detect_behaviour(raw: Raw) -> Behaviour:
@@ -209,14 +194,15 @@ def parse_snapshot(raw: Raw) -> NodeSnapshot:
             compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node) if pod else None
         )
         pod_processes = [record for record in processes if record["pod"] == name]
-        pairs = zip(pod.containers, computed.containers, strict=True) if pod and computed else ()
+        pairs = zip(pod.containers, computed.branches, strict=True) if pod and computed else ()
         return ObservedPod(
             name=name,
             listed=pod,
             path=level["path"] if level else None,
-            files=_parse_files(level, extra),
+            cgroup=_parse_cgroup(level, extra),
             containers=tuple(
-                _observe_container(container, values, pod_levels, pod_processes, extra) for container, values in pairs
+                _observe_container(container, branch.files, pod_levels, pod_processes, extra)
+                for container, branch in pairs
             ),
             expected=computed,
             inside=observe_inside(pod, inside) if pod else Inside(),
@@ -226,7 +212,7 @@ def parse_snapshot(raw: Raw) -> NodeSnapshot:
     return NodeSnapshot(
         pods={name: observe_pod(name) for name in names},
         parents={
-            record["path"].rsplit("/", 1)[1]: _parse_files(record, extra)
+            record["path"].rsplit("/", 1)[1]: _parse_cgroup(record, extra)
             for record in levels
             if record["level"] == "parent"
         },
@@ -265,15 +251,21 @@ def _restore_period(match: re.Match[str]) -> str:
     return f"{match[1]}{int(match[2]) // int(match[3])} 100000"
 
 
-def _parse_files(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> CgroupFiles:
+def _parse_files(contents: Mapping[str, str | None]) -> Files:
+    weight = contents.get(WEIGHT)
+    return {**{name: contents.get(name) for name in FILES}, WEIGHT: None if weight is None else int(weight)}
+
+
+def _parse_cgroup(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> ObservedCgroup:
     if record is None:
-        return CgroupFiles()
-    return CgroupFiles.parse(record["files"], line=record["line"], more=extra.get(record["path"], {}))
+        return ObservedCgroup()
+    source = f"cgroups.jsonl:{record['line']}"
+    return ObservedCgroup(files=_parse_files(record["files"]), more=extra.get(record["path"], {}), source=source)
 
 
 def _observe_container(
     container: Container,
-    values: ContainerValues,
+    expected: Files,
     levels: Sequence[Record],
     processes: Sequence[Record],
     extra: Mapping[str, Mapping[str, Any]],
@@ -281,22 +273,22 @@ def _observe_container(
     """Collect a container's values. An init container reports them in its termination message."""
     if container.termination_message:
         reported = dict(line.split(" ", 1) for line in container.termination_message.splitlines() if " " in line)
-        files = CgroupFiles.parse(reported, line=None)
+        cgroup = ObservedCgroup(files=_parse_files(reported))
         tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
     else:
         container_id = container.status.id
         matches = (record for record in levels if container_id and container_id in record["path"])
-        files = _parse_files(next((record for record in matches if record["level"] == "container"), None), extra)
+        cgroup = _parse_cgroup(next((record for record in matches if record["level"] == "container"), None), extra)
         tasks = [task for task in processes if container_id and container_id in (task["cgroup"] or "")]
     scores = [int(task["oom_score"]) for task in tasks if task["oom_score"] is not None]
     return ObservedContainer(
         name=container.name,
         kind=container.kind,
-        files=files,
+        cgroup=cgroup,
         oom_score_adjs=tuple(int(task["oom_score_adj"]) for task in tasks if task["oom_score_adj"] is not None),
         oom_score=max(scores, default=None),
         oom_source=f"cgroups.jsonl:{tasks[0]['line']}" if tasks and "line" in tasks[0] else "",
-        expected=values,
+        expected=expected,
     )
 
 
@@ -319,17 +311,15 @@ def compare_with_expected(pod: ObservedPod) -> Iterator[tuple[str, Any, Any]]:
     if pod.expected is None:
         yield pod.name, None, None
         return
-    levels = [("pod", pod.files, pod.expected.cgroup)]
-    for container in pod.containers:
-        title = "container" if len(pod.containers) == 1 else f"container {container.name}"
-        levels.append((title, container.files, container.expected.cgroup))
-    for title, files, cgroup in levels:
-        values = _build_view(cgroup)
+    containers = {
+        "container" if len(pod.containers) == 1 else f"container {item.name}": item for item in pod.containers
+    }
+    levels = [(title, container.cgroup, container.expected) for title, container in containers.items()]
+    for title, cgroup, expected in [("pod", pod.cgroup, pod.expected.files), *levels]:
         for file in COMPARED:
-            yield f"{pod.name} {title} {file}", getattr(files, file), values[file]
-    for container in pod.containers:
-        title = "container" if len(pod.containers) == 1 else f"container {container.name}"
-        yield f"{pod.name} {title} oom_score_adj", container.oom_score_adj, container.expected.oom_score_adj
+            yield f"{pod.name} {title} {file.replace('.', '_')}", cgroup.files[file], expected[file]
+    for title, container in containers.items():
+        yield f"{pod.name} {title} {OOM}", container.oom_score_adj, container.expected[OOM]
 
 
 def list_mismatches(pods: Iterable[ObservedPod]) -> list[str]:

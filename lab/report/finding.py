@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from datetime import date
 
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
+from lab.core.formatting import count
 from lab.core.markdown import strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
@@ -159,7 +160,7 @@ class Finding:
         unmeasured = sum(claim.stage not in self.group.comparisons for claim in self.claims)
         if unmeasured and not self.group.is_superseded:
             parts.append(f"{unmeasured} more not measured")
-        return f"{total} claim{'' if total == 1 else 's'}: {', '.join(parts)}"
+        return f"{count(total, 'claim')}: {', '.join(parts)}"
 
     def list_remarks(self) -> list[tuple[Outcome, str]]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import html
 from collections.abc import Iterable, Sequence
 
+from lab.core.formatting import group_pairs
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, table
 from lab.core.model import Cell, Outcome
 from lab.report import notes as notes_md
@@ -77,11 +78,13 @@ def list_software_differences(finding: Finding) -> list[str]:
     """List the kernel, containerd and runc versions that differ between the cells of a stage."""
     stages: dict[tuple[str, str], list[str]] = {}
     for stage, comparison in finding.group.comparisons.items():
-        cells: dict[str, dict[str, list[str]]] = {}
-        for attempt in comparison.attempts:
-            for name, version in get_software(attempt).items():
-                cells.setdefault(name, {}).setdefault(version, []).append(attempt.cell.label)
-        for name, versions in cells.items():
+        cells = group_pairs(
+            (name, (version, attempt.cell.label))
+            for attempt in comparison.attempts
+            for name, version in get_software(attempt).items()
+        )
+        for name, pairs in cells.items():
+            versions = group_pairs(pairs)
             if len(versions) > 1:
                 listed = "; ".join(f"{version} with {', '.join(labels)}" for version, labels in versions.items())
                 stages.setdefault((name, listed), []).append(stage)

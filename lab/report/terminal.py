@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import product
 
-from rich.cells import cell_len, set_cell_size
+from rich.cells import cell_len
 
+from lab.core.formatting import align
 from lab.core.markdown import strip_markup
 from lab.core.model import Outcome
 from lab.report.finding import SIGNS, WORST_FIRST, Finding
@@ -25,16 +25,11 @@ def build_effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
         for row in finding.effects(cells)
     ]
     labels, footnotes = shorten_labels(cells)
-    header, *lines = _align([list(labels.values()), *(row[1:] for row in rows)])
+    header, *lines = align([list(labels.values()), *(row[1:] for row in rows)])
     if rows and WIDTH // 2 < cell_len(header) <= WIDTH:
         stacked = [[f"{row[0]}\n{line}"] for row, line in zip(rows, lines, strict=True)]
         return [f"what happens\n{header}"], stacked + [[text] for text in footnotes]
     return ["what happens", *(cell.label for cell in cells)], rows
-
-
-def _align(rows: Sequence[Sequence[str]]) -> list[str]:
-    widths = [max(map(cell_len, column)) for column in zip(*rows, strict=True)]
-    return ["  " + "  ".join(map(set_cell_size, row, widths)) for row in rows]
 
 
 def build_stage_tables(finding: Finding, stage: str) -> tuple[list[tuple[list[str], list[list[str]]]], list[str]]:

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import (
     COMPUTE,
@@ -24,7 +25,6 @@ EXAMPLES = {"cpu": Fraction(1, 10), "memory": Fraction(128 << 20)}
 """Quantities to suggest if the pod specifies none."""
 _LIMIT_EFFECTS = {"cpu": "throttled at its CPU limit", "memory": "OOM-killed at its memory limit"}
 _ZERO = Fraction(0)
-_MIB = 1 << 20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -95,7 +95,7 @@ def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Chan
     totals = aggregate(pod.with_containers(make_guaranteed), "limits")
     if totals.get("memory", _ZERO).denominator != 1:
         # A sum with 1.2Gi could only be written in millibytes.
-        totals["memory"] = Fraction(math.ceil(totals["memory"] / _MIB) * _MIB)
+        totals["memory"] = Fraction(math.ceil(totals["memory"] / MIB) * MIB)
     totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
     return Change(
         path=("resources",), title=POD_LEVEL, requests=totals, limits=totals, is_example=bool(new), new_limits=new

@@ -13,6 +13,13 @@ from dataclasses import dataclass
 
 from lab.core.model import ParseError
 
+Files = Mapping[str, int | str | None]
+"""The values of a cgroup by file name, computed or read; None if unreadable. A weight is a number, and a limit has
+the format of its file (``max`` for unlimited)."""
+WEIGHT, CPU_MAX, MEMORY_MAX = "cpu.weight", "cpu.max", "memory.max"
+OOM = "oom_score_adj"
+"""A file of a container's processes, which is listed with those of its cgroup."""
+
 MIN_SHARES = 2
 MAX_SHARES = 262144
 QUOTA_PERIOD_US = 100_000
@@ -85,6 +92,12 @@ def compute_cpu_max(limit_milli: int) -> str:
         return f"max {QUOTA_PERIOD_US}"
     rounded = limit_milli + -limit_milli % QUOTA_STEP_MILLI
     return f"{rounded * QUOTA_PERIOD_US // 1000} {QUOTA_PERIOD_US}"
+
+
+def parse_cpus(cpu_max: str) -> float | None:
+    """Return the CPUs that a ``cpu.max`` allows, or None if it has no quota."""
+    match = re.fullmatch(r"(\d+) ([1-9]\d*)", cpu_max)
+    return int(match[1]) / int(match[2]) if match else None
 
 
 def compute_memory_max(limit_bytes: int) -> str:

@@ -6,11 +6,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.rules.cgroups import WeightFormula
+from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
-from lab.rules.pods import CgroupValues, compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
+from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
 
 CONTAINER, SIDECAR, INIT = "container", "sidecar", "init"
+CLASS, SLICE = "QoS class", "slice"
+SLICES = {BURSTABLE: "burstable", BEST_EFFORT: "besteffort"}
+"""Guaranteed pods are directly under kubepods."""
+
+Key = tuple[str, str]
+"""A container (empty for the pod itself) and a file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,49 +38,50 @@ class NodeRules:
         return self.kubelet_minor >= 32
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ContainerValues:
-    """A container's cgroup values and the ``oom_score_adj`` of its processes."""
+@dataclass(frozen=True, slots=True)
+class Branch:
+    """A container in a :class:`PodTree`."""
 
     name: str
     kind: str
-    cgroup: CgroupValues
-    oom_score_adj: int
+    files: Files
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class PodValues:
-    """A pod's QoS class, cgroup values and containers, in the order of :func:`iter_containers`."""
+class PodTree:
+    """The cgroups of a pod, computed or read. ``parent`` is the slice of its class, empty for none."""
 
-    qos: str
-    cgroup: CgroupValues
-    containers: tuple[ContainerValues, ...]
+    qos: str | None
+    parent: str | None
+    files: Files
+    branches: tuple[Branch, ...]
+
+    def value(self, key: Key) -> int | str | None:
+        """Return one value of the tree."""
+        container, file = key
+        if not container:
+            return {CLASS: self.qos, SLICE: self.parent}.get(file) if file in (CLASS, SLICE) else self.files.get(file)
+        return next((branch.files.get(file) for branch in self.branches if branch.name == container), None)
 
 
-def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodValues:
-    """Return the expected values for a pod and its containers. ``resources`` must already be defaulted."""
+def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodTree:
+    """Return a pod's cgroups, in the order of :func:`iter_containers`. ``resources`` must already be defaulted."""
     if not node.pod_level:
         resources = replace(resources, block=None)
-    return PodValues(
-        qos=qos,
-        cgroup=compute_pod_cgroup(resources, qos, parse_resource_list(spec, "overhead"), node.kubelet_minor),
-        containers=tuple(
-            ContainerValues(
-                name=name,
-                kind=kind,
-                cgroup=compute_container_cgroup(resources, container, node.formula),
-                oom_score_adj=compute_container_oom_score_adj(
-                    resources,
-                    container,
-                    qos,
-                    node.memory_bytes,
-                    priority_class=spec.get("priorityClassName") or "",
-                    sidecar=kind == SIDECAR and node.protects_sidecars,
-                ),
-            )
-            for name, kind, container in iter_containers(spec, resources)
-        ),
-    )
+    branches = []
+    for name, kind, container in iter_containers(spec, resources):
+        oom_score_adj = compute_container_oom_score_adj(
+            resources,
+            container,
+            qos,
+            node.memory_bytes,
+            priority_class=spec.get("priorityClassName") or "",
+            sidecar=kind == SIDECAR and node.protects_sidecars,
+        )
+        files = compute_container_cgroup(resources, container, node.formula)
+        branches.append(Branch(name, kind, {**files, OOM: oom_score_adj}))
+    files = compute_pod_cgroup(resources, qos, parse_resource_list(spec, "overhead"), node.kubelet_minor)
+    return PodTree(qos=qos, parent=SLICES.get(qos, ""), files=files, branches=tuple(branches))
 
 
 def iter_containers(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:

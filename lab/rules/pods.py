@@ -4,11 +4,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from dataclasses import dataclass
 from fractions import Fraction
 
 from lab.rules import cgroups
-from lab.rules.cgroups import BEST_EFFORT, GUARANTEED, WeightFormula
+from lab.rules.cgroups import (
+    BEST_EFFORT,
+    CPU_MAX,
+    GUARANTEED,
+    MEMORY_MAX,
+    WEIGHT,
+    Files,
+    WeightFormula,
+)
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, is_pod_level_resource
 
 Overhead = Mapping[str, Fraction]
@@ -19,27 +26,18 @@ CRITICAL_PRIORITY = 2_000_000_000
 _ZERO = Fraction(0)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CgroupValues:
-    """A cgroup's weight and limits. Limits have the format of the cgroup files (``max`` for unlimited)."""
-
-    weight: int
-    cpu_max: str
-    memory_max: str
-
-
-def compute_pod_cgroup(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> CgroupValues:
+def compute_pod_cgroup(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> Files:
     """Return a pod's cgroup values (``ResourceConfigForPod``, ``pkg/kubelet/cm/helpers_linux.go``).
 
     ``overhead`` comes from the RuntimeClass. Negative quantities, which the API server rejects, are treated as zero.
     """
     request = _ZERO if qos == BEST_EFFORT else compute_pod_request(pod, "cpu", overhead)
     limits = compute_pod_limits(pod, qos, overhead, kubelet_minor)
-    return CgroupValues(
-        weight=cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(_round_up(request * 1000))),
-        cpu_max=cgroups.compute_cpu_max(_round_up(limits.get("cpu", _ZERO) * 1000)),
-        memory_max=cgroups.compute_memory_max(_round_up(limits.get("memory", _ZERO))),
-    )
+    return {
+        WEIGHT: cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(_round_up(request * 1000))),
+        CPU_MAX: cgroups.compute_cpu_max(_round_up(limits.get("cpu", _ZERO) * 1000)),
+        MEMORY_MAX: cgroups.compute_memory_max(_round_up(limits.get("memory", _ZERO))),
+    }
 
 
 def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_minor: int) -> dict[str, Fraction]:
@@ -60,19 +58,19 @@ def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_
     return {name: limits[name] + overhead.get(name, _ZERO) for name in enforced if limits.get(name)}
 
 
-def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> CgroupValues:
+def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> Files:
     """Return a container's cgroup values (``calculateLinuxResources``, ``kuberuntime_container_linux.go``).
 
     Without a CPU request the weight comes from the limit. An explicit request of zero gives the minimum weight.
     """
     limits = compute_container_limits(pod, container)
-    return CgroupValues(
-        weight=formula.weight(
+    return {
+        WEIGHT: formula.weight(
             cgroups.milli_cpu_to_shares(_round_up(container.requests.get("cpu", limits["cpu"]) * 1000))
         ),
-        cpu_max=cgroups.compute_cpu_max(_round_up(limits["cpu"] * 1000)),
-        memory_max=cgroups.compute_memory_max(_round_up(limits["memory"])),
-    )
+        CPU_MAX: cgroups.compute_cpu_max(_round_up(limits["cpu"] * 1000)),
+        MEMORY_MAX: cgroups.compute_memory_max(_round_up(limits["memory"])),
+    }
 
 
 def compute_container_limits(pod: PodResources, container: Requirements) -> dict[str, Fraction]:

@@ -10,13 +10,13 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.core.model import Missing, UsageError
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 
 Groups = tuple[frozenset[str], ...]
 
 _CLASS_ORDER = {BEST_EFFORT: 0, BURSTABLE: 1, GUARANTEED: 2}
-_MIB = 2**20
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,4 +167,4 @@ def _get_tier(qos: str) -> int:
 
 
 def _format_mib(size_bytes: int) -> str:
-    return f"{size_bytes / _MIB:g} MiB"
+    return f"{size_bytes / MIB:g} MiB"

@@ -10,6 +10,7 @@ from contextlib import suppress
 from fractions import Fraction
 from typing import NamedTuple
 
+from lab.core.formatting import MIB
 from lab.core.model import LabError, UsageError
 from lab.manifest.workloads import Workload
 from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list
@@ -38,7 +39,7 @@ ANY = Size()
 def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
     """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
     cpus = sum(_iter_requests(workloads, "cpu"))
-    memory = sum(_iter_requests(workloads, "memory")) / (1 << 20)
+    memory = sum(_iter_requests(workloads, "memory")) / MIB
     # Under User-Mode Linux, lock contention makes a second CPU a net loss.
     vcpus = chosen.cpus or max(2 if most_cpus is None else 1, math.ceil(cpus), least.cpus)
     memory_mib = chosen.memory_mib or max(4096, max(math.ceil(memory * 11 / 10), least.memory_mib) + SYSTEM_MIB)
@@ -67,7 +68,7 @@ def measure_limits(workloads: Sequence[Workload]) -> Size:
     for pod, _ in _iter_pods(workloads):
         limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
         cpus, memory = max(cpus, limits.get("cpu", cpus)), memory + limits.get("memory", 0)
-    return Size(min(math.ceil(cpus), os.cpu_count() or 1), min(math.ceil(memory / (1 << 20)), _read_host_mib()))
+    return Size(min(math.ceil(cpus), os.cpu_count() or 1), min(math.ceil(memory / MIB), _read_host_mib()))
 
 
 def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:

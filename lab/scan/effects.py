@@ -14,10 +14,11 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
+from lab.core.formatting import format_mib
 from lab.core.model import LabError
-from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
+from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, CPU_MAX, GUARANTEED, MEMORY_MAX, WEIGHT, Files
 from lab.rules.defaults import PodResources, Requirements, apply_defaults, parse_resource_list
-from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, CgroupValues, compute_pod_cgroup
+from lab.rules.pods import CRITICAL_PRIORITY, NODE_CRITICAL, compute_pod_cgroup
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
 
@@ -112,16 +113,14 @@ def _has_whole_cpus(pod: PodResources) -> bool:
     return any(cpus >= 1 and cpus.denominator == 1 for cpus in requests)
 
 
-def _diff(actual: CgroupValues, correct: CgroupValues, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
-    if actual.weight != correct.weight:
+def _diff(actual: Files, correct: Files, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
+    if actual[WEIGHT] != correct[WEIGHT]:
         share = ", and its share of the weight of the Burstable slice" if right == BURSTABLE else ""
-        yield f"weight: cpu.weight {actual.weight} instead of {correct.weight}{share}"
+        yield f"weight: cpu.weight {actual[WEIGHT]} instead of {correct[WEIGHT]}{share}"
     yield f"slice: {_SLICES[wrong]} instead of {_SLICES[right].rstrip(',')}"
     missing, other = [], []
-    for file, value, expected in (
-        ("cpu.max", actual.cpu_max, correct.cpu_max),
-        ("memory.max", actual.memory_max, correct.memory_max),
-    ):
+    for file in (CPU_MAX, MEMORY_MAX):
+        value, expected = str(actual[file]), str(correct[file])
         if value == expected:
             continue
         if value.startswith("max"):
@@ -136,7 +135,7 @@ def _diff(actual: CgroupValues, correct: CgroupValues, wrong: str, right: str, p
         yield f"limits at pod level: {', '.join([*parts, *other])}{note}"
 
 
-def _describe_volumes(spec: Mapping[str, Any], actual: CgroupValues, correct: CgroupValues) -> Iterator[str]:
+def _describe_volumes(spec: Mapping[str, Any], actual: Files, correct: Files) -> Iterator[str]:
     """Follow ``calculateEmptyDirMemorySize`` (``pkg/volume/emptydir``), which uses the limit of the pod's cgroup."""
     volumes = spec.get("volumes")
     for volume in volumes if isinstance(volumes, list) else ():
@@ -147,14 +146,14 @@ def _describe_volumes(spec: Mapping[str, Any], actual: CgroupValues, correct: Cg
             size_limit = parse_memory_bytes(source.get("sizeLimit") or 0)
         except LabError:
             continue
-        wrong, right = (_format_volume_size(cgroup.memory_max, size_limit) for cgroup in (actual, correct))
+        wrong, right = (_format_volume_size(str(files[MEMORY_MAX]), size_limit) for files in (actual, correct))
         if wrong != right:
             yield f"memory volume: emptyDir {volume.get('name')} is sized to {wrong} instead of {right}"
 
 
 def _format_volume_size(memory_max: str, size_limit: int) -> str:
     limits = [size for size in (0 if memory_max == "max" else int(memory_max), size_limit) if size > 0]
-    return f"{min(limits) / (1 << 20):g} MiB" if limits else "the node's allocatable memory"
+    return format_mib(min(limits)) if limits else "the node's allocatable memory"
 
 
 def _describe_admission(wrong: str, right: str, priority: Priority) -> Iterator[str]:

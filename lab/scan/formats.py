@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import hashlib
 import os
-import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from urllib.parse import quote
 
+from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.unevaluated import format_count
@@ -21,7 +21,7 @@ _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sa
 
 def render_markdown(report: Report) -> str:
     """Render the report as a Markdown table."""
-    rows = [f"**{_escape(report.headline()[0])}**"]
+    rows = [f"**{escape_literal(report.headline()[0])}**"]
     listed = [*report.hits, *report.later_hits]
     if listed:
         rows += ["", "| where | what | has, or gets on 1.34-1.36 | should be | fix |", "|:--|:--|:--|:--|:--|"]
@@ -33,18 +33,18 @@ def render_markdown(report: Report) -> str:
             fix = f"`{report.kubectl('rollout', 'restart', '-n', namespace, name)}`"
         actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
         name = ", with defaults from ".join([cause.title, *cause.texts("defaults")])
-        cells = [*map(_escape, (cause.place, name, actual, first.right or "")), _escape_prose(fix)]
+        cells = [*map(escape_literal, (cause.place, name, actual, first.right or "")), escape_outside_code(fix)]
         rows.append(f"| {' | '.join(cells)} |")
     for diagnosis in report.warnings:
-        rows += ["", _escape(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
+        rows += ["", escape_literal(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
     if cure := report.cure():
         rows += ["", cure[0], "", f"    {cure[1]}"]
-    rows += [f"\nCould not be read: {_escape(printable(str(problem)))}" for problem in report.problems]
+    rows += [f"\nCould not be read: {escape_literal(printable(str(problem)))}" for problem in report.problems]
     if report.unevaluated:
         rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
     for entry in report.unevaluated:
-        command = _escape_prose(f"`{printable(entry.command).replace('`', '')}`")
-        rows.append(f"| {_escape(str(entry))} | {entry.reason.cause} | {command} |")
+        command = escape_outside_code(f"`{printable(entry.command).replace('`', '')}`")
+        rows.append(f"| {escape_literal(str(entry))} | {entry.reason.cause} | {command} |")
     return "\n".join(rows)
 
 
@@ -99,16 +99,6 @@ def render_codequality(report: Report) -> list[JSON]:
 
 def _select_findings(report: Report) -> list[Diagnosis]:
     return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
-
-
-def _escape(text: str) -> str:
-    return re.sub(r"([\\`*_\[\]<>|~&$])", r"\\\1", text)
-
-
-def _escape_prose(text: str) -> str:
-    """Escape Markdown, but only the cell separator inside code spans."""
-    parts = enumerate(text.split("`"))
-    return "`".join(part.replace("|", "\\|") if index % 2 else _escape(part) for index, part in parts)
 
 
 def _join_fixes(fixes: tuple[str, ...]) -> str:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-import textwrap
 from collections.abc import Iterator, Sequence
 
+from rich.cells import cell_len
+
+from lab.core.formatting import align, group_pairs, wrap
 from lab.manifest.unevaluated import format_groups
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import select_primary
@@ -33,9 +35,8 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
         yield from _wrap(warning, width, "  ", style="possible", hang=4)
     if not report.hits and not report.later_hits:
         yield from _render_runners(report, width)
-    by_fix: dict[tuple[str, ...], list[Cause]] = {}
-    for cause in report.causes([*report.hits, *report.later_hits]):
-        by_fix.setdefault(cause.fixes if details else select_primary(cause.fixes), []).append(cause)
+    listed = report.causes([*report.hits, *report.later_hits])
+    by_fix = group_pairs((cause.fixes if details else select_primary(cause.fixes), cause) for cause in listed)
     for fixes, causes in by_fix.items():
         yield "", "plain"
         shown = causes if details else causes[:MAX_ROWS]
@@ -59,16 +60,13 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
 
 
 def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
-    cells = [(cause.place, cause.title, cause.should_be) for cause in causes]
-    first, second = (max(len(row[column]) for row in cells) for column in (0, 1))
-    for cause, (place, name, should_be) in zip(causes, cells, strict=True):
+    for cause, start in zip(causes, align([(cause.place, cause.title) for cause in causes]), strict=True):
         style = "affected" if cause.diagnoses[0].affected else "possible"
-        row = f"  {place:<{first}}  {name:<{second}}  {should_be}".rstrip()
-        if 2 + first + 2 + second + 2 + len("should be Guaranteed") <= width:
-            yield row, style
+        if cell_len(f"{start}  should be Guaranteed") <= width:
+            yield f"{start}  {cause.should_be}".rstrip(), style
         else:
-            yield f"  {place}", style
-            yield from _wrap(", ".join(part for part in (name, should_be) if part), width, _INDENT)
+            yield f"  {cause.place}", style
+            yield from _wrap(", ".join(filter(None, (cause.title, cause.should_be))), width, _INDENT)
         for note in (*_list_row_notes(cause), *(f"with defaults from {name}" for name in cause.texts("defaults"))):
             yield from _wrap(note, width, _INDENT)
 
@@ -91,10 +89,7 @@ def _render_runners(report: Report, width: int) -> Iterator[Line]:
 def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause], width: int) -> Iterator[Line]:
     for number, fix in enumerate(fixes):
         yield from _wrap(fix if number else f"fix: {fix}", width, _INDENT, style="fix")
-    names: dict[str, list[str]] = {}
-    for namespace, name in filter(None, (cause.restarts for cause in causes)):
-        names.setdefault(namespace, []).append(name)
-    for namespace, restarted in names.items():
+    for namespace, restarted in group_pairs(cause.restarts for cause in causes if cause.restarts).items():
         yield f"{_INDENT}{report.kubectl('rollout', 'restart', '-n', namespace, *restarted)}", "fix"
 
 
@@ -109,8 +104,4 @@ def _render_details(causes: Sequence[Cause], width: int) -> Iterator[Line]:
 
 
 def _wrap(text: str, width: int, indent: str = "", *, style: str = "plain", hang: int = 0) -> Iterator[Line]:
-    later = indent + " " * hang
-    for line in textwrap.wrap(
-        text, width, initial_indent=indent, subsequent_indent=later, break_long_words=False, break_on_hyphens=False
-    ):
-        yield line, style
+    return ((line, style) for line in wrap(text, width, indent, hang))

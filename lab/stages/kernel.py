@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.core.model import Raw
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
@@ -16,13 +16,14 @@ from lab.nodes.host import Command
 from lab.observe.node import (
     CGROUPS,
     FILES,
-    CgroupFiles,
     NodeSnapshot,
+    ObservedCgroup,
     ObservedPod,
     compare_with_expected,
     list_mismatches,
     parse_snapshot,
 )
+from lab.rules.cgroups import CPU_MAX, WEIGHT, parse_cpus
 from lab.stages import qos_class
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
@@ -30,7 +31,6 @@ from lab.stages.common.contract import Entry, Labels, Stage, Table, Value, forma
 
 FAILURES_FILE = "not-running.json"
 
-MIB = 1 << 20
 DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("0", "max")}
 """The values of the cgroup files that the kubelet sets only with optional features."""
 
@@ -70,7 +70,7 @@ def view(node: NodeSnapshot) -> dict[str, Any]:
     complete = all(actual is not None for pod in pods for _, actual, _ in compare_with_expected(pod))
     return {
         "pods": {pod.name: pod.view() for pod in pods},
-        "parents": {name: files.view() for name, files in node.parents.items()},
+        "parents": {name: cgroup.view() for name, cgroup in node.parents.items()},
         "mismatches": list_mismatches(pods) if complete else None,
     }
 
@@ -85,7 +85,7 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
         for container in pod.containers:
             owner = label if len(pod.containers) == 1 else f"{label}, container {container.name}"
             scores[f"oom_score: {owner}"] = format_known(container.oom_score)
-    weights = [Entry((name,), format_file("cpu.weight", files), "cpu.weight") for name, files in node.parents.items()]
+    weights = [Entry((name,), format_file(WEIGHT, cgroup), WEIGHT) for name, cgroup in node.parents.items()]
     weights.sort(key=lambda entry: entry.row)
     return [Table(("Setting",), settings), Table(("Slice",), weights), Table.from_diagnostics(scores)]
 
@@ -93,39 +93,39 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
 def _iter_settings(pod: ObservedPod) -> Iterator[tuple[str, str, bool]]:
     """Yield the name and the text of every setting, and whether it has its default."""
 
-    def iter_files(owner: str, files: CgroupFiles) -> Iterator[tuple[str, str, bool]]:
+    def iter_files(owner: str, cgroup: ObservedCgroup) -> Iterator[tuple[str, str, bool]]:
         for name in FILES:
-            content = getattr(files, name.replace(".", "_"))
-            yield f"{owner} {name}", format_file(name, files), name in DEFAULTS and content in (None, *DEFAULTS[name])
-        for name, content in files.more.items():
+            content = cgroup.files[name]
+            yield f"{owner} {name}", format_file(name, cgroup), name in DEFAULTS and content in (None, *DEFAULTS[name])
+        for name, content in cgroup.more.items():
             parts = content.items() if isinstance(content, dict) else [("", content)]
             yield from ((f"{owner} {name} {key}".strip(), format_known(value), False) for key, value in parts)
 
     yield "slice", format_known(pod.slice), False
-    yield from iter_files("pod", pod.files)
+    yield from iter_files("pod", pod.cgroup)
     for container in pod.containers:
         is_only = len(pod.containers) == 1
         owner = "container" if is_only else f"container {container.name}"
-        yield from iter_files(owner, container.files)
+        yield from iter_files(owner, container.cgroup)
         adjustments = " or ".join(map(str, sorted(set(container.oom_score_adjs))))
         yield "oom_score_adj" if is_only else f"{owner} oom_score_adj", format_known(adjustments or None), False
     yield from ((label, format_known(item.value), False) for label, item in pod.inside.items())
 
 
-def format_file(file: str, files: CgroupFiles) -> str:
+def format_file(file: str, cgroup: ObservedCgroup) -> str:
     """Format the value of a cgroup file, in CPUs or MiB where that applies."""
-    value, unit = _convert(file, files)
+    value, unit = _convert(file, cgroup)
     return f"{format_known(value)} {unit.removesuffix('s')}".strip()
 
 
-def _convert(file: str, files: CgroupFiles) -> tuple[float | str | None, str]:
+def _convert(file: str, cgroup: ObservedCgroup) -> tuple[float | str | None, str]:
     """Return the value of a cgroup file, converted to CPUs or MiB, and its unit."""
-    content: int | str | None = getattr(files, file.replace(".", "_"))
+    content = cgroup.files[file]
     if content is None or isinstance(content, int):
         return content, ""
-    if file == "cpu.max":
-        match = re.fullmatch(r"(\d+) ([1-9]\d*)", content)
-        return (int(match[1]) / int(match[2]), "CPUs") if match else (content.removesuffix(" 100000"), "")
+    if file == CPU_MAX:
+        cpus = parse_cpus(content)
+        return (content.removesuffix(" 100000"), "") if cpus is None else (cpus, "CPUs")
     return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
 
 
@@ -137,9 +137,9 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
         for text in list_mismatches([pod])
     ]
     unexpected += [
-        f"{name} cpu_weight: {node.parents[name].cpu_weight}, formula gives {weight}"
+        f"{name} cpu_weight: {node.parents[name].files[WEIGHT]}, formula gives {weight}"
         for name, weight in node.parents_expected.items()
-        if name in node.parents and node.parents[name].cpu_weight not in (None, weight)
+        if name in node.parents and node.parents[name].files[WEIGHT] not in (None, weight)
     ]
     return [
         f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers",
@@ -151,27 +151,29 @@ def values(node: NodeSnapshot) -> list[Value]:
     """Return the cgroup settings of every pod, container and slice, and the OOM scores."""
     measurements = []
 
-    def add(pod: str, title: str, files: CgroupFiles, source: str) -> None:
+    def add(pod: str, title: str, cgroup: ObservedCgroup, source: str) -> None:
         for name in FILES:
-            value, unit = _convert(name, files)
+            value, unit = _convert(name, cgroup)
             measurements.append(
                 Value(pod=pod, quantity=f"{title} {name}".strip(), value=value, unit=unit, source=source)
             )
 
     for name, pod in node.pods.items():
-        measurements.append(Value(pod=name, quantity="slice", value=pod.slice, source=pod.files.source))
-        add(name, "pod", pod.files, pod.files.source)
+        measurements.append(Value(pod=name, quantity="slice", value=pod.slice, source=pod.cgroup.source))
+        add(name, "pod", pod.cgroup, pod.cgroup.source)
         for container in pod.containers:
             is_only = len(pod.containers) == 1
             title = "container" if is_only else f"container {container.name}"
-            add(name, title, container.files, container.files.source or pod.locate_termination_message(container.name))
+            add(
+                name, title, container.cgroup, container.cgroup.source or pod.locate_termination_message(container.name)
+            )
             for key, value in (("oom_score_adj", container.oom_score_adj), ("oom_score", container.oom_score)):
                 quantity = key if is_only else f"{title} {key}"
                 measurements.append(Value(pod=name, quantity=quantity, value=value, source=container.oom_source))
         for label, item in pod.inside.items():
             measurements.append(Value(pod=name, quantity=label, value=item.value, source=item.source))
-    for name, files in sorted(node.parents.items()):
-        add("", name, files, files.source)
+    for name, cgroup in sorted(node.parents.items()):
+        add("", name, cgroup, cgroup.source)
     return measurements
 
 

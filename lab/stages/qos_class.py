@@ -83,7 +83,7 @@ def values(node: NodeSnapshot) -> list[Value]:
         stored = pod.listed.stored if pod.listed else None
         for quantity, value, source in (
             ("class", pod.status_class, pod.source("status", "qosClass")),
-            ("class of the cgroup", pod.cgroup_class, pod.files.source),
+            ("class of the cgroup", pod.cgroup_class, pod.cgroup.source),
             ("pod-level block", stored, pod.source("spec", "resources")),
         ):
             measurements.append(Value(pod=name, quantity=quantity, value=value, source=source))

@@ -12,6 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
+from lab.core.formatting import count
 from lab.core.model import NodeError, UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import artifacts as exported
@@ -174,7 +175,7 @@ class LocalProvider(folders.FolderProvider):
         host_key, login = KeyPair.make(), KeyPair.make()
         (port,) = find_free_ports(1)
         write_seed(folder, host_key, login, files)
-        size = f"{options.vcpus} CPU{'s' * (options.vcpus > 1)}, {options.memory_mib} MiB"
+        size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
         if engine == KVM:
             running = [start_qemu(folder, disk, port, options)]

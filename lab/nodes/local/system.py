@@ -9,6 +9,7 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
+from lab.core.formatting import MIB, format_gib
 from lab.nodes.local import debian
 from lab.nodes.preflight import CONTROL_PLANE_MIB, Check
 
@@ -49,11 +50,11 @@ def _check_user_namespace() -> list[Check]:
 def check_memory(node_mib: int) -> Check:
     """Warn if one node and its control plane do not fit in the available memory."""
     available_mib = int(MEMINFO.read_text().partition("MemAvailable:")[2].split()[0]) >> 10
-    state, needed_mib = f"{available_mib / 1024:.1f} GiB available", node_mib + CONTROL_PLANE_MIB
+    state, needed_mib = f"{format_gib(available_mib * MIB)} available", node_mib + CONTROL_PLANE_MIB
     if available_mib >= needed_mib:
         return Check("memory", state)
     advice = "close other programs, or swapping may distort the results"
-    return Check("memory", f"{state}, but a node needs up to {needed_mib / 1024:.1f} GiB; {advice}", is_warning=True)
+    return Check("memory", f"{state}, but a node needs up to {format_gib(needed_mib * MIB)}; {advice}", is_warning=True)
 
 
 def _has_subordinate_ids() -> bool:

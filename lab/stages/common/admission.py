@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import asdict, dataclass
 from functools import partial
 
+from lab.core.formatting import group_pairs
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
@@ -179,12 +180,8 @@ def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
 
 
 def _group(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
-    pods: dict[str, list[str]] = {}
-    for name, lines in by_pod.items():
-        for line in lines:
-            pods.setdefault(line, []).append(name)
-    groups: dict[str, list[str]] = {}
-    for line, names in pods.items():
-        subject = "all pods" if len(names) == len(by_pod) > 1 else ", ".join(names)
-        groups.setdefault(f"Substituted in {subject}:", []).append(line)
-    return groups
+    def format_title(names: list[str]) -> str:
+        return f"Substituted in {'all pods' if len(names) == len(by_pod) > 1 else ', '.join(names)}:"
+
+    pods = group_pairs((line, name) for name, lines in by_pod.items() for line in lines)
+    return group_pairs((format_title(names), line) for line, names in pods.items())

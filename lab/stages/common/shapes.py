@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from lab.experiment import HELPERS, NODE, POD, Experiment
 from lab.experiment.schema import to_tuple
-from lab.observe.node import CgroupFiles
+from lab.observe.node import ObservedCgroup
 
 Shape: TypeAlias = "Mapping[str, Shape] | Each | None"
 """A record, a collection, or a value whose content is not checked."""
@@ -37,7 +37,7 @@ def describe_view(stage: str, experiment: Experiment) -> Mapping[str, Shape]:
     names = [f"{name}-{NODE}" if case.static else name for name, case in cases.items()]
     containers = list(dict.fromkeys(name for case in cases.values() for name in case.containers))
     extra = [name.replace(".", "_") for name in to_tuple(experiment.get_settings(stage).files)]
-    files = _record(" ".join([*CgroupFiles().view(), *extra]))
+    files = _record(" ".join([*ObservedCgroup().view(), *extra]))
     container = files | _record(f"kind {_OOM} expected env write")
     pod = _record(
         f"stored status_class cgroup_class cgroup_path expected_class class path {_OOM} expected",

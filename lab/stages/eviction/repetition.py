@@ -9,6 +9,7 @@ import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
+from lab.core.formatting import MIB
 from lab.core.model import Missing, Raw, UsageError
 from lab.experiment import NAMESPACE
 from lab.observe.kubelet_log import EvictionEvent, parse_events
@@ -24,7 +25,6 @@ HELD_MIB = 100
 """The tolerance between the hog's target and the median MemAvailable after the first eviction."""
 LEAST_DISTANCE_MIB = 2
 """The minimum difference between pods, in usage above requests, that distinguishes ranking models."""
-MIB = 1 << 20
 CRITICAL_POD = "kube-system/critical"
 KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-kill:|Memory cgroup out of memory")
 

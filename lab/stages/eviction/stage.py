@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any, TypeVar
 
+from lab.core.formatting import MIB
 from lab.core.model import NodeError, Raw, UsageError, WaitTimeout
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
@@ -39,7 +40,7 @@ from lab.stages.common.contract import (
     format_known,
     format_range,
 )
-from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, MIB, Repetition, parse_repetition, shorten_names
+from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, Repetition, parse_repetition, shorten_names
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.

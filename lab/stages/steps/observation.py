@@ -16,6 +16,7 @@ from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod
 from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 
 PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.FILE)
@@ -51,7 +52,7 @@ class PodSnapshot:
         breakdown = f" ({', '.join(counts)})" if len(containers) > 1 else ""
         restarts = f", {count(status.restarts, 'restart')}{breakdown}" if counts else ""
         mismatch = "" if status.qos_class == self.observed.cgroup_class else f" (status: {status.qos_class})"
-        return f"{self.observed.cgroup_class}, weight {self.observed.files.cpu_weight}{mismatch}{restarts}"
+        return f"{self.observed.cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}{mismatch}{restarts}"
 
     def view(self, ending: Ending) -> dict[str, Any]:
         """Return the names available to claims."""

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.observe.timeline import Event, Kind
+from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.contract import Entry, Labels, Table, Tone, Value, format_known, format_range, label_pods
 from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
@@ -81,8 +82,8 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot) -> Iterator[Entry]:
         yield Entry(
             row, format_known(listed.status.qos_class), "status.qosClass", is_default=listed.status.qos_class == qos
         )
-        for file in ("cpu.weight", "cpu.max", "memory.max"):
-            text = format_file(file, observed.files)
+        for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
+            text = format_file(file, observed.cgroup)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for container in listed.containers:
         column = "Restarts" if len(listed.containers) == 1 else f"Restarts of {container.name}"
@@ -117,10 +118,10 @@ def _iter_values(step: StepResult) -> Iterator[tuple[str, str, float | str | Non
         return
     locate = step.snapshot.source
     for name, pod in step.snapshot.pods.items():
-        listed, files, first = pod.listed, pod.observed.files, pod.observed.first
+        listed, cgroup, first = pod.listed, pod.observed.cgroup, pod.observed.first
         yield name, "class", listed.status.qos_class, locate(listed.source("status", "qosClass"))
-        yield name, "class of the cgroup", pod.observed.cgroup_class, locate(files.source)
-        yield name, "pod cpu.weight", files.cpu_weight, locate(files.source)
+        yield name, "class of the cgroup", pod.observed.cgroup_class, locate(cgroup.source)
+        yield name, "pod cpu.weight", cgroup.files[WEIGHT], locate(cgroup.source)
         yield name, "oom_score_adj", first.oom_score_adj if first else None, locate(first.oom_source if first else "")
         yield name, "phase", listed.status.phase, locate(listed.source("status", "phase"))
         yield name, "restarts", listed.status.restarts, locate(listed.source("status", "containerStatuses"))

@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.core.model import JSON, Raw
 from lab.experiment.secrets import MASK
 from lab.kubernetes.status import StateDetails
@@ -182,7 +183,7 @@ class _Window:
 
     def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
         limit = parse_memory_bytes(spec.get("resources", {}).get("limits", {}).get("memory", "0"))
-        usage = Usage(limit_mib=round(limit / (1 << 20), 1) if limit else None)
+        usage = Usage(limit_mib=round(limit / MIB, 1) if limit else None)
         cgroups = self._select("cgroup", uid=pod.uid, container=spec.get("name", ""))
         records = [record for record in cgroups if "peak" in record]
         if not records:
@@ -195,7 +196,7 @@ class _Window:
         highest = max(records, key=lambda record: record["peak"])
         return replace(
             usage,
-            peak_mib=round(highest["peak"] / (1 << 20), 1),
+            peak_mib=round(highest["peak"] / MIB, 1),
             throttled_periods=add("nr_throttled"),
             periods=add("nr_periods"),
             oom_kills=add("oom_kill"),
