@@ -13,6 +13,7 @@ from lab.cli import console
 from lab.cli.provider_options import NodeFlags, with_provider_options
 from lab.cli.results import ResultsOption, write_summary
 from lab.cli.run import Flags, MaxCostOption, describe_cost, describe_rental, make_plan
+from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, Outcome, UsageError
 
 if TYPE_CHECKING:
@@ -43,13 +44,13 @@ def bisect(
     Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
     """
     from lab.claims import history
-    from lab.cli.setup import make_cells
     from lab.experiment import Experiment
     from lab.runner.bisect import build_links, list_releases, search
+    from lab.runner.cells import make_cells
 
     experiment = Experiment.find(folder)
     chosen = _select_claim(history.read(experiment.folder / "CLAIM.md").claims, claim)
-    ends = make_cells("upstream", f"{first},{last}", (), ())
+    ends = make_cells(open_releases(), "upstream", f"{first},{last}", (), ())
     releases, origin = list_releases(ends[0].version, ends[-1].version, artifacts)
 
     flags = Flags(folder=folder, versions=releases, stages=[chosen.stage], quick=quick, missing=True, parallel=1)

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from lab.cli import console
-from lab.cli.setup import Distro, get_cache_folder, make_cells
+from lab.cli.setup import Distro, get_cache_folder, open_releases
 from lab.core.model import UsageError
 
 
@@ -29,12 +29,13 @@ def fetch(
     from lab.kubernetes.export import export_binaries
     from lab.nodes.contract import NodeOptions
     from lab.nodes.local.provider import LocalProvider
+    from lab.runner.cells import make_cells
     from lab.runner.prebuild import build_missing
 
     provider = LocalProvider(get_cache_folder(), artifacts, NodeOptions(), console.say)
     provider.is_exporting = to is not None
     provider.require_ready()
-    cells = make_cells(distro, versions, (), ())
+    cells = make_cells(open_releases(), distro, versions, (), ())
     if to:
         _create_folder(to)
     kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)

@@ -5,14 +5,11 @@ Subcommands import measurement dependencies lazily, so that `lab scan` starts qu
 
 from __future__ import annotations
 
-import ast
 import io
 import os
 import sys
 import traceback
-from functools import cache
 from importlib import import_module
-from pathlib import Path
 from typing import Annotated, Any
 
 import typer
@@ -27,18 +24,36 @@ from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Inte
 EXIT_BROKEN_PIPE = 141
 """As after SIGPIPE, which Windows does not define."""
 COMMANDS = {
-    "Am I affected?": {"scan": "scan:scan", "cure": "cure:cure"},
-    "What do my pods get?": {"why": "why:why", "try": "try_pods:try_pod"},
-    "Measure": {"run": "run:run", "plan": "run:plan", "bisect": "bisect:bisect", "new": "new:new"},
+    "Am I affected?": {
+        "scan": ("scan:scan", "Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36."),
+        "cure": ("cure:cure", "Print a mitigation that gives new pods the right QoS class."),
+    },
+    "What do my pods get?": {
+        "why": ("why:why", "Compute the QoS class and cgroup settings of pods, without a node."),
+        "try": ("try_pods:try_pod", "Run your pods on real nodes of several versions and compare them."),
+    },
+    "Measure": {
+        "run": ("run:run", "Measure an experiment on temporary nodes, and judge its claims."),
+        "plan": ("run:plan", "Show what `lab run` would do: versions, stages, minutes, cost."),
+        "bisect": ("bisect:bisect", "Binary-search for the release where a verdict changes."),
+        "new": ("new:new", "Create an experiment with one claim and one pod."),
+    },
     "Read results": {
-        "summary": "results:summary", "diff": "results:diff", "export": "results:export", "judge": "results:judge",
+        "summary": ("results:summary", "Write results/summary.md and print the conclusion."),
+        "diff": ("results:diff", "Compare two versions, two sets of results, or published numbers."),
+        "export": ("results:export", "Write every measured value to a CSV file."),
+        "judge": ("results:judge", "Judge all stored results against the current claims."),
     },
     "Nodes": {
-        "doctor": "doctor:doctor", "fetch": "fetch:fetch",
-        "nodes": "nodes:nodes", "ssh": "nodes:ssh", "down": "nodes:down", "gc": "nodes:gc",
+        "doctor": ("doctor:doctor", "Check the prerequisites of `lab run`, and suggest fixes."),
+        "fetch": ("fetch:fetch", "Download what later runs need to work offline."),
+        "nodes": ("nodes:nodes", "List running nodes and when they expire."),
+        "ssh": ("nodes:ssh", "Open a shell or run a command on a node."),
+        "down": ("nodes:down", "Delete nodes."),
+        "gc": ("nodes:gc", "Delete expired nodes and those left by crashed runs."),
     },
-}  # fmt: skip
-"""Subcommands by help heading, as ``module:function`` in this package."""
+}
+"""Subcommands by help heading: ``module:function`` in this package, and a line for the list, which imports none."""
 
 
 def build_app(subcommand: str = "") -> typer.Typer:
@@ -53,25 +68,18 @@ def build_app(subcommand: str = "") -> typer.Typer:
     is_known = any(subcommand in commands for commands in COMMANDS.values())
     is_completion = any(name.startswith("_") and name.endswith("_COMPLETE") for name in os.environ)
     for panel, commands in COMMANDS.items():
-        for name, target in commands.items():
+        for name, (target, summary) in commands.items():
             if is_known and name != subcommand:
                 continue
-            module, _, function = target.partition(":")
             if not is_known and not is_completion:
-                app.command(name, rich_help_panel=panel, help=_read_docstrings(module)[function])(lambda: None)
+                app.command(name, rich_help_panel=panel, help=summary)(lambda: None)
                 continue
             # Arguments after the node name belong to the remote command: `lab ssh NODE df -h`.
             settings = {"allow_interspersed_args": name != "ssh"}
+            module, _, function = target.partition(":")
             command = getattr(import_module(f"lab.cli.{module}"), function)
             app.command(name, rich_help_panel=panel, context_settings=settings)(command)
     return app
-
-
-@cache
-def _read_docstrings(module: str) -> dict[str, str | None]:
-    """Read the docstrings of a module's functions for the list of subcommands, without paying for its imports."""
-    tree = ast.parse(Path(__file__).with_name(f"{module}.py").read_bytes())
-    return {node.name: ast.get_docstring(node) for node in tree.body if isinstance(node, ast.FunctionDef)}
 
 
 def _print_version(requested: bool) -> None:

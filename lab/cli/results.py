@@ -12,6 +12,7 @@ import typer
 
 from lab.cli import console, legacy
 from lab.core.files import write_atomically
+from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
 
@@ -44,9 +45,9 @@ def _read_attempts(experiment: Experiment, store: Store, *, migrate: bool) -> tu
         # A folder named by --results may belong to another experiment.
         migration.migrate(attempts, file, store_assumed=store.root.resolve() == experiment.results.resolve())
     readings = read_all(attempts, file)
-    if count := sum(reading.claims_assumed for reading in readings):
+    if assumed := sum(reading.claims_assumed for reading in readings):
         console.warn(
-            f"{store.root}: cannot verify that the claims predate {count} attempt{'s' * (count > 1)} of an older lab. "
+            f"{store.root}: cannot verify that the claims predate {count(assumed, 'attempt')} of an older lab. "
             "Run `lab summary` once with the original git history and keep its claims.json files"
         )
     return file, readings

@@ -22,14 +22,13 @@ from lab.cli.results import (
     serialize_verdicts,
     write_summary,
 )
-from lab.cli.setup import Distro, VerboseOption, is_verbose, make_cells, make_lab, set_verbose
+from lab.cli.setup import Distro, VerboseOption, is_verbose, make_lab, open_releases, set_verbose
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count
-from lab.core.model import EXIT_NODE, EXIT_OK, Gate, ResultsError, UsageError, combine_exit_codes
+from lab.core.model import EXIT_NODE, EXIT_OK, ResultsError, UsageError, combine_exit_codes
 from lab.nodes import preflight
 
 if TYPE_CHECKING:
-    from lab.experiment import Experiment
     from lab.report.finding import Finding
     from lab.results.reading import Reading
     from lab.results.store import Attempt
@@ -47,7 +46,8 @@ class Flags:
 
     folder: FolderArgument = None
     versions: Annotated[
-        list[str] | None, typer.Option("--versions", help="v1.36.5,v1.37.1; 1.36 is the newest 1.36.")
+        list[str] | None,
+        typer.Option("--versions", help="v1.36.5,v1.37.1; 1.36 is the newest 1.36. Or folders of binaries."),
     ] = None
     preset: Annotated[str | None, typer.Option("--preset", help="Use a preset from cases.toml.")] = None
     stages: Annotated[
@@ -74,7 +74,10 @@ class Flags:
         int | None, typer.Option("--parallel", min=1, help="Nodes at a time (default: as many as fit).")
     ] = None
     quick: Annotated[bool, typer.Option("--quick", help="Run one short repetition, excluded from the summary.")] = False
-    reps: Annotated[int | None, typer.Option("--reps", min=1, help="CPU and eviction repetitions (default: 3).")] = None
+    reps: Annotated[
+        int | None,
+        typer.Option("--reps", min=1, help="Repetitions of the cpu, eviction and watch stages (default: 3)."),
+    ] = None
     order: Annotated[
         Literal["alternate", "random"], typer.Option("--order", help="Order of the pods in each CPU repetition.")
     ] = "alternate"
@@ -141,7 +144,8 @@ def _add_flags(command: Callable[[Flags, NodeFlags], int]) -> Callable[..., int]
 def run(flags: Flags, nodes: NodeFlags) -> int:
     """Measure what versions of Kubernetes do to the experiment's pods, on temporary nodes.
 
-    Exit code: 0 as predicted, 1 a claim is falsified, 2 invalid arguments, 3 something is unknown, 5 a node failed.
+    Exit code: 0 as predicted, 1 a claim is falsified, 2 invalid arguments, 3 something is unknown,
+    4 stored results are damaged or have other inputs, 5 a node failed, 6 a node was left behind.
     """
     return _execute(flags, nodes)
 
@@ -177,7 +181,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     emit = console.show if flags.dry_run and not flags.as_json else console.say
     for line in [*describe_rental(cost, nodes), *describe(plan, lab, cost)]:
         emit(line)
-    for warning in list_warnings(plan, lab):
+    for warning in [*_list_unused_flags(flags), *list_warnings(plan, lab)]:
         console.warn(warning)
     check_cost(cost, flags.max_cost)
     if flags.github:
@@ -218,6 +222,8 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     from lab.experiment import Experiment
     from lab.experiment.schema import Preset
     from lab.nodes import load_provider
+    from lab.runner.cells import apply_path, make_cells
+    from lab.runner.plan import check_provider, choose_distro
     from lab.runner.run import Plan, new_run_id
     from lab.runner.schedule import set_parallel
     from lab.stages.common.contract import Options
@@ -238,13 +244,8 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
         provider = nodes.choose()
         # Even a plan inspects this machine. The other checks follow when a node is needed.
         preflight.require([preflight.check_system(provider.is_local)])
-    distro = flags.distro or ("upstream" if provider.is_local else "k3s")
-    if distro == "upstream" and not provider.is_local:
-        raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
-    if experiment.program and distro != "upstream":
-        raise UsageError(f"[node] program needs upstream Kubernetes on a local node; {distro} is not supported")
-    if not provider.several and (flags.parallel or 1) > 1:
-        raise UsageError(f"--parallel {flags.parallel}: there is only one machine")
+    distro = choose_distro(provider, flags.distro)
+    check_provider(provider, distro, experiment, flags.parallel)
 
     versions, gates, stages = _split_values(flags.versions), flags.gate or [], _split_values(flags.stages)
     legs = flags.gate_leg if flags.gate_leg is not None else [] if versions else preset.gate_legs
@@ -253,14 +254,14 @@ def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
             raise UsageError("--path needs upstream Kubernetes on a local node: remove --dask, --github or k3s")
         if stages not in ([], ["steps"]):
             raise UsageError("--path runs only the steps stage: remove --stages")
-        experiment, versions, gates = _apply_path(experiment, flags.path, versions, gates)
+        if experiment.steps:
+            console.warn("--path generates its own steps: the [[steps]] of cases.toml are not run")
+        experiment, versions, gates = apply_path(open_releases(), experiment, flags.path, versions, gates)
         stages = ["steps"]
-    cells = make_cells(distro, ",".join(versions or preset.versions), gates, legs)
+    cells = make_cells(open_releases(), distro, ",".join(versions or preset.versions), gates, legs)
 
-    memory_mib, swap_mib = experiment.node.memory_mib, experiment.node.swap_mib
-    if swap_mib and not provider.is_local:
-        raise UsageError(f"[node] swap_mib needs local nodes; {provider.name} nodes have no swap")
-    options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=memory_mib, swap_mib=swap_mib)
+    size = experiment.node
+    options = nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
     lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
     claimed = [claim.stage for claim in lab.claims.claims if claim.stage in all_stages.by_name]
     plan = Plan(
@@ -280,6 +281,14 @@ def _split_values(values: Sequence[str] | None) -> list[str]:
     return [item for text in values or () for item in text.replace(",", " ").split()]
 
 
+def _list_unused_flags(flags: Flags) -> list[str]:
+    unused = {
+        "--seed has no effect without --order random": flags.seed is not None and flags.order != "random",
+        "--reps has no effect with --quick, which runs one repetition": flags.quick and (flags.reps or 1) > 1,
+    }
+    return [warning for warning, is_unused in unused.items() if is_unused]
+
+
 def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
     given = {
         **nodes.list_flags(),
@@ -289,23 +298,6 @@ def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
     }
     if unsupported := [flag for flag, is_given in given.items() if is_given]:
         raise UsageError(f"remote workers use one temporary local node at a time: remove {', '.join(unsupported)}")
-
-
-def _apply_path(
-    experiment: Experiment, path: str, versions: list[str], gates: list[str]
-) -> tuple[Experiment, list[str], list[str]]:
-    """Return the experiment with the steps of ``--path``, and its initial versions and gates."""
-    from lab.stages.steps import upgrade
-
-    gate, _, values = path.rpartition("=")
-    if gate:
-        aliases = {"on": "true", "off": "false"}
-        stops = [str(Gate.parse(f"{gate}={aliases.get(value, value)}")) for value in values.split(",")]
-        return upgrade.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
-    if versions:
-        raise UsageError("--path already sets the versions: remove --versions")
-    stops = [setup.resolve_version(text) for text in path.split(",")]
-    return upgrade.add_upgrade_steps(experiment, stops), stops[:1], gates
 
 
 def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:

@@ -12,6 +12,7 @@ from rich.console import Console
 from rich.text import Text
 
 from lab import __version__
+from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems
 from lab.cli.console import PIPED_COLUMNS, JsonOption
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
@@ -50,10 +51,12 @@ def scan(
 
     Exit code: 0 not affected, 1 affected or possibly affected, 2 unreadable or missing input.
     """
+    from lab.cluster.client import ClusterReader
     from lab.scan import formats
     from lab.scan.inputs import Scan
-    from lab.scan.live import ClusterReader
 
+    if as_json and output not in (None, "json"):
+        console.warn(f"-o {output} has no effect with --json")
     reads_cluster = context is not None or kubeconfig is not None
     if promql:
         # The kubectl plugin always passes --live.
@@ -96,11 +99,11 @@ def _print(report: Report, output: Format | None, *, details: bool) -> None:
             else formats.render_codequality(report)
         )  # fmt: skip
         typer.echo(json.dumps(data, indent=2))
-    console = Console(highlight=False, soft_wrap=True)
+    terminal = Console(highlight=False, soft_wrap=True)
     if output is None:
-        width = console.width if console.is_terminal else PIPED_COLUMNS
+        width = terminal.width if terminal.is_terminal else PIPED_COLUMNS
         for line, style in render_lines(report, width, details=details):
-            console.print(Text(line, STYLES[style]))
+            terminal.print(Text(line, STYLES[style]))
     show_problems(report.problems, details=details)
     if output is None and (report.objects or report.unevaluated):
         show_last_line(report.unevaluated, report.problems)

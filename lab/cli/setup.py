@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -15,11 +14,12 @@ import typer
 from lab.cli import console
 from lab.cli.progress import write_stderr
 from lab.core.bundled import BUNDLED
-from lab.core.model import GATED_COMPONENTS, Cell, Gate, ParseError, UsageError
+from lab.core.model import ParseError, UsageError
 from lab.core.progress import configure_logging
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
+    from lab.kubernetes.releases import Releases
     from lab.nodes.contract import NodeOptions
     from lab.runner.run import Lab
 
@@ -100,43 +100,8 @@ def make_lab(
     )
 
 
-def resolve_version(text: str, distro: str = "upstream") -> str:
-    """Resolve a minor version, a release or a folder of binaries to an exact version."""
+def open_releases() -> Releases:
+    """Return the service that resolves a minor version, a release or a folder of binaries to an exact version."""
     from lab.kubernetes.releases import Releases
 
-    return Releases(cache=get_cache_folder(), artifacts=None, progress=console.say).version(text, distro)
-
-
-def make_cells(distro: str, versions: str, gates: Sequence[str], legs: Sequence[str]) -> tuple[Cell, ...]:
-    """Return the cells for the given flags, in order."""
-    from lab.kubernetes import distro as distro_named
-    from lab.kubernetes import releases
-
-    def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
-        merged = _merge_gates([*map(Gate.parse, gates)], [*map(Gate.parse, overrides)])
-        return Cell(distro=distro, version=resolve_version(version, distro), gates=merged)
-
-    cells = [make_cell(version) for version in versions.replace(",", " ").split()]
-    for leg in legs:
-        version, _, leg_gates = leg.partition(":")
-        if not leg_gates:
-            raise UsageError(f"--gate-leg {leg!r} is not VERSION:NAME=false")
-        cells.append(make_cell(version, leg_gates.split(",")))
-    if not cells:
-        raise UsageError(f"no version given; for example: --versions {','.join(releases.KNOWN['upstream'][-2:])}")
-    for cell in cells:
-        distro_named(cell.distro).check_gates(cell)
-    return tuple({cell.name: cell for cell in cells}.values())
-
-
-def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
-    """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
-    merged = []
-    for gate in common:
-        overridden = {other.component for other in overrides if other.name == gate.name}
-        if not overridden:
-            merged.append(gate)
-        elif None not in overridden:
-            components = [gate.component] if gate.component else GATED_COMPONENTS
-            merged += [replace(gate, component=name) for name in components if name not in overridden]
-    return (*merged, *overrides)
+    return Releases(cache=get_cache_folder(), artifacts=None, progress=console.say)

@@ -15,7 +15,7 @@ import typer
 from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags, with_provider_options
-from lab.cli.setup import get_cache_folder, make_cells, make_lab, parse_node_memory, warn_about_real_images
+from lab.cli.setup import get_cache_folder, make_lab, open_releases, parse_node_memory, warn_about_real_images
 from lab.core.model import (
     EXIT_NODE,
     EXIT_OK,
@@ -168,6 +168,8 @@ def _make_plan(
     from lab.nodes.local import kernel
     from lab.nodes.local.provider import USER_MODE, choose_engine
     from lab.runner import adhoc
+    from lab.runner.cells import make_cells
+    from lab.runner.plan import choose_distro
     from lab.runner.sizing import Size
 
     versions, gates, size, results, artifacts, cpu, keep = request
@@ -176,8 +178,10 @@ def _make_plan(
     if any(chosen) and not provider.is_local:
         raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
     preflight.require([preflight.check_system(provider.is_local)])
-    distro = "upstream" if provider.is_local else "k3s"
-    cells = make_cells(distro, versions or ",".join(releases.KNOWN[distro][-1 if keep else -2 :]), gates, ())
+    distro = choose_distro(provider)
+    cells = make_cells(
+        open_releases(), distro, versions or ",".join(releases.KNOWN[distro][-1 if keep else -2 :]), gates, ()
+    )
     is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
     kubelet = adhoc.DEFAULT_EVICTION if keep or chosen.memory_mib else {}
     experiment = adhoc.build_experiment(workloads, folder, kubelet=kubelet, **tables)

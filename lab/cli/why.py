@@ -14,6 +14,7 @@ from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.scan import ContextOption, KubeconfigOption
 from lab.cli.setup import parse_node_memory
 from lab.cli.why_tree import show_explanation
+from lab.cluster.client import ClusterReader
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.explain import table
@@ -23,7 +24,6 @@ from lab.explain.selection import Selection, select_from_cluster, select_from_fi
 from lab.manifest.load import NO_PODS
 from lab.manifest.unevaluated import Reason
 from lab.rules.formulas import format_legend
-from lab.scan.live import ClusterReader
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""

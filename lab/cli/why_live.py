@@ -7,14 +7,13 @@ from dataclasses import asdict
 from typing import Any
 
 from lab.cli import console
+from lab.cluster.client import ClusterReader
 from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
-from lab.explain.live import Comparison, LiveReport, inspect_pod
-from lab.explain.live_eviction import Candidate
+from lab.explain.live import Candidate, Comparison, LiveReport, inspect_pod
 from lab.explain.tree import format_value
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
-from lab.scan.live import ClusterReader
 
 SHOWN_CANDIDATES = 10
 

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.version import parse_minor
 from lab.explain.inventory import Record, is_named, make_record
 from lab.manifest.read import Item, Problem
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Object, Workload
-from lab.scan.live import ClusterReader, KubectlError
 
 
 @dataclass

@@ -8,8 +8,9 @@ from decimal import Decimal
 from functools import partial
 
 from lab.core.model import ResultsError, UsageError
-from lab.experiment import isolation
+from lab.experiment import Experiment, isolation
 from lab.nodes import hugepages
+from lab.nodes.contract import Provider
 from lab.results.store import Attempt
 from lab.runner import claim_check, images
 from lab.runner.records import Lab, Plan
@@ -27,6 +28,23 @@ class Estimate:
     minutes: int
     dollars: float
     hourly_price: Decimal
+
+
+def choose_distro(provider: type[Provider], requested: str | None = None) -> str:
+    """Return the requested distribution, or the default for a provider."""
+    return requested or ("upstream" if provider.is_local else "k3s")
+
+
+def check_provider(provider: type[Provider], distro: str, experiment: Experiment, parallel: int | None) -> None:
+    """Raise UsageError if the provider's nodes cannot run the distribution or the experiment."""
+    if distro == "upstream" and not provider.is_local:
+        raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
+    if experiment.program and distro != "upstream":
+        raise UsageError(f"[node] program needs upstream Kubernetes on a local node; {distro} is not supported")
+    if not provider.several and (parallel or 1) > 1:
+        raise UsageError(f"--parallel {parallel}: there is only one machine")
+    if experiment.node.swap_mib and not provider.is_local:
+        raise UsageError(f"[node] swap_mib needs local nodes; {provider.name} nodes have no swap")
 
 
 def estimate(plan: Plan, lab: Lab) -> Estimate:

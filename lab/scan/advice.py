@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from lab.rules.cgroups import GUARANTEED
-from lab.scan.producers import POD_KEYS, RUNNER, Producer
+from lab.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, Facts, Situation
+from lab.scan.producers import POD_KEYS, RUNNER
 
 ROLLOUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """Owners that replace their pods when their template changes, and on ``kubectl rollout restart``."""
@@ -28,70 +27,48 @@ _MANAGERS_NOTE = (
 )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Case:
-    """The inputs of the advice. ``empty``, ``defaulted`` and ``rejected`` describe ``spec.resources``.
-
-    ``right`` is the class on 1.37. ``posted`` means that the manifest sets ``status.qosClass``, and ``recreate`` that a
-    new pod would get the right class. ``owners`` starts with the nearest owner.
-    """
-
-    empty: bool
-    defaulted: bool
-    rejected: bool
-    right: str
-    posted: bool
-    live: bool
-    exported: bool
-    """Whether it is a stored pod without an owner, read from a file."""
-    static: bool
-    recreate: bool
-    minor: int | None
-    producer: Producer | None
-    owners: tuple[str, ...]
-
-
-def list_fixes(case: Case) -> tuple[str, ...]:
+def list_fixes(facts: Facts) -> tuple[str, ...]:
     """Return the fixes, most direct first."""
-    if case.static:
+    is_empty, recreate = facts.reason == EMPTY_BLOCK, facts.situation is Situation.RECREATE
+    if facts.static:
         return (
             "remove `resources` next to `containers` from the static pod's file on its node",
             "or upgrade that kubelet to 1.37 or later",
         )
-    is_job = case.producer is not None and case.producer.name == RUNNER
-    if case.recreate and is_job:
+    is_job = facts.producer is not None and facts.producer.name == RUNNER
+    if recreate and is_job:
         return ("let these jobs finish: new job pods get the right class",)
     # API servers up to 1.36 would store the class in the exported status again.
-    export = " (without `status`, if you apply this export)" * (case.exported and (case.minor or 0) < 37)
-    if case.recreate:
+    export = " (without `status`, if you apply this export)" * (facts.exported and (facts.minor or 0) < 37)
+    if recreate:
         return (RECREATE + export,)
-    if case.rejected:
+    if facts.rejected:
         return ("remove `resources` next to `containers`, or all in it but cpu, memory and huge pages",)
     if is_job:
-        if case.defaulted:
+        if facts.reason == COMPLETED_BLOCK:
             return (RUNNER_POD_VALUES,)
-        if case.empty:
+        if is_empty:
             return RUNNER_FIXES
     fixes = []
-    if case.defaulted:
+    if facts.reason == COMPLETED_BLOCK:
         # With requests alone, 1.37 defaults the limits and the classes would still differ.
         fixes = ["set both requests and limits for cpu and memory in `resources` next to `containers`"]
-    elif case.empty:
+    elif is_empty:
         fixes = ["remove the empty `resources` next to `containers`"]
-        if case.right != GUARANTEED:
+        if facts.right != GUARANTEED:
             # Pod-level values would cost a Guaranteed pod its exclusive CPUs.
             fixes.append("or set real requests and limits for cpu and memory in it, which then hold for the whole pod")
-    if fixes and case.producer is not None and case.producer.where:
-        fixes[0] += f" in {case.producer.where}"
-    if case.posted:
+    if fixes and facts.producer is not None and facts.producer.where:
+        fixes[0] += f" in {facts.producer.where}"
+    if facts.posted:
         # API servers up to 1.36 store the posted class unchecked.
         fixes = [" and ".join(["delete `status` from the manifest", *fixes[:1]])]
-    suffix = f", then recreate the pod{export}" if case.live else ""
-    if fixes and not (case.owners and case.owners[-1].partition("/")[0] in ROLLOUT_KINDS):
+    suffix = f", then recreate the pod{export}" if facts.stored else ""
+    if fixes and not (facts.owners and facts.owners[-1].partition("/")[0] in ROLLOUT_KINDS):
         fixes[0] += suffix
-    if case.empty and not case.posted and case.minor in (None, 36):
+    if is_empty and not facts.posted and facts.minor in (None, 36):
         fixes.append(f"or remove it from every new pod of a 1.36 cluster: `lab cure | kubectl apply -f -`{suffix}")
-    if case.minor is None or case.minor >= 34:
+    if facts.minor is None or facts.minor >= 34:
         fixes.append(f"or upgrade the API server to 1.37 or later{suffix}")
     return tuple(fixes)
 
@@ -108,22 +85,23 @@ def select_primary(fixes: tuple[str, ...]) -> tuple[str, ...]:
     return fixes if fixes and fixes[0] in (RUNNER_FIXES[0], RUNNER_UPGRADE) else fixes[:1]
 
 
-def list_non_fixes(case: Case) -> tuple[str, ...]:
+def list_non_fixes(facts: Facts) -> tuple[str, ...]:
     """Return the changes that look like fixes but do not help."""
-    if case.rejected:
+    is_empty, recreate = facts.reason == EMPTY_BLOCK, facts.situation is Situation.RECREATE
+    if facts.rejected:
         return ("an upgrade: 1.37 refuses such a block too",)
     changes = []
-    if case.empty and not case.recreate:
+    if is_empty and not recreate:
         changes.append("requests or limits on the containers: an empty block hides them")
         changes.append("a LimitRange: it fills the containers and leaves the block empty")
-        if case.right == GUARANTEED:
+        if facts.right == GUARANTEED:
             changes.append(f"real values at pod level if exclusive CPUs or pinned memory count: {_MANAGERS_NOTE}")
-    if case.live:
+    if facts.stored:
         changes.append("a change to the running pod: the class is computed once, when a pod is created")
-    if not case.static:
+    if not facts.static:
         changes.append(
             "a newer kubelet, or the gate on the kubelet alone: the API server computes and stores the class"
         )
-    if not case.recreate:
+    if not recreate:
         changes.append("an upgrade to 1.37 without recreating the pods: the stored class stays")
     return tuple(changes)

@@ -15,7 +15,8 @@ from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
 from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_UPGRADE
-from lab.scan.diagnosis import EMPTY_BLOCK, RUNNER_CONFIG, TEMPLATE, Diagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis
+from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.producers import RUNNER
 
 Line = tuple[str, str]

@@ -7,7 +7,6 @@ affected if its stored class differs from the one that 1.37 computes.
 
 from __future__ import annotations
 
-import enum
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
@@ -16,59 +15,28 @@ from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Item, format_path
 from lab.manifest.scope import cite
-from lab.manifest.workloads import Workload, get_controller, get_mapping
+from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod, select_defaulting
-from lab.rules.qos import Behaviour, classify, select_behaviour
+from lab.rules.defaults import select_defaulting
+from lab.rules.qos import Behaviour
 from lab.rules.validation import is_windows
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority
-from lab.scan.producers import Producer, identify_producer
+from lab.scan.facts import (
+    Situation,
+    gather_facts,
+    to_text,
+)
+from lab.scan.producers import Producer
 
-# The values of Diagnosis.reason.
-EMPTY_BLOCK = "empty pod-level block"
-COMPLETED_BLOCK = "pod-level block that 1.37 completes"
-POSTED_CLASS = "class posted with the pod"
-STORED_CLASS = "stored class that is not the pod's"
-NO_EFFECT = "pod-level block without effect on the class"
+# The values of Diagnosis.reason for what is not a pod spec.
 TEMPLATE = "template that may render an empty pod-level block"
 RUNNER_CONFIG = "GitLab Runner configuration"
 
-VERSIONS = (Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED, Behaviour.FIX_OFF)
 
 CURED = f"the admission policy {POLICY} removes the empty block from new pods"
 _PARTIAL = "a partial object: whether it is affected depends on the containers it is laid over"
-_CLAIMS = "claims"
-_PLAIN_CLASSES: dict[str, str] = {}
-_MIRROR_ANNOTATION = "kubernetes.io/config.mirror"
-
-
-class Situation(enum.Enum):
-    """The outcome for a pod spec."""
-
-    WRONG_CLASS = enum.auto()
-    """A new pod gets a wrong class."""
-    POSTED_CLASS = enum.auto()
-    """A new pod gets the wrong class that its manifest carries in ``status``."""
-    WRONG_WHEN_REPLACED = enum.auto()
-    """The running pod has the right class, the one that replaces it gets a wrong one."""
-    RECREATE = enum.auto()
-    """The running pod has a wrong class, the one that replaces it gets the right one."""
-    AFTER_UPGRADE = enum.auto()
-    """A new pod gets the right class, until the cluster is upgraded to 1.34."""
-    PARTIAL_AFTER_UPGRADE = enum.auto()
-    """The same for a patch, provided that the patched containers have requests."""
-    FIXED_VERSION = enum.auto()
-    CURED = enum.auto()
-    """An admission policy of the cluster removes the empty block."""
-    HIDDEN_BY_STATUS = enum.auto()
-    """The manifest's ``status`` has the right class, but its spec would get a wrong one."""
-    PARTIAL = enum.auto()
-    """A patch with an empty block; the containers are defined elsewhere."""
-    NOTHING_REQUESTED = enum.auto()
-    """The block is empty and the containers have no requests."""
-    NO_EFFECT = enum.auto()
 
 
 ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {
@@ -92,67 +60,6 @@ ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {
     Situation.NO_EFFECT: (False, ""),
 }
 """Whether each situation is affected (None for possibly), and its note."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Facts:
-    """The inputs of a diagnosis.
-
-    ``classes`` maps behaviour labels to the class of a new pod; 1.34-1.36 derive ``computed`` from the spec. ``posted``
-    is a manifest's ``status.qosClass``, ``stored`` a stored pod's. ``rejected`` lists names not allowed at pod level.
-    """
-
-    classes: Mapping[str, str]
-    computed: str
-    posted: str | None
-    stored: str | None
-    minor: int | None
-    cured: bool
-    empty: bool
-    partial: bool
-    rejected: tuple[str, ...]
-
-    @property
-    def created(self) -> str:
-        """The class that a new pod gets on 1.34-1.36."""
-        return self.classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
-
-    @property
-    def right(self) -> str:
-        """The class on 1.37."""
-        return self.classes[Behaviour.FIXED.label]
-
-    @property
-    def is_right_today(self) -> bool:
-        """Whether the cluster's version is outside 1.34-1.36 and assigns the right class."""
-        today = Behaviour.EMPTY_BLOCK_SHADOWS if self.minor is None else select_behaviour(self.minor, {})
-        return today is not Behaviour.EMPTY_BLOCK_SHADOWS and self.classes[today.label] == self.right
-
-
-def classify_situation(facts: Facts) -> Situation:
-    """Return the situation that the facts describe."""
-    differs = facts.created != facts.right
-    cured = facts.cured and facts.empty
-    if facts.stored not in (None, facts.right) and (not differs or facts.is_right_today or cured):
-        return Situation.RECREATE
-    if not differs:
-        if facts.computed != facts.right:
-            return Situation.HIDDEN_BY_STATUS
-        if not facts.empty:
-            return Situation.NO_EFFECT
-        if not facts.partial:
-            return Situation.NOTHING_REQUESTED
-    if facts.is_right_today:
-        if facts.minor is None or facts.minor > 36:
-            return Situation.FIXED_VERSION
-        return Situation.AFTER_UPGRADE if differs else Situation.PARTIAL_AFTER_UPGRADE
-    if cured:
-        return Situation.CURED
-    if not differs:
-        return Situation.PARTIAL
-    if facts.computed == facts.right:
-        return Situation.POSTED_CLASS
-    return Situation.WRONG_WHEN_REPLACED if facts.stored == facts.right else Situation.WRONG_CLASS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -263,10 +170,10 @@ def diagnose(
     if "resources" not in workload.spec and "status" not in workload.owner:
         return None
     item = workload.item
-    facts = _gather_facts(workload, minor=minor, live=live, cured=cured)
+    facts = gather_facts(workload, owners, minor=minor, live=live, cured=cured)
     if facts is None:
         return None
-    situation = classify_situation(facts)
+    situation = facts.situation
     affected, note = ANSWERS[situation]
     if workload.spec.get("resources") is None and not affected:
         return None
@@ -282,47 +189,38 @@ def diagnose(
         note = f"a recreated pod gets {facts.created} on 1.34-1.36 and {facts.right} on 1.37: pass --cluster-version"
     elif situation is Situation.WRONG_CLASS and not _is_built_in(item, workload):
         note = "the controller that creates the pod may change it"
-    if owners is None:
-        owners = _infer_owners(workload)
     metadata = get_mapping(workload.owner, "metadata")
     depends = situation is Situation.PARTIAL_AFTER_UPGRADE
     after_upgrade = depends or situation is Situation.AFTER_UPGRADE
     result = Diagnosis(
         file=item.file,
         line=item.line((*workload.path, "resources")),
-        api_version=_to_text(workload.owner.get("apiVersion")),
-        kind=_to_text(workload.kind),
-        namespace=_to_text(metadata.get("namespace")),
-        name=_to_text(metadata.get("name")) or _to_text(metadata.get("generateName")),
+        api_version=to_text(workload.owner.get("apiVersion")),
+        kind=to_text(workload.kind),
+        namespace=to_text(metadata.get("namespace")),
+        name=to_text(metadata.get("name")) or to_text(metadata.get("generateName")),
         path=format_path(workload.path),
         affected=affected,
         after_upgrade=after_upgrade,
         depends=depends,
-        reason=_select_reason(situation, facts),
+        reason=facts.reason,
         note=note,
         defaults=() if facts.stored else _list_defaults(workload),
         classes=facts.classes,
         stored=facts.stored,
-        owners=tuple(map(printable, owners)),
+        owners=facts.owners,
         inside="" if item.parent is None else format_title(item.parent.value),
-        producer=identify_producer(workload),
+        producer=facts.producer,
     )
     if affected is False and not after_upgrade:
         return result
-    static = workload.is_pod and _MIRROR_ANNOTATION in get_mapping(workload.metadata, "annotations")
-    case = advice.Case(
-        empty=result.reason == EMPTY_BLOCK, defaulted=result.reason == COMPLETED_BLOCK, rejected=bool(facts.rejected),
-        right=facts.right, posted=facts.posted is not None, live=facts.stored is not None, static=static, minor=minor,
-        recreate=situation is Situation.RECREATE, producer=result.producer, owners=result.owners,
-        exported=facts.stored is not None and not live and not owners,
-    )  # fmt: skip
     actual = facts.stored or facts.created
     lost: tuple[str, ...] = ()
     if actual != facts.right and not facts.rejected:
-        priority = read_priority(workload.spec, mirror=static, daemon=workload.kind == "DaemonSet")
+        priority = read_priority(workload.spec, mirror=facts.static, daemon=workload.kind == "DaemonSet")
         ranges = () if facts.stored is not None else workload.get_context("LimitRange")
         lost = list_effects(workload.spec, actual, facts.right, ranges, priority=priority)
-    return replace(result, effects=lost, fixes=advice.list_fixes(case), no_help=advice.list_non_fixes(case))
+    return replace(result, effects=lost, fixes=advice.list_fixes(facts), no_help=advice.list_non_fixes(facts))
 
 
 def _list_defaults(workload: Workload) -> tuple[str, ...]:
@@ -335,90 +233,7 @@ def format_title(value: Any) -> str:
     return printable(" ".join(str(part) for part in parts if part))
 
 
-def is_running(workload: Workload, *, live: bool) -> bool:
-    """Return whether this is a stored pod that has not terminated."""
-    stored = workload.is_pod if live else workload.is_stored
-    return stored and workload.status.get("phase") not in ("Succeeded", "Failed")
-
-
-def _infer_owners(workload: Workload) -> tuple[str, ...]:
-    """Return the controller and, for a ReplicaSet named after the pod's template hash, its Deployment."""
-    owner = get_controller(workload.owner)
-    if owner is None:
-        return ()
-    kind, name = owner.get("kind"), str(owner.get("name"))
-    deployment, _, suffix = name.rpartition("-")
-    if kind == "ReplicaSet" and suffix == get_mapping(workload.metadata, "labels").get("pod-template-hash"):
-        return f"{kind}/{name}", f"Deployment/{deployment}"
-    return (f"{kind}/{name}",)
-
-
-def _gather_facts(workload: Workload, *, minor: int | None, live: bool, cured: bool) -> Facts | None:
-    block = workload.spec.get("resources")
-    status = _to_text(workload.status.get("qosClass"))
-    if block is None and not status:
-        return None
-    stored = status if status and is_running(workload, live=live) else None
-    posted = status if status and not (stored or workload.is_stored) else None
-    limit_ranges = () if stored else workload.get_context("LimitRange")
-    if (
-        block is None
-        and (classify(workload.spec, Behaviour.FIXED, limit_ranges) if limit_ranges else _classify_plain(workload.spec))
-        == status
-    ):
-        return None
-    classes = {behaviour.label: classify(workload.spec, behaviour, limit_ranges) for behaviour in VERSIONS}
-    computed = classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
-    if posted:
-        # Stored unchecked up to 1.36: see lab.rules.qos.
-        classes |= {Behaviour.BEFORE_1_34.label: posted, Behaviour.EMPTY_BLOCK_SHADOWS.label: posted}
-    rejected = _find_rejected(block)
-    return Facts(
-        classes=classes, computed=computed, posted=posted, stored=stored, minor=minor, cured=cured, rejected=rejected,
-        empty=block is not None and read_pod(workload.spec).filled_block is None and not set(rejected) - {_CLAIMS},
-        partial=not workload.is_complete,
-    )  # fmt: skip
-
-
-def _classify_plain(spec: Mapping[str, Any]) -> str:
-    """Return the class of a pod without a block or LimitRanges. Replicas repeat their resources, so this is cached."""
-    lists = [spec.get("containers"), spec.get("initContainers") or []]
-    if not all(type(entries) is list and all(type(entry) is dict for entry in entries) for entries in lists):
-        return classify(spec, Behaviour.FIXED)
-    key = repr([entry.get("resources") for entries in lists for entry in entries or ()])
-    if key not in _PLAIN_CLASSES:
-        _PLAIN_CLASSES[key] = classify(spec, Behaviour.FIXED)
-    return _PLAIN_CLASSES[key]
-
-
-def _select_reason(situation: Situation, facts: Facts) -> str:
-    if situation is Situation.RECREATE:
-        return STORED_CLASS
-    if situation is Situation.POSTED_CLASS:
-        return POSTED_CLASS
-    if facts.empty:
-        return EMPTY_BLOCK
-    return NO_EFFECT if facts.created == facts.right else COMPLETED_BLOCK
-
-
-def _find_rejected(block: Mapping[str, Any] | None) -> tuple[str, ...]:
-    """Return the names that ``validatePodResources`` rejects on 1.34-1.37, which include an empty ``claims``."""
-    if block is None:
-        return ()
-    names = [
-        name
-        for key in ("requests", "limits")
-        for name in parse_resource_list(block, key)
-        if not is_pod_level_resource(name)
-    ]
-    return tuple(dict.fromkeys([*names, *([_CLAIMS] if block.get(_CLAIMS) is not None else [])]))
-
-
 def _is_built_in(item: Item, workload: Workload) -> bool:
     """Return whether the owner is a built-in kind, which creates its pods unmodified."""
     group = str(workload.owner.get("apiVersion", "v1")).rpartition("/")[0]
     return workload.owner is item.value and item.parent is None and group in ("", "apps", "batch", "extensions")
-
-
-def _to_text(value: Any) -> str | None:
-    return None if value is None or isinstance(value, dict | list) else printable(str(value))

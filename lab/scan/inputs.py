@@ -11,6 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import ParseError, UsageError
 from lab.core.version import parse_minor
 from lab.manifest.fragments import EMBEDDED
@@ -23,10 +24,11 @@ from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace,
 from lab.rules.validation import find_field_errors
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
-from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title, is_running
+from lab.scan.cure import POLICY
+from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title
+from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import RunnerContext
-from lab.scan.live import ClusterReader, KubectlError
 from lab.scan.templates import diagnose_template
 from lab.scan.terraform import find_runner_version, split_heredocs
 
@@ -115,7 +117,7 @@ class Scan:
             self.report.problems.append(Problem("cluster", None, str(error)))
             return
         self._cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
-        self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(self.report.minor)
+        self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(POLICY, self.report.minor)
         for item in cluster.list_items():
             if isinstance(item, Problem):
                 self.report.problems.append(item)

@@ -14,7 +14,8 @@ from lab.rules.qos import Behaviour, classify
 from lab.rules.validation import find_resource_errors
 from lab.scan.advice import RUNNER_POD_VALUES, advise_runner
 from lab.scan.cure import PATCH_FLAG
-from lab.scan.diagnosis import RUNNER_CONFIG, VERSIONS, Diagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis
+from lab.scan.facts import VERSIONS
 from lab.scan.gitlab.config import Runner
 from lab.scan.gitlab.patches import Patch, are_enabled, list_value_sources, read_patches
 from lab.scan.gitlab.pod import JobPod, build_job_pod

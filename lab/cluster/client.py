@@ -1,8 +1,10 @@
-"""List the objects of a live cluster through kubectl, which handles authentication."""
+"""The client for the user's cluster. It runs the user's kubectl, which handles authentication."""
 
 from __future__ import annotations
 
 import json
+import os
+import shutil
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -15,9 +17,8 @@ from lab.core.version import parse_minor
 from lab.manifest.read import Item, Problem
 from lab.manifest.workloads import get_controller, get_mapping, get_namespace
 from lab.rules.quantities import parse_memory_bytes, parse_quantity
-from lab.scan.cure import POLICY
-from lab.scan.kubeconfig import require_cluster, view_config
 
+TOKEN_FILE = "/var/run/secrets/kubernetes.io/serviceaccount/token"
 PAGE = 500
 TIMEOUT_S = 120
 """Applies to the process, because --request-timeout disables the in-cluster configuration (kubernetes#93474)."""
@@ -33,6 +34,10 @@ RESOURCES = (
     ("api/v1", "configmaps", "ConfigMap"),
     ("api/v1", "pods", "Pod"),
 )
+
+
+class NoClusterError(UsageError):
+    """kubectl has no cluster to connect to. It would fall back to localhost:8080."""
 
 
 class KubectlError(Exception):
@@ -59,7 +64,7 @@ class ClusterReader:
     ) -> None:
         self.flags = [f"--{key}={value}" for key, value in (("context", context), ("kubeconfig", kubeconfig)) if value]
         self.flags += flags
-        require_cluster(self.flags)
+        self._require_cluster()
         self._namespace = namespace
         self._nodes: dict[str, NodeInfo] = {}
         self._owners: dict[str, tuple[str, str | None]] = {}
@@ -70,7 +75,7 @@ class ClusterReader:
 
     def get_default_namespace(self) -> str:
         """Return the namespace of the kubeconfig context."""
-        return view_config(self.flags, ".contexts[0].context.namespace").stdout.strip() or "default"
+        return self._view_config(".contexts[0].context.namespace").stdout.decode(errors="replace").strip() or "default"
 
     def get_pod(self, name: str) -> dict[str, Any]:
         """Return a pod of the reader's namespace, or else of the default one. Raise KubectlError on failure."""
@@ -106,10 +111,10 @@ class ClusterReader:
         """Get a kubelet endpoint, which requires ``get nodes/proxy``. Raise KubectlError on failure."""
         return self._request(f"api/v1/nodes/{node}/proxy/{path}").decode(errors="replace")
 
-    def has_policy(self, minor: int) -> bool:
-        """Return whether the policy of ``lab cure`` is installed; False if access is denied."""
+    def has_policy(self, name: str, minor: int) -> bool:
+        """Return whether a MutatingAdmissionPolicy is bound; False if access is denied."""
         version = "v1" if minor >= 36 else "v1beta1"
-        path = f"apis/admissionregistration.k8s.io/{version}/mutatingadmissionpolicybindings/{POLICY}"
+        path = f"apis/admissionregistration.k8s.io/{version}/mutatingadmissionpolicybindings/{name}"
         with suppress(KubectlError):
             return bool(self._get(path).get("metadata"))
         return False
@@ -154,6 +159,32 @@ class ClusterReader:
             chain += [entry[0]] if entry else []
         return tuple(chain)
 
+    def dry_run(self, pod: Mapping[str, Any]) -> subprocess.CompletedProcess[bytes]:
+        """Create a pod in a server-side dry run, which stores nothing. Raise KubectlError if there is no response."""
+        args = ("create", "--dry-run=server", "-o", "json", "-f", "-")
+        return self._run("the dry run", *args, stdin=json.dumps(pod).encode())
+
+    def _require_cluster(self) -> None:
+        """Raise UsageError unless kubectl exists and has a server. Opens no connection."""
+        if shutil.which("kubectl") is None:
+            raise UsageError("--live reads the cluster through kubectl, which is not on PATH")
+        names = {name for name, _, value in (flag.partition("=") for flag in self.flags) if value}
+        if names & {"--server", "--cluster"} or os.environ.get("KUBERNETES_MASTER"):
+            return
+        # kubectl ignores the in-cluster configuration if a flag overrides any client setting.
+        if names <= {"--namespace", "--kubeconfig"} and _is_in_cluster():
+            return
+        result = self._view_config(".clusters[0].cluster.server")
+        if result.returncode != 0 or not result.stdout.strip():
+            reason = read_error(result).removeprefix("error: ") or "its context has no server"
+            if "current-context must exist" in reason:
+                reason = "none was found, or it has no current context"
+            raise NoClusterError(f"no usable kubeconfig: {reason}; set KUBECONFIG, or pass --kubeconfig or --context")
+
+    def _view_config(self, field: str) -> subprocess.CompletedProcess[bytes]:
+        """Read a field of the selected context. Only kubectl knows its files: that of k3s has its own default."""
+        return self._run("", "config", "view", "--minify", "-o", f"jsonpath={{{field}}}")
+
     def _list(self, api: str, resource: str, **selectors: str) -> Iterator[dict[str, Any]]:
         where = f"namespaces/{self._namespace}/{resource}" if self._namespace else resource
         query = urlencode({"limit": PAGE, **{key: value for key, value in selectors.items() if value}})
@@ -173,11 +204,25 @@ class ClusterReader:
         raise KubectlError(f"the response to /{path} is not a JSON object")
 
     def _request(self, path: str) -> bytes:
-        argv = ["kubectl", *self.flags, "get", "--raw", f"/{path}"]
-        try:
-            result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, check=False, timeout=TIMEOUT_S)
-        except subprocess.TimeoutExpired:
-            raise KubectlError(f"no response to /{path} within {TIMEOUT_S} s") from None
+        result = self._run(f"/{path}", "get", "--raw", f"/{path}")
         if result.returncode != 0:
-            raise KubectlError(result.stderr.decode(errors="replace").strip().rpartition("\n")[2])
+            raise KubectlError(read_error(result))
         return result.stdout
+
+    def _run(self, request: str, *args: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+        """Run kubectl. ``request`` names what it sends to the API server, if anything."""
+        argv, timeout_s = ["kubectl", *self.flags, *args], TIMEOUT_S if request else None
+        try:
+            return subprocess.run(argv, input=stdin, capture_output=True, check=False, timeout=timeout_s)
+        except subprocess.TimeoutExpired:
+            raise KubectlError(f"no response to {request} within {TIMEOUT_S} s") from None
+
+
+def read_error(result: subprocess.CompletedProcess[bytes]) -> str:
+    """Return the last line of kubectl's error output, which follows any warnings."""
+    return result.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+
+
+def _is_in_cluster() -> bool:
+    has_address = all(os.environ.get(f"KUBERNETES_SERVICE_{part}") for part in ("HOST", "PORT"))
+    return has_address and os.path.isfile(TOKEN_FILE)

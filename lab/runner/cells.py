@@ -1,0 +1,62 @@
+"""Turn versions, feature gates and upgrade paths into the cells of a plan."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
+from lab.experiment import Experiment
+from lab.kubernetes import distro as distro_named
+from lab.kubernetes.releases import KNOWN, Releases
+from lab.stages.steps import upgrade
+
+
+def make_cells(
+    releases: Releases, distro: str, versions: str, gates: Sequence[str], legs: Sequence[str]
+) -> tuple[Cell, ...]:
+    """Return the cells for the given flags, in order."""
+
+    def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
+        merged = _merge_gates([*map(Gate.parse, gates)], [*map(Gate.parse, overrides)])
+        return Cell(distro=distro, version=releases.version(version, distro), gates=merged)
+
+    cells = [make_cell(version) for version in versions.replace(",", " ").split()]
+    for leg in legs:
+        version, _, leg_gates = leg.partition(":")
+        if not leg_gates:
+            raise UsageError(f"--gate-leg {leg!r} is not VERSION:NAME=false")
+        cells.append(make_cell(version, leg_gates.split(",")))
+    if not cells:
+        raise UsageError(f"no version given; for example: --versions {','.join(KNOWN['upstream'][-2:])}")
+    for cell in cells:
+        distro_named(cell.distro).check_gates(cell)
+    return tuple({cell.name: cell for cell in cells}.values())
+
+
+def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
+    """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
+    merged = []
+    for gate in common:
+        overridden = {other.component for other in overrides if other.name == gate.name}
+        if not overridden:
+            merged.append(gate)
+        elif None not in overridden:
+            components = [gate.component] if gate.component else GATED_COMPONENTS
+            merged += [replace(gate, component=name) for name in components if name not in overridden]
+    return (*merged, *overrides)
+
+
+def apply_path(
+    releases: Releases, experiment: Experiment, path: str, versions: list[str], gates: list[str]
+) -> tuple[Experiment, list[str], list[str]]:
+    """Return the experiment with the steps of ``--path``, and its initial versions and gates."""
+    gate, _, values = path.rpartition("=")
+    if gate:
+        aliases = {"on": "true", "off": "false"}
+        stops = [str(Gate.parse(f"{gate}={aliases.get(value, value)}")) for value in values.split(",")]
+        return upgrade.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
+    if versions:
+        raise UsageError("--path already sets the versions: remove --versions")
+    stops = [releases.version(text, "upstream") for text in path.split(",")]
+    return upgrade.add_upgrade_steps(experiment, stops), stops[:1], gates
