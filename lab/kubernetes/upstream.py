@@ -6,7 +6,6 @@ The control plane runs on this machine's loopback, so that it uses none of the n
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Mapping, Sequence
@@ -14,6 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+
+import psutil
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError
 from lab.kubernetes import pod_network, tunnel
@@ -329,8 +330,8 @@ class Installation:
         for name, process in self._processes.items():
             if process.poll() is not None:
                 continue
-            fields = Path(f"/proc/{process.pid}/stat").read_text().rpartition(")")[2].split()
-            used[name] = (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+            times = psutil.Process(process.pid).cpu_times()
+            used[name] = round(times.user + times.system, 2)
         return used
 
 

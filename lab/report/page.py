@@ -13,7 +13,6 @@ from markupsafe import Markup
 
 from lab.core import markdown
 from lab.report import grids, pictures, summary
-from lab.report import notes as notes_md
 from lab.report.finding import Finding, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
@@ -63,8 +62,8 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     body = template.render(
         findings=findings,
         left_out=summary.list_excluded(selection),
-        advice=Markup(MARKDOWN.render(notes_md.extract_advice(notes))),
-        notes=Markup(MARKDOWN.render(notes_md.remove_advice(notes))),
+        advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
+        notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
         summary=summary,
         values=lambda finding, comparison: build_values_table(finding, comparison, raw),
         picture=lambda finding, comparison, width: Markup(pictures.render_svg(finding, comparison, width)),

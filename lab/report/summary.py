@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import html
+import re
 from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import group_pairs
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, table
 from lab.core.model import Cell, Outcome
-from lab.report import notes as notes_md
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import build_grids, list_footnotes, shorten_labels
 from lab.report.selection import Comparison, Selection, format_attempt, get_facts, get_software
@@ -25,6 +25,8 @@ HOW_TO_READ = (
     "*held*: as predicted. *missed*: the prediction was wrong, but the claim is not falsified. *unknown*: a value "
     f"is missing, which is never a pass. `{PLACEHOLDER}`: not applicable to that version, or not measured."
 )
+ADVICE = re.compile(r"^## What to do\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL)
+"""The section of the user's ``results/notes.md`` that reports show near the top."""
 
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
@@ -37,7 +39,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     earlier = [other for other in others if other.group.facts == first.group.facts]
     for other in earlier:
         blocks += [*_render_overview(other, "##"), _collapse("Details of these results", _render_details(other, "###"))]
-    if advice := notes_md.extract_advice(notes):
+    if advice := extract_advice(notes):
         blocks += ["## What to do", advice]
     blocks += _render_details(first)
     for other in others[len(earlier) :]:
@@ -45,7 +47,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         blocks.append(_collapse(f"{other.describe_run()}: not comparable with the results above", inside))
     if hidden := list_excluded(selection):
         blocks.append(_collapse("Excluded attempts", [bullets(hidden)]))
-    if rest := notes_md.remove_advice(notes):
+    if rest := remove_advice(notes):
         blocks.append(_collapse("Notes", [rest]))
     return escape_controls("\n\n".join(blocks)) + "\n"
 
@@ -210,3 +212,14 @@ def list_excluded(selection: Selection) -> list[str]:
         ]
         lines.append(f"replaced by a newer attempt: {'; '.join([format_attempt(attempt), *changed])}")
     return lines
+
+
+def extract_advice(notes: str) -> str:
+    """Return the body of the "What to do" section, or an empty string."""
+    match = ADVICE.search(notes)
+    return match["text"].strip() if match else ""
+
+
+def remove_advice(notes: str) -> str:
+    """Return the notes without the "What to do" section."""
+    return ADVICE.sub("", notes).strip()

@@ -9,10 +9,11 @@ from functools import partial
 
 from lab.core.model import ResultsError, UsageError
 from lab.experiment import Experiment, isolation
+from lab.experiment.images import list_sources
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.results.store import Attempt
-from lab.runner import claim_check, images
+from lab.runner import claim_check
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import compare_newest, estimate_duration, estimate_phases, find_reusable_attempt
 from lab.stages import by_name
@@ -123,10 +124,23 @@ def validate(plan: Plan, lab: Lab) -> None:
             errors.append(str(error))
     if errors := [*errors, *claim_check.find_errors(lab.claims.claims, experiment)]:
         raise UsageError("\n".join(dict.fromkeys(errors)))
-    images.prepare(plan, lab)
+    prepare_images(plan, lab)
 
 
 def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     """List what the user should know before a node boots."""
     about_claims = [*lab.claims.warnings, *claim_check.list_warnings(lab.claims.claims, lab.experiment)]
     return [*lab.experiment.warnings, *about_claims, *explain_conflicts(plan, lab)]
+
+
+def prepare_images(plan: Plan, lab: Lab) -> None:
+    """Check that the nodes support the settings, and fetch the images, which the cells' processes inherit."""
+    for key in ("real_images", "kernel_parameters"):
+        if getattr(lab.experiment.node, key) and any(cell.distro != "upstream" for cell in plan.cells):
+            raise UsageError(
+                f"{key.replace('_', ' ')} need upstream Kubernetes on a local node: use --provider local, without k3s"
+            )
+    if None in list_sources(lab.experiment).values():
+        # Nothing is downloaded from a registry for a node that cannot start.
+        lab.provider.require_ready()
+    lab.fetch_images()

@@ -41,7 +41,8 @@ from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.identity import SOURCES
 from lab.results.reading import Reading, read
-from lab.runner import cores, images
+from lab.runner import cores
+from lab.runner.plan import prepare_images
 from lab.runner.prebuild import build_missing
 from lab.runner.records import Lab, Plan, new_run_id
 from lab.runner.schedule import (
@@ -224,7 +225,7 @@ class CellExit:
 
 def run(plan: Plan, lab: Lab) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
-    images.prepare(plan, lab)
+    prepare_images(plan, lab)
     with lab.display.live(fork=lab.provider.is_local):
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display)
         if lab.experiment.program:
