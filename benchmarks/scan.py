@@ -1,11 +1,9 @@
-"""How fast `lab scan` is beside jq, kube-score and kube-linter, on the same generated manifests.
+"""Compare the speed of `lab scan` with jq, kube-score and kube-linter on the same generated manifests.
 
-Made are 10,000 Deployments, one in a hundred with an empty pod-level block: as one JSON List, as one YAML stream, and
-as a directory of files. Each round starts every program once, in turn, as a user would; the table shows medians of
-wall and of processor time, start-up included, and the largest memory. The two linters look for other things (none
-reads a pod-level block), so they say what reading such manifests costs a common tool; jq does the search of the
-article, in the wider form that finds templates too. A program that is not there is named and left
-out.
+The input is 10,000 Deployments, one in a hundred with an empty pod-level block: as a JSON List, a YAML stream and a
+directory of files. Each round runs every program once. The table shows the medians of wall and CPU time, including
+startup, and the peak memory. Neither linter checks a pod-level block, so they show what reading these manifests costs
+a common tool; jq runs the article's query, extended to pod templates. A missing program is reported and skipped.
 """
 
 from __future__ import annotations
@@ -36,7 +34,7 @@ BUILD_TIMEOUT_S = 1200
 
 
 def manifest(number: int, rng: random.Random, affected: bool) -> dict[str, Any]:
-    """A Deployment as charts make them."""
+    """Return a Deployment like those of Helm charts."""
     name = f"app-{number}"
     full = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": "256Mi"}}
     container = {
@@ -57,7 +55,7 @@ def manifest(number: int, rng: random.Random, affected: bool) -> dict[str, Any]:
         spec["resources"] = {}
 
     def labels() -> dict[str, str]:
-        # A new one each time: the dumper would write an alias for one that is shared.
+        # The YAML dumper would write an alias for a shared mapping.
         return {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "bench"}
 
     return {
@@ -73,12 +71,12 @@ def manifest(number: int, rng: random.Random, affected: bool) -> dict[str, Any]:
 
 
 def inputs_in(folder: Path) -> tuple[Path, Path, Path]:
-    """Where the JSON List, the YAML stream and the directory are."""
+    """Return the paths of the JSON List, the YAML stream and the directory."""
     return folder / "all.json", folder / "all.yaml", folder / "manifests"
 
 
 def write_inputs(folder: Path, count: int) -> None:
-    """The manifests as a JSON List, a YAML stream and a directory."""
+    """Write the manifests as a JSON List, a YAML stream and a directory."""
     rng = random.Random(6)
     items = [manifest(number, rng, number % 100 == 7) for number in range(count)]
     documents = [yaml.dump(item, Dumper=yaml.CSafeDumper, sort_keys=False) for item in items]
@@ -91,10 +89,10 @@ def write_inputs(folder: Path, count: int) -> None:
 
 
 def go_program(name: str, folder: Path) -> str | None:
-    """The program from PATH, or built from its Go module; None, loudly, when it cannot be had."""
-    found = shutil.which(name)
-    if found or not shutil.which("go"):
-        return found
+    """Return the program on PATH, or build it from its Go module. Return None if it is unavailable."""
+    path = shutil.which(name)
+    if path or not shutil.which("go"):
+        return path
     module, package = GO_PROGRAMS[name]
     environment = {**os.environ, "GOBIN": str(folder)}
     command = ["go", "install", f"{module}/{package.removeprefix('./')}@latest"]
@@ -108,7 +106,7 @@ def go_program(name: str, folder: Path) -> str | None:
 
 
 def programs(folder: Path, inputs: tuple[Path, Path, Path]) -> Iterator[tuple[str, str, list[str]]]:
-    """Input, program and command line of everything that can be run here."""
+    """Yield the input, name and command line of every available program."""
     as_json, as_yaml, as_folder = inputs
     scan = [sys.executable, "-m", "lab", "scan", "-o", "json"]
     for label, path in (("JSON", as_json), ("YAML", as_yaml), ("directory", as_folder)):
@@ -131,7 +129,7 @@ def programs(folder: Path, inputs: tuple[Path, Path, Path]) -> Iterator[tuple[st
 
 
 def measure(command: list[str]) -> tuple[float, float, int]:
-    """Wall seconds, processor seconds and largest memory (KiB) of one run."""
+    """Return the wall seconds, CPU seconds and peak memory (KiB) of one run."""
     started = time.perf_counter()
     process = subprocess.Popen(
         command, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
@@ -149,17 +147,17 @@ def main() -> None:
     options.add_argument("--count", type=int, default=10_000, help="manifests")
     options.add_argument("--rounds", type=int, default=5)
     options.add_argument("--write", type=Path, help=argparse.SUPPRESS)
-    given = options.parse_args()
-    if given.write:
-        write_inputs(given.write, given.count)
+    args = options.parse_args()
+    if args.write:
+        write_inputs(args.write, args.count)
         return
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
-        # In a process of its own: Linux counts the memory of the process that starts a program as the program's.
-        subprocess.run([sys.executable, __file__, "--write", name, "--count", str(given.count)], check=True)
+        # Use a separate process, because a child inherits the peak memory of its parent.
+        subprocess.run([sys.executable, __file__, "--write", name, "--count", str(args.count)], check=True)
         chosen = list(programs(folder, inputs_in(folder)))
         runs: dict[int, list[tuple[float, float, int]]] = {number: [] for number in range(len(chosen))}
-        for _ in range(given.rounds):
+        for _ in range(args.rounds):
             for number, (_, _, command) in enumerate(chosen):
                 runs[number].append(measure(command))
     rows = [
@@ -167,7 +165,7 @@ def main() -> None:
          max(run[2] for run in runs[number]) >> 10]
         for number, (label, program, _) in enumerate(chosen)
     ]  # fmt: skip
-    print(tabulate(sorted(rows), headers=["input", "program", "wall s", "processor s", "MiB"]))
+    print(tabulate(sorted(rows), headers=["input", "program", "wall s", "CPU s", "MiB"]))
 
 
 if __name__ == "__main__":

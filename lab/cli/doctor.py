@@ -1,4 +1,4 @@
-"""`lab doctor` checks prerequisites, and `lab fetch` downloads binaries in advance."""
+"""`lab doctor`: check the prerequisites of a run."""
 
 from __future__ import annotations
 

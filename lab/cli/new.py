@@ -23,7 +23,7 @@ falsify: pods['web'].status_class != 'Burstable'
 ```
 
 <!-- With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
-.containers['app'].cpu_max and .oom_score_adj. `lab why` computes them; docs/experiments.md lists all names. -->
+.containers['app'].cpu_max and .oom_score_adj. `lab why` computes them; see docs/experiments.md for other names. -->
 """
 NEW_ATTRIBUTES = """\
 # Stored results are checksummed: Git on Windows must not convert their line endings.

@@ -30,11 +30,11 @@ _AS_TEXT = str.maketrans({"{": "(", "}": ")", '"': None, "'": None})
 _DIRECTIVE = re.compile(r"%\{[^{}\n]*\}")
 _TABLE = re.compile(r"(?:NAMESPACE +)?NAME +[A-Z]{3}")
 _HINTS = {
-    r"^ *\t": "a tab at the beginning of the line, where YAML takes spaces only",
+    r"^ *\t": "the line is indented with a tab; YAML allows only spaces",
     "\u00a0": "a no-break space, as copied from a web page: type a space",
     "[“”‘’]": 'a typographic quote: type " instead',
-    "^```": "a fence of Markdown: leave that line out",
-    "\ufffd": "a letter that is not UTF-8: save the file as UTF-8",
+    "^```": "a Markdown code fence: remove that line",
+    "\ufffd": "a character that is not valid UTF-8: save the file as UTF-8",
 }
 _INVISIBLE = re.compile("[\u00a0\u2000-\u200b\u202f\u2060\u3000\ufeff]")
 _SPACE_IN_KEY = re.compile(f"(?:^-?|:){_INVISIBLE.pattern}|{_INVISIBLE.pattern}$")
@@ -251,7 +251,9 @@ def _parse_yaml(document: Text, file: str, yielded: int) -> Iterator[Problem | _
                 if number > yielded:
                     yield from _expand(document.derive(entry.text, entry.line), entry.value, entry.kind)
             elif isinstance(entry, str) and _TABLE.match(entry):
-                yield Problem(file, document.first, "a table of kubectl, not objects: add -o yaml", document)
+                yield Problem(
+                    file, document.first, "this is kubectl's table output, not a manifest: add -o yaml", document
+                )
             else:
                 yield from _expand(document, entry)
     except (yaml.YAMLError, RecursionError, ValueError) as error:

@@ -179,7 +179,7 @@ class _Reader:
             merged = self.read_value(event)
             for source in reversed(merged) if isinstance(merged, list) else [merged]:
                 if not isinstance(source, dict):
-                    raise _make_error("<< merges no mapping", key)
+                    raise _make_error("the merge key << needs a mapping", key)
                 mapping.update(source)
         else:
             mapping[name] = self.read_value(event)
@@ -211,11 +211,13 @@ class _Reader:
     def _resolve_alias(self, event: Any) -> Any:
         value, size = self.anchors.get(event.anchor, (None, 0))
         if not size:
-            raise _make_error(f"*{event.anchor} repeats nothing: no &{event.anchor} ends before it", event)
+            raise _make_error(
+                f"unknown alias *{event.anchor}: the anchor &{event.anchor} must be complete before it", event
+            )
         self._count += size
         self._repeated += size
         if self._repeated > 100 and self._count > 1000 and self._repeated > self._count * _allowed_ratio(self._count):
-            raise _make_error("excessive aliasing: * repeats more than the API server takes", event)
+            raise _make_error("excessive aliasing: the aliases expand to more than the API server accepts", event)
         return value
 
 

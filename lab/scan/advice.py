@@ -89,7 +89,7 @@ def list_non_fixes(facts: Facts) -> tuple[str, ...]:
     """Return the changes that look like fixes but do not help."""
     is_empty, recreate = facts.reason == EMPTY_BLOCK, facts.situation is Situation.RECREATE
     if facts.rejected:
-        return ("an upgrade: 1.37 refuses such a block too",)
+        return ("an upgrade: 1.37 rejects such a block too",)
     changes = []
     if is_empty and not recreate:
         changes.append("requests or limits on the containers: an empty block hides them")

@@ -36,7 +36,7 @@ RUNNER_CONFIG = "GitLab Runner configuration"
 
 
 CURED = f"the admission policy {POLICY} removes the empty block from new pods"
-_PARTIAL = "a partial object: whether it is affected depends on the containers it is laid over"
+_PARTIAL = "a partial object: whether it is affected depends on the containers that it patches"
 
 
 ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {

@@ -63,7 +63,7 @@ def list_effects(
     if not priority.node_critical:
         effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
     if wrong == BEST_EFFORT:
-        effects.append("quota: a ResourceQuota of scope BestEffort counts it, or refuses it")
+        effects.append("quota: a ResourceQuota of scope BestEffort counts it, or rejects it")
     elif right == BEST_EFFORT:
         effects.append("quota: a ResourceQuota of scope BestEffort does not count it")
     effects += _describe_admission(wrong, right, priority)
@@ -78,7 +78,7 @@ def list_effects(
         effects.append("swap: none under LimitedSwap")
     # ValidatePodResize of 1.37 compares the stored class with the one it computes.
     effects.append(
-        'resize: after an upgrade to 1.37 a pod from before cannot be resized in place ("Pod QOS Class may not '
+        'resize: after an upgrade to 1.37 an existing pod cannot be resized in place ("Pod QOS Class may not '
         'change"), so the Vertical Pod Autoscaler evicts it'
     )
     return tuple(effects)
@@ -131,7 +131,7 @@ def _diff(actual: Files, correct: Files, wrong: str, right: str, pod: PodResourc
     if parts or other:
         exclusive = "cpu.max" in missing and right == GUARANTEED and _has_whole_cpus(pod)
         lifted = exclusive and pod.filled_block is None
-        note = " (exclusive CPUs of the static policy go without cpu.max too)" if lifted else ""
+        note = " (exclusive CPUs of the static policy have no cpu.max either)" if lifted else ""
         yield f"limits at pod level: {', '.join([*parts, *other])}{note}"
 
 

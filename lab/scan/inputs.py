@@ -70,7 +70,7 @@ class Scan:
             walker.skip_text(text, file)
         self.report.files += named or bool(texts)
         if is_part:
-            cause = "a part of a template: use --templates to read it as it is"
+            cause = "part of a template: use --templates to scan it unrendered"
             objects: Iterable[Item | Problem] = [Problem(file, 1, cause, Text(text))]
         else:
             objects = (obj for part in texts for obj in self._parse(part, file))

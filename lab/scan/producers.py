@@ -67,4 +67,4 @@ def identify_producer(workload: Workload) -> Producer | None:
     if source is not None:
         return Producer("Helm", printable(source), "the chart's template or its values")
     managed = labels.get("app.kubernetes.io/managed-by")
-    return Producer(managed, "", f"what {managed} makes it from") if managed else None
+    return Producer(managed, "", f"the source from which {managed} generates it") if managed else None
