@@ -19,9 +19,9 @@ class Repository:
 
     def git(self, *arguments, unix=0):
         identity = {
-            f"GIT_{who}_{what}": value
-            for who in ("AUTHOR", "COMMITTER")
-            for what, value in (("NAME", "T"), ("EMAIL", "t@example.org"), ("DATE", f"@{unix} +0000"))
+            f"GIT_{role}_{field}": value
+            for role in ("AUTHOR", "COMMITTER")
+            for field, value in (("NAME", "T"), ("EMAIL", "t@example.org"), ("DATE", f"@{unix} +0000"))
         }
         subprocess.run(
             ["git", *arguments],
@@ -53,6 +53,6 @@ def repository(tmp_path, monkeypatch):
     monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
     monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
     monkeypatch.setenv("GIT_CEILING_DIRECTORIES", str(tmp_path.parent))
-    made = Repository(tmp_path)
-    made.git("init", "-q", "-b", "main")
-    return made
+    repo = Repository(tmp_path)
+    repo.git("init", "-q", "-b", "main")
+    return repo

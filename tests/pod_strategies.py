@@ -150,10 +150,10 @@ GUARANTEED = {"limits": {"cpu": "500m", "memory": "64Mi"}}
 
 
 @st.composite
-def containers(draw: st.DrawFn, prefix: str, most: int, kind: str) -> list[dict[str, Any]]:
+def containers(draw: st.DrawFn, prefix: str, max_count: int, kind: str) -> list[dict[str, Any]]:
     """A list of containers of one ``kind``: empty (nothing set), guaranteed, limited or any."""
-    found = []
-    for index in range(draw(st.integers(0 if prefix == "i" else 1, most))):
+    result = []
+    for index in range(draw(st.integers(0 if prefix == "i" else 1, max_count))):
         container: dict[str, Any] = {"name": f"{prefix}{index}", "image": "registry.invalid/none"}
         if kind == "guaranteed":
             requests = draw(st.sampled_from([{}, {"requests": GUARANTEED["limits"]}]))
@@ -164,8 +164,8 @@ def containers(draw: st.DrawFn, prefix: str, most: int, kind: str) -> list[dict[
             container["resources"] = draw(st.sampled_from(EMPTY_CONTAINER_RESOURCES))
         if prefix == "i" and draw(st.booleans()):
             container["restartPolicy"] = "Always"
-        found.append(container)
-    return found
+        result.append(container)
+    return result
 
 
 @st.composite
@@ -178,7 +178,7 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
     def both(cpu: int, memory: int) -> dict[str, Any]:
         return {"cpu": draw(st.sampled_from(POD_CPU[cpu])), "memory": draw(st.sampled_from(POD_MEMORY[memory]))}
 
-    one = draw(st.sampled_from(["cpu", "memory"]))
+    resource = draw(st.sampled_from(["cpu", "memory"]))
     if shape == "requests":
         return {"requests": both(cpu, memory)}
     if shape == "limits":
@@ -189,15 +189,15 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
         return {"requests": both(cpu, memory), "limits": both(20_000, 40 * GI)}
     if shape == "one resource":
         keys = draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))
-        return {key: {one: both(cpu, memory)[one]} for key in keys}
+        return {key: {resource: both(cpu, memory)[resource]} for key in keys}
     if shape == "zero requests":
-        return {"requests": {one: both(0, 0)[one]}}
+        return {"requests": {resource: both(0, 0)[resource]}}
     if shape == "zeros":
         return {key: both(0, 0) for key in draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))}
     if shape == "huge pages":
         own = {"cpu": both(cpu, memory)["cpu"]} if draw(st.booleans()) else {}
         return {"limits": {HUGE: draw(st.sampled_from(["40Mi", 40 * MI])), **own}}
-    return {"requests": both(cpu, memory), "limits": {one: both(cpu, memory)[one]}}
+    return {"requests": both(cpu, memory), "limits": {resource: both(cpu, memory)[resource]}}
 
 
 @st.composite
@@ -205,8 +205,8 @@ def pods(draw: st.DrawFn, shapes: tuple[str, ...] = (*SHAPES, *SHAPES, *REFUSED_
     """A pod with a pod-level block of one of the ``shapes``."""
     shape = draw(st.sampled_from(shapes))
     # A zero at pod level leaves little room, and in a Guaranteed pod every container must be so.
-    roomy = ["empty", "guaranteed", "guaranteed", "any", "any", "any"]
-    kind = draw(st.sampled_from(["empty", "empty", "any"] if shape.startswith("zero") else roomy))
+    container_kinds = ["empty", "guaranteed", "guaranteed", "any", "any", "any"]
+    kind = draw(st.sampled_from(["empty", "empty", "any"] if shape.startswith("zero") else container_kinds))
     spec: dict[str, Any] = {"containers": draw(containers("c", 3, kind))}
     init_containers = draw(containers("i", 2, kind))
     if init_containers:

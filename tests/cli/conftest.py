@@ -64,12 +64,12 @@ class Experiment:
     def write(self, claim: str, *, commit: bool = True, after_s: int = 0) -> None:
         (self.folder / "CLAIM.md").write_text(claim)
         if commit:
-            when = {**os.environ, "GIT_COMMITTER_DATE": f"@{int(time.time()) + after_s}"}
-            for words in (["add", "-A"], ["commit", "-qm", "What is expected", "--allow-empty"]):
+            env = {**os.environ, "GIT_COMMITTER_DATE": f"@{int(time.time()) + after_s}"}
+            for args in (["add", "-A"], ["commit", "-qm", "What is expected", "--allow-empty"]):
                 subprocess.run(
-                    ["git", "-c", "user.name=x", "-c", "user.email=x@example.com", *words],
+                    ["git", "-c", "user.name=x", "-c", "user.email=x@example.com", *args],
                     cwd=self.folder,
-                    env=when,
+                    env=env,
                     check=True,
                 )
 
@@ -77,16 +77,16 @@ class Experiment:
 @pytest.fixture
 def experiment(tmp_path, monkeypatch):
     """A committed claim about one pod; it is also the current folder."""
-    found = Experiment(tmp_path / "question")
-    (found.folder / "manifests").mkdir(parents=True)
-    (found.folder / "manifests" / "pods.yaml").write_text(POD)
-    subprocess.run(["git", "init", "-q"], cwd=found.folder, check=True)
-    found.write(CLAIM)
-    monkeypatch.chdir(found.folder)
-    return found
+    experiment = Experiment(tmp_path / "question")
+    (experiment.folder / "manifests").mkdir(parents=True)
+    (experiment.folder / "manifests" / "pods.yaml").write_text(POD)
+    subprocess.run(["git", "init", "-q"], cwd=experiment.folder, check=True)
+    experiment.write(CLAIM)
+    monkeypatch.chdir(experiment.folder)
+    return experiment
 
 
-class StandIn:
+class FakeBackend:
     """Provider and Kubernetes in one. A test changes ``texts``, ``price`` or ``fails`` before it runs the lab."""
 
     name = "local"
@@ -99,7 +99,7 @@ class StandIn:
         self.fails: Exception | None = None
         self.fails_on_removal: Exception | None = None
         self.texts_by_version: dict[str, dict[str, str]] = {}
-        self.made = folder / "made"
+        self.node_log = folder / "made"
         self.options = NodeOptions()
 
     def configure(self, cache, artifacts, options, progress):
@@ -126,7 +126,7 @@ class StandIn:
 
     @contextmanager
     def node(self, name, *, expires_s, files, keep):
-        with self.made.open("a") as file:
+        with self.node_log.open("a") as file:
             print(name, file=file)
         if self.fails:
             raise self.fails
@@ -135,7 +135,7 @@ class StandIn:
             raise self.fails_on_removal
 
     def count_nodes(self):
-        return len(self.made.read_text().splitlines()) if self.made.exists() else 0
+        return len(self.node_log.read_text().splitlines()) if self.node_log.exists() else 0
 
     def prepare(self, cell, provider):
         return {}
@@ -154,16 +154,16 @@ class StandIn:
 @pytest.fixture
 def node(tmp_path, monkeypatch):
     """The stand-in, in the place of every provider and of Kubernetes. It knows the stage ``class``."""
-    found = StandIn(tmp_path)
+    fake = FakeBackend(tmp_path)
 
     def collect(ctx):
-        texts = found.texts_by_version.get(ctx.cluster.cell.version, found.texts)
+        texts = fake.texts_by_version.get(ctx.cluster.cell.version, fake.texts)
         for name in BY_STAGE:
             if name in texts:
                 ctx.save(name, texts[name])
 
     known = [replace(stage, collect=collect) if stage.name == "class" else stage for stage in stages.STAGES]
     monkeypatch.setattr(stages, "STAGES", tuple(known))
-    monkeypatch.setattr(lab.nodes, "load_provider", lambda name: found.configure)
-    monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: found)
-    return found
+    monkeypatch.setattr(lab.nodes, "load_provider", lambda name: fake.configure)
+    monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: fake)
+    return fake

@@ -17,15 +17,15 @@ from hypothesis import strategies as st
 import lab.experiment
 from lab.cli.main import main
 from lab.core.model import NodeError
-from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, StandIn
+from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
 
 RUN = ["run", "--stages", "class", "--versions"]
 
 
 def use_engine(monkeypatch, engine):
-    describe = StandIn.describe_node
-    monkeypatch.setattr(StandIn, "describe_node", lambda self: describe(self) | {"engine": engine})
+    describe = FakeBackend.describe_node
+    monkeypatch.setattr(FakeBackend, "describe_node", lambda self: describe(self) | {"engine": engine})
 
 
 def upgrade_lab(monkeypatch):

@@ -76,9 +76,9 @@ def test_a_shell_can_ask_how_a_word_goes_on(capfd, monkeypatch):
     assert capfd.readouterr().out.strip() == "--versions"
 
 
-@pytest.mark.parametrize("words", [["-h"], ["help"], ["scan", "-h"], ["help", "scan"]], ids=" ".join)
-def test_help_is_what_people_type_for_it(capfd, words):
-    assert main(words) == 0
+@pytest.mark.parametrize("args", [["-h"], ["help"], ["scan", "-h"], ["help", "scan"]], ids=" ".join)
+def test_help_is_what_people_type_for_it(capfd, args):
+    assert main(args) == 0
     assert "--help" in capfd.readouterr().out
 
 

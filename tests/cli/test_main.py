@@ -23,7 +23,7 @@ def repository(monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("words", "named"),
+    ("args", "message"),
     [
         (["rnu"], "rnu"),
         (["run", "--version", "v1.37.1"], "--version"),
@@ -49,12 +49,12 @@ def repository(monkeypatch):
     ],
     ids=" ".join,
 )
-def test_wrong_words_are_named_in_one_line(capfd, words, named):
-    assert main(words) == EXIT_USAGE
+def test_wrong_words_are_named_in_one_line(capfd, args, message):
+    assert main(args) == EXIT_USAGE
     out, err = capfd.readouterr()
     assert out == ""
     assert err.startswith("error: ")
-    assert named in err
+    assert message in err
     assert err.count("\n") == 1, err
 
 
@@ -72,7 +72,7 @@ def results(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("words", "keys"),
+    ("args", "keys"),
     [
         (["plan", *VERSIONS], {"cells", "stages", "dollars"}),
         (["summary"], {"cell", "stage", "claim", "outcome", "reason"}),
@@ -82,8 +82,8 @@ def results(tmp_path):
     ],
     ids=lambda value: value[0] if isinstance(value, list) else "",
 )
-def test_json_is_all_that_programs_read(capfd, results, words, keys):
-    main([*words, "--json", *(["--results", str(results)] if words[0] in ("plan", "summary", "diff") else [])])
+def test_json_is_all_that_programs_read(capfd, results, args, keys):
+    main([*args, "--json", *(["--results", str(results)] if args[0] in ("plan", "summary", "diff") else [])])
     data = json.loads(capfd.readouterr().out)
     assert keys <= (data[0] if isinstance(data, list) else data).keys()
 
@@ -113,8 +113,8 @@ def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
 def run_fresh(*argv):
     """Return the output of a command in a new process, and the modules that it imported."""
     script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
-    done = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60)
-    return done.stdout, set(done.stderr.split())
+    result = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60)
+    return result.stdout, set(result.stderr.split())
 
 
 @pytest.mark.parametrize("command", ["scan", "why"])

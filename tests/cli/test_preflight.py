@@ -43,7 +43,7 @@ def cloud(tmp_path, monkeypatch):
         for name in ("DIGITALOCEAN_API", "K3S_MIRROR", "KUBERNETES_MIRROR", "ETCD_MIRROR"):
             monkeypatch.setenv(f"LAB_{name}", url)
         yield account
-    assert not any(account.things.values())
+    assert not any(account.resources.values())
 
 
 def read_output(capfd):
@@ -99,11 +99,11 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     env = {**os.environ, **platform_helper.simulate("mac")}
     with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, start_new_session=True) as lab:
         try:
-            wait_until("a droplet", lambda: (cloud.things["droplets"] or None, ""), Deadline.after(120), interval_s=0.1)
+            wait_until("a droplet", lambda: (cloud.resources["droplets"] or None, ""), Deadline.after(120), interval_s=0.1)
         finally:
             lab.stderr.close()
             os.killpg(lab.pid, number)
-    assert not any(cloud.things.values())
+    assert not any(cloud.resources.values())
 
 
 @pytest.mark.parametrize("system", ["mac", "windows"])
@@ -128,7 +128,7 @@ def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expect
         cloud.answer("POST", "droplets", {}, {"name": "web", "size": "s-2vcpu-4gb", "tags": []})
     plan, _ = make_plan(Flags(preset="article", parallel=parallel), NodeFlags(provider=None, given={}))
     assert plan.parallel == expected
-    cloud.things["droplets"].clear()
+    cloud.resources["droplets"].clear()
 
 
 @pytest.mark.parametrize(

@@ -62,8 +62,8 @@ def test_judge_reads_all_that_is_stored_and_verify_only_looks(experiment, node, 
 def test_check_writes_nothing_whatever_else_is_asked(experiment, node):
     assert main(RUN) == EXIT_OK
     before = sorted(experiment.folder.rglob("*"))
-    for words in (["--html", "--check"], ["--check", "--html", "page.html"], ["--check", "--junit", "claims.xml"]):
-        assert main(["summary", *words]) == EXIT_USAGE
+    for args in (["--html", "--check"], ["--check", "--html", "page.html"], ["--check", "--junit", "claims.xml"]):
+        assert main(["summary", *args]) == EXIT_USAGE
     assert sorted(experiment.folder.rglob("*")) == before
 
 

@@ -52,7 +52,7 @@ def test_nothing_starts_that_costs_more_than_is_allowed(experiment, node, capfd,
     node.price = Decimal(18)
     is_enough = allowed == "0.50"
     assert main([*RUN, "--max-cost", allowed]) == (EXIT_OK if is_enough else EXIT_USAGE)
-    assert node.made.exists() is is_enough
+    assert node.node_log.exists() is is_enough
     assert is_enough or allowed in capfd.readouterr().err
 
 
@@ -62,7 +62,7 @@ def test_a_claim_that_is_not_committed_is_only_tried(experiment, node, capfd):
     assert "commit" in capfd.readouterr().out
     assert main(RUN) == EXIT_USAGE
     assert "commit" in capfd.readouterr().err
-    assert not node.made.exists()
+    assert not node.node_log.exists()
     assert main([*RUN, "--quick"]) == EXIT_OK
 
 
@@ -70,7 +70,7 @@ def test_a_claim_about_a_value_that_does_not_exist_is_found_before_a_node_boots(
     experiment.write(CLAIM.replace("stage: class", "stage: kernel").replace("status_class", "typo"))
     assert main(["run", "--versions", "v1.37.1"]) == EXIT_USAGE
     assert "has no typo" in capfd.readouterr().err
-    assert not node.made.exists()
+    assert not node.node_log.exists()
 
 
 @pytest.mark.parametrize("named", ["pods['typo']", 'pods["typo"]', "pods.typo", "pods[ 'typo' ]"])
@@ -78,7 +78,7 @@ def test_a_claim_about_a_pod_that_does_not_exist_is_found_before_a_node_boots(ex
     experiment.write(CLAIM.replace("pods['emp-burstable']", named))
     assert main(RUN) == EXIT_USAGE
     assert "typo" in capfd.readouterr().err
-    assert not node.made.exists()
+    assert not node.node_log.exists()
 
 
 def test_a_token_rents_nodes_and_the_first_line_says_what_is_free(experiment, node, capfd, monkeypatch):
@@ -100,7 +100,7 @@ def test_an_experiment_that_needs_swap_takes_local_nodes(experiment, node, capfd
 
 
 @pytest.mark.parametrize(
-    "words",
+    "args",
     [
         ["--host", "me@203.0.113.7", "--parallel", "2"],
         ["--size", "s-8vcpu-16gb"],
@@ -114,10 +114,10 @@ def test_an_experiment_that_needs_swap_takes_local_nodes(experiment, node, capfd
     ],
     ids=" ".join,
 )
-def test_an_option_that_would_have_no_effect_is_refused(experiment, node, capfd, words):
-    versions = [] if "--path" in words else ["--versions", "v1.37.1"]
-    assert main(["run", *versions, *words]) == EXIT_USAGE
-    assert words[-2] in capfd.readouterr().err
+def test_an_option_that_would_have_no_effect_is_refused(experiment, node, capfd, args):
+    versions = [] if "--path" in args else ["--versions", "v1.37.1"]
+    assert main(["run", *versions, *args]) == EXIT_USAGE
+    assert args[-2] in capfd.readouterr().err
 
 
 def test_the_plan_has_the_same_number_of_nodes_in_text_and_json(experiment, node, capfd):

@@ -168,16 +168,16 @@ def test_a_scan_needs_no_package_of_the_extra_run(tmp_path):
     """So it works after a plain install, and a commit hook starts at once."""
     write(tmp_path, x_yaml=HARMLESS)
     extra = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["run"]
-    names = {re.split(r"[=>]", each)[0].removeprefix("python-") for each in extra} - {
+    names = {re.split(r"[=>]", requirement)[0].removeprefix("python-") for requirement in extra} - {
         "typing_extensions"
     }  # typer needs it too
     code = f"import sys; from lab.cli.main import main; print(main(['scan', 'x.yaml']), {names} & sys.modules.keys())"
     environment = {**os.environ, "PYTHONPATH": str(ROOT)}
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code], cwd=tmp_path, env=environment, capture_output=True, text=True, check=True
     )
 
-    assert done.stdout.splitlines()[-1] == "0 set()"
+    assert result.stdout.splitlines()[-1] == "0 set()"
 
 
 # --- forms of output --------------------------------------------------------------------------------------------------
@@ -239,7 +239,7 @@ def test_names_stay_text_in_every_form(run, tmp_path, form):
     (folder / "y.json").write_text("{")
     _, out, err = run(".", *(["-o", form] if form else []))
 
-    assert not [each for each in out + err if each != "\n" and not each.isprintable()]
+    assert not [character for character in out + err if character != "\n" and not character.isprintable()]
     (out + err).encode()
     if form == "markdown":
         [row] = [line for line in out.splitlines() if "Pod a" in line]
@@ -250,7 +250,7 @@ def test_names_stay_text_in_every_form(run, tmp_path, form):
 def test_every_finding_has_a_fingerprint_of_its_own_that_outlives_a_shift(run, tmp_path):
     def fingerprints(text):
         write(tmp_path, config_toml=text)
-        return [each["fingerprint"] for each in json.loads(run("config.toml", "-o", "codequality")[1])]
+        return [issue["fingerprint"] for issue in json.loads(run("config.toml", "-o", "codequality")[1])]
 
     text = "[[runners]]\n[runners.kubernetes]\ncpu_request = '1'\n" * 2
     assert len(set(fingerprints(text))) == 2
@@ -378,10 +378,10 @@ def test_a_runner_is_found_wherever_it_is_configured(run, tmp_path, place):
 )
 def test_the_version_decides(run, tmp_path, version, code):
     write(tmp_path, x_yaml=dump({"image": f"gitlab/gitlab-runner:v{version}", "runners": {"config": CONFIG}}))
-    found = run("x.yaml")
+    result = run("x.yaml")
 
-    assert found[0] == code
-    assert ("POSSIBLY" in found[1]) == (version is None)
+    assert result[0] == code
+    assert ("POSSIBLY" in result[1]) == (version is None)
 
 
 @pytest.mark.parametrize(
@@ -444,7 +444,7 @@ def cluster(run, tmp_path, monkeypatch):
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
 
     def scan(answers, *argv, version="v1.36.3"):
-        lists = {path: {"items": found} if isinstance(found, list) else found for path, found in answers.items()}
+        lists = {path: {"items": response} if isinstance(response, list) else response for path, response in answers.items()}
         (tmp_path / "answers.json").write_text(json.dumps({"/version": {"gitVersion": version}, **lists}))
         code, out, err = run("--live", "-o", "json", *argv)
         return code, json.loads(out), err
@@ -650,10 +650,10 @@ def test_flags_of_kubectl_lead_to_the_cluster(cluster, tmp_path):
 def test_the_kubectl_plugin_scans_the_cluster(cluster, monkeypatch, capsys):
     cluster({"/api/v1/namespaces/n/pods": [live("p", stored="BestEffort")]})
     monkeypatch.setattr(sys, "argv", ["kubectl-check_pod_qos", "-n", "n"])
-    with pytest.raises(SystemExit) as ended:
+    with pytest.raises(SystemExit) as caught:
         kubectl_plugin()
 
-    assert ended.value.code == 1
+    assert caught.value.code == 1
     assert "1 of 1 pod " in capsys.readouterr().out
 
 

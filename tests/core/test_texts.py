@@ -18,11 +18,11 @@ TEXT = 'label = "größer 中"\n\n[[runners]]\n'
 FORMS = ("utf-8", "utf-8-sig", "utf-16", "utf-32", "utf-16-le", "utf-16-be", "utf-32-le", "utf-32-be")
 
 
-@pytest.mark.parametrize("ending", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", FORMS)
-def test_one_text_in_every_form(tmp_path, encoding, ending):
+def test_one_text_in_every_form(tmp_path, encoding, newline):
     file = tmp_path / "cases.toml"
-    file.write_bytes(TEXT.replace("\n", ending).encode(encoding))
+    file.write_bytes(TEXT.replace("\n", newline).encode(encoding))
 
     assert read_text(file) == TEXT
 

@@ -21,8 +21,8 @@ def test_a_candidate_comes_before_its_release():
 
 
 def test_parts():
-    found = Version.parse("v1.36.5-dirty")
-    assert (found.minor, found.plain) == (36, "v1.36.5-dirty")
+    version = Version.parse("v1.36.5-dirty")
+    assert (version.minor, version.plain) == (36, "v1.36.5-dirty")
     assert Version.parse("v1.36.5+k3s1").plain == "v1.36.5"
     with pytest.raises(ParseError, match="latest"):
         Version.parse("latest")

@@ -85,7 +85,7 @@ class BootingCloud(Cloud):
         self.booted[str(droplet["id"])] = folder, control_plane
         (port,) = find_free_ports(1)
         (self.ports / self.get_address(droplet)).write_text(str(port))
-        keys = [self.things["account/keys"][str(number)]["public_key"] for number in request["ssh_keys"]]
+        keys = [self.resources["account/keys"][str(number)]["public_key"] for number in request["ssh_keys"]]
         data = {
             "user-data": request["user_data"],
             "vendor-data": VENDOR_DATA,

@@ -105,7 +105,7 @@ def account(cache, artifacts, releases, tmp_path, monkeypatch):
             yield cloud
     finally:
         cloud.stop_all()
-    assert not any(cloud.things.values())
+    assert not any(cloud.resources.values())
     assert cloud.against_description == []
 
 

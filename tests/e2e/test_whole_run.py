@@ -26,36 +26,36 @@ def start(cache, artifacts, tmp_path):
     """What starts the program, with a results folder of the test's own."""
     environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts)}
 
-    def started(*words):
-        argv = [sys.executable, "-m", "lab", *words]
-        if words[0] == "run":
+    def start(*args):
+        argv = [sys.executable, "-m", "lab", *args]
+        if args[0] == "run":
             argv += ["--versions", "v1.37.1", "--provider", "local", "--results", str(tmp_path)]
         return subprocess.Popen(
             argv, cwd=ROOT, env=environment, stdout=subprocess.PIPE, text=True, start_new_session=True
         )
 
-    return started
+    return start
 
 
 def test_every_stage_of_a_version_goes_as_predicted(start, cache, tmp_path):
     out, _ = start("run", "--quick").communicate()
-    found = Store(tmp_path).attempts(quick=True)
-    assert {each.stage for each in found} == {stage.name for stage in select(None, EXPERIMENT)}, out
+    attempts = Store(tmp_path).attempts(quick=True)
+    assert {attempt.stage for attempt in attempts} == {stage.name for stage in select(None, EXPERIMENT)}, out
     claims = history.read(ROOT / "CLAIM.md")
-    for attempt in found:
+    for attempt in attempts:
         assert not any(str(cache) in text for text in attempt.raw().values()), "results are published"
         for verdict in read(attempt, claims).verdicts:
             # On a machine that is busy with something else CPU windows do not count, and a pod may start too late.
             is_timed = attempt.stage not in ("class", "kernel", "quota")
-            fine = ("HELD", "MISSED", *(["UNKNOWN"] if is_timed else []))
-            assert verdict.outcome in fine, verdict
+            acceptable = ("HELD", "MISSED", *(["UNKNOWN"] if is_timed else []))
+            assert verdict.outcome in acceptable, verdict
     assert start("gc", "--dry-run").communicate()[0] == "Nothing was left behind.\n"
 
 
 def test_a_killed_run_leaves_what_gc_removes_and_missing_finishes_it(start, cache, tmp_path):
-    words = ("run", "--stages", "class,kernel")
+    args = ("run", "--stages", "class,kernel")
     store = Store(tmp_path)
-    killed = start(*words)
+    killed = start(*args)
     while not store.attempts(stage="class"):
         assert killed.poll() is None, "it ended before its first stage did"
         time.sleep(0.05)
@@ -68,7 +68,7 @@ def test_a_killed_run_leaves_what_gc_removes_and_missing_finishes_it(start, cach
     assert processes._find_pids(folder) == []
     assert not folder.exists()
 
-    finished = start(*words, "--missing")
+    finished = start(*args, "--missing")
     out, _ = finished.communicate()
     assert finished.returncode == 0, out
-    assert [each.stage for each in store.attempts()] == ["class", "kernel"]
+    assert [attempt.stage for attempt in store.attempts()] == ["class", "kernel"]

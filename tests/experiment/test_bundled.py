@@ -19,12 +19,12 @@ CLAIM = (ROOT / "CLAIM.md").read_text()
 
 def test_a_folder_that_is_no_experiment_borrows_the_articles(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    found = Experiment.find(None)
-    assert found.is_fallback
-    assert found.results.absolute() == tmp_path / "results"
-    assert "emp-burstable" in found.pods
-    assert found.get_preset("article").versions
-    assert not Experiment.find(found.folder).is_fallback
+    experiment = Experiment.find(None)
+    assert experiment.is_fallback
+    assert experiment.results.absolute() == tmp_path / "results"
+    assert "emp-burstable" in experiment.pods
+    assert experiment.get_preset("article").versions
+    assert not Experiment.find(experiment.folder).is_fallback
     with pytest.raises(UsageError, match="it has no CLAIM"):
         Experiment.find(tmp_path)
 

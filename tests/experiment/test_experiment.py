@@ -44,14 +44,14 @@ spec:
 
 @pytest.mark.parametrize(("control", "empty"), PAIRS)
 def test_an_empty_block_is_the_only_difference(control, empty):
-    one, other = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
+    control_lines, empty_lines = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
 
-    assert [line for line in other if line not in one] == [f"  name: {empty}", "  resources: {}"]
-    assert [line for line in one if line not in other] == [f"  name: {control}"]
+    assert [line for line in empty_lines if line not in control_lines] == [f"  name: {empty}", "  resources: {}"]
+    assert [line for line in control_lines if line not in empty_lines] == [f"  name: {control}"]
 
 
 @pytest.mark.parametrize("quick", [False, True], ids=["whole", "quick"])
-@pytest.mark.parametrize("stage", [each for each in STAGES if each.name in STAMPS], ids=lambda stage: stage.name)
+@pytest.mark.parametrize("stage", [stage for stage in STAGES if stage.name in STAMPS], ids=lambda stage: stage.name)
 def test_stamps_are_those_of_the_stored_results(stage, quick):
     """A changed stamp makes every stored result stale: then measure again, in the same commit, and write it here."""
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
@@ -78,9 +78,9 @@ def test_a_plain_manifest_is_enough(folder):
         "eviction": ("web",), "eviction-priority": (),
     }  # fmt: skip
     assert pod["resources"] == {}
-    assert [each["resources"] for each in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
-    assert [each.get("restartPolicy") for each in pod["initContainers"]] == [None, "Always"]
-    images = {each["image"] for each in [*pod["containers"], *pod["initContainers"]]}
+    assert [container["resources"] for container in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
+    assert [container.get("restartPolicy") for container in pod["initContainers"]] == [None, "Always"]
+    images = {container["image"] for container in [*pod["containers"], *pod["initContainers"]]}
     assert images == {"lab.local/busybox:1"}
 
 
@@ -104,7 +104,7 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "message"),
     [
         ("driver", "driver: there is no such file or folder"),
         ("manifests", "manifests: the folder has no go.mod"),
@@ -113,14 +113,14 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
         (3, "node.program: expected a string, got 3"),
     ],
 )
-def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, said):
+def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, message):
     (folder / "manifests" / "cases.toml").write_text(f"[node]\nprogram = {json.dumps(name)}\n")
-    with pytest.raises(UsageError, match=said):
+    with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("[cases.a]\nrequest = {}\n", "cases.a.request: unknown key; allowed keys: .*requests"),
         ("[stage]\n", "stage: unknown key"),
@@ -128,9 +128,9 @@ def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, s
         ("[cases.a\n", "cases.toml"),
     ],
 )
-def test_a_spelling_mistake_is_not_taken_for_a_default(folder, text, said):
+def test_a_spelling_mistake_is_not_taken_for_a_default(folder, text, message):
     (folder / "manifests" / "cases.toml").write_text(text)
-    with pytest.raises(UsageError, match=said):
+    with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
 
 
@@ -213,11 +213,11 @@ def test_nothing_is_lost_in_silence(folder, name, text, reason):
 
 
 def test_a_file_is_read_twice_before_anything_else(tmp_path):
-    words = build_command(Load(file_mib=5))
-    assert words[:2] == ["sh", "-c"]
-    script = words[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
-    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
-    assert (done.stdout, done.stderr.count("5242880 bytes")) == ("then\n", 2)
+    argv = build_command(Load(file_mib=5))
+    assert argv[:2] == ["sh", "-c"]
+    script = argv[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
+    result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
+    assert (result.stdout, result.stderr.count("5242880 bytes")) == ("then\n", 2)
 
 
 def test_each_container_can_have_a_load(folder):
@@ -226,7 +226,7 @@ def test_each_container_can_have_a_load(folder):
     )
     (folder / "manifests" / "cases.toml").write_text(f"[cases.web]\nload = {loads}\n")
     spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
-    commands = {each["name"]: each["command"] for each in [*spec["initContainers"], *spec["containers"]]}
+    commands = {container["name"]: container["command"] for container in [*spec["initContainers"], *spec["containers"]]}
 
     assert commands["setup"][2].endswith("dd if=/dev/zero bs=20971520 count=1 | sleep 3")
     assert commands["proxy"][2] == "while :; do :; done & dd if=/dev/zero bs=104857600 count=1 | sleep 100000000"
@@ -248,7 +248,7 @@ def test_objects_are_applied_together_under_their_name(folder):
     experiment = Experiment.load(folder)
     documents = list(yaml.safe_load_all(experiment.render("no-blocks")))
 
-    assert [each["metadata"] for each in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
+    assert [document["metadata"] for document in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
     assert experiment.pods == ("web",)
     # Before the pods of each stage, unless a step applies them.
     assert experiment.select_objects("class") == ("no-blocks",)
@@ -301,12 +301,12 @@ def test_stored_results_have_todays_stamps(folder):
     for path in [path for path in STORED if path.parents[4] == folder and path not in SUPERSEDED]:
         stored = json.loads(path.read_text())
         options = json.loads(next((folder / "results" / "_runs" / stored["run"]).glob("*.json")).read_text())["options"]
-        taken = experiment
+        effective = experiment
         if stored["stage"] == "steps" and not experiment.steps:
             steps = json.loads((path.parent / "raw" / "plan.json").read_text())["steps"]
             changes = [change for step in steps for change in step.get("upgrade", {}).values()][::2]
-            taken = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
-        stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, Options(**options))
+            effective = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
+        stamp = by_name[stored["stage"]].stamp(effective, SCRIPTS, Options(**options))
 
         # The runner adds the digests of images, whose archives are not in the repository.
         images = sorted(f"image/{reference}" for reference in list_sources(experiment))

@@ -29,8 +29,8 @@ def node_with(cache, artifacts):
     provider = LocalProvider(cache, artifacts, NodeOptions(), print)
 
     @contextmanager
-    def made(files):
+    def boot(files):
         with provider.node("kubernetes", expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
             yield node
 
-    return made
+    return boot

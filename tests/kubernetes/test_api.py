@@ -21,7 +21,7 @@ def server():
         protocol_version = "HTTP/1.1"
 
         def answer(self):
-            here.asked.append((self.command, self.path, self.client_address))
+            httpd.requests.append((self.command, self.path, self.client_address))
             self.rfile.read(int(self.headers.get("Content-Length", 0)))
             is_refused = self.command == "PATCH" and "/pods/" in self.path
             body = json.dumps(REFUSAL if is_refused else {"items": [{"metadata": {"name": "one"}}]}).encode()
@@ -35,15 +35,15 @@ def server():
         def log_message(self, *_):
             pass
 
-    here = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-    here.daemon_threads = True
-    here.asked = []
-    thread = threading.Thread(target=here.serve_forever, args=(0.01,))
+    httpd = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    httpd.daemon_threads = True
+    httpd.requests = []
+    thread = threading.Thread(target=httpd.serve_forever, args=(0.01,))
     thread.start()
-    yield here
-    here.shutdown()
+    yield httpd
+    httpd.shutdown()
     thread.join()
-    here.server_close()
+    httpd.server_close()
 
 
 @pytest.fixture
@@ -55,18 +55,18 @@ def api(server, tmp_path):
 
 
 def test_lists_are_those_of_kubectl_over_one_connection(server, api):
-    found = api.list_objects("nodes,serviceaccounts", "-A")
+    objects = api.list_objects("nodes,serviceaccounts", "-A")
 
-    assert [item["kind"] for item in found["items"]] == ["Node", "ServiceAccount"]
+    assert [item["kind"] for item in objects["items"]] == ["Node", "ServiceAccount"]
     api.list_objects("pods", "-n", "lab")
-    assert server.asked[-1][1] == "/api/v1/namespaces/lab/pods"
-    assert len({client for _, _, client in server.asked}) == 1
+    assert server.requests[-1][1] == "/api/v1/namespaces/lab/pods"
+    assert len({client for _, _, client in server.requests}) == 1
 
 
 def test_what_only_kubectl_can_do_is_left_to_it(server, api):
     assert api.list_objects("pod", "web", "-n", "lab") is None
     assert not api.apply("{kind: Namespace, metadata: {name: a}}\n---\n{kind: Gadget, metadata: {name: b}}")
-    assert server.asked == []
+    assert server.requests == []
 
 
 def test_a_refusal_is_in_the_words_of_the_server(api):

@@ -40,10 +40,10 @@ def classes(cluster, *names):
         states = {summarize_pod(pod) for pod in pods}
         return (pods if states == {"Running"} else None), str(states)
 
-    found = wait_until("the pods to run", probe, Deadline.after(300))
+    running_pods = wait_until("the pods to run", probe, Deadline.after(300))
     return {
         pod["metadata"]["name"]: (pod["status"]["qosClass"], pod["status"]["containerStatuses"][0]["restartCount"])
-        for pod in found
+        for pod in running_pods
     }
 
 
@@ -106,9 +106,9 @@ def test_two_cells_side_by_side_and_a_gate_for_one_component(kubernetes, node_wi
     cells = [cell(NEW, f"{FIX}=false@apiserver"), cell(NEW, f"{FIX}=false@kubelet")]
     files = kubernetes.prepare(cells[0], "local")
 
-    def gates(one):
+    def gates(cluster):
         with node_with(files) as node:
-            texts = kubernetes.install(node, one).texts
+            texts = kubernetes.install(node, cluster).texts
         return [f'{{name="{FIX}",stage="BETA"}} 1' in texts[f"gates-{name}.txt"] for name in ("apiserver", "kubelet")]
 
     with ThreadPoolExecutor() as pool:
@@ -116,9 +116,9 @@ def test_two_cells_side_by_side_and_a_gate_for_one_component(kubernetes, node_wi
 
 
 def test_a_kubelet_that_refuses_its_settings_is_quoted(kubernetes, node_with):
-    one = cell(NEW)
-    with node_with(kubernetes.prepare(one, "local")) as node, pytest.raises(NodeError, match="reserv"):
-        kubernetes.install(node, one, {"cpuManagerPolicy": "static"})
+    base_cell = cell(NEW)
+    with node_with(kubernetes.prepare(base_cell, "local")) as node, pytest.raises(NodeError, match="reserv"):
+        kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
 
 
 def test_an_unknown_gate_is_refused_with_the_nearest_name(kubernetes):

@@ -33,9 +33,9 @@ def test_facts_and_gates_of_a_real_node(version):
     assert facts.memory_kib > 1 << 20
     for component in ("apiserver", "kubelet"):
         text = raw[f"gates-{component}.txt"]
-        found = parse_feature_gates(text)
-        assert len(found) == len(text.splitlines())
-        assert found["PodLevelResources"] is True
+        gates = parse_feature_gates(text)
+        assert len(gates) == len(text.splitlines())
+        assert gates["PodLevelResources"] is True
 
 
 def test_arm64_has_no_cpu_model():

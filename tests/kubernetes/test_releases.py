@@ -124,9 +124,9 @@ def test_every_product_is_taken_from_its_mirror(tmp_path, mirror, monkeypatch):
         tar.add(tmp_path / "etcd", f"{name}/etcd")
     digest = hashlib.sha256((folder / "v3.6.16" / f"{name}.tar.gz").read_bytes()).hexdigest()
     (folder / "v3.6.16" / "SHA256SUMS").write_text(f"{digest}  {name}.tar.gz\n")
-    found = releases(tmp_path).get(ETCD, "v3.6.16")
-    assert found["etcd"].read_text() == "etcd"
-    assert list(found.sha256) == ["etcd"]
+    binary = releases(tmp_path).get(ETCD, "v3.6.16")
+    assert binary["etcd"].read_text() == "etcd"
+    assert list(binary.sha256) == ["etcd"]
 
 
 def test_only_what_nothing_else_gives_is_announced_as_a_build(tmp_path, mirror, monkeypatch):
@@ -147,17 +147,17 @@ def test_only_what_nothing_else_gives_is_announced_as_a_build(tmp_path, mirror, 
 
 def test_a_build_says_how_far_it_is(tmp_path, monkeypatch):
     monkeypatch.setattr(build, "TICK_S", 0.05)
-    seen = []
+    messages = []
     script = f"for i in $(seq {build.PACKAGES // 2}); do echo package >&2; done; until [ -e seen ]; do sleep 0.1; done; echo done"
 
     def progress(text):
-        seen.append(text)
+        messages.append(text)
         if text == "50 %":
             (tmp_path / "seen").touch()
 
-    output = build.run(["sh", "-c", script], tmp_path, progress, lambda said: f"{build.estimate_percent(said)} %")
+    output = build.run(["sh", "-c", script], tmp_path, progress, lambda log: f"{build.estimate_percent(log)} %")
     assert output == "done\n"
-    assert seen[-1] == "50 %"
+    assert messages[-1] == "50 %"
 
 
 def test_half_a_download_is_not_in_the_way_of_a_build(tmp_path, monkeypatch):

@@ -38,14 +38,14 @@ def test_a_gate_that_did_not_take_is_an_error():
 
 
 def test_the_kubelet_must_have_taken_every_setting():
-    told = build_kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
-    found = {name: value for name, value in told.items() if name not in ("apiVersion", "kind")}
+    config = build_kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
+    reported = {name: value for name, value in config.items() if name not in ("apiVersion", "kind")}
     # As a kubelet writes it: durations in full, and what it was not told.
-    found |= {"syncFrequency": "5m0s", "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"}, "port": 1}
-    check_config_applied("node", told, json.dumps({"kubeletconfig": found}))
-    found["maxPods"] = 110
+    reported |= {"syncFrequency": "5m0s", "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"}, "port": 1}
+    check_config_applied("node", config, json.dumps({"kubeletconfig": reported}))
+    reported["maxPods"] = 110
     with pytest.raises(NodeError, match="maxPods is 110, not 30"):
-        check_config_applied("node", told, json.dumps({"kubeletconfig": found}))
+        check_config_applied("node", config, json.dumps({"kubeletconfig": reported}))
     # It ignores a name that it does not know.
     with pytest.raises(NodeError, match="maxPod is None, not 1"):
-        check_config_applied("node", {"maxPod": 1}, json.dumps({"kubeletconfig": found}))
+        check_config_applied("node", {"maxPod": 1}, json.dumps({"kubeletconfig": reported}))

@@ -57,11 +57,11 @@ KYAML = """\
 
 
 def items(text):
-    return [each for each in read(text, "f") if isinstance(each, Item)]
+    return [entry for entry in read(text, "f") if isinstance(entry, Item)]
 
 
 def problems(text):
-    return [each for each in read(text, "f") if isinstance(each, Problem)]
+    return [entry for entry in read(text, "f") if isinstance(entry, Problem)]
 
 
 def test_kyaml():
@@ -89,30 +89,30 @@ def test_a_list_is_its_items(kind, dump):
     if kind == "PodList":
         pods = [{key: pod[key] for key in ("metadata", "spec")} for pod in pods]
     text = dump({"apiVersion": "v1", "items": pods, "kind": kind, "metadata": {}})
-    found = items(text)
+    parsed = items(text)
 
-    assert [each.kind for each in found] == ["Pod" if kind == "PodList" else None] * 2
-    lines = [text.splitlines()[each.line(("spec", "resources")) - 1] for each in found]
+    assert [item.kind for item in parsed] == ["Pod" if kind == "PodList" else None] * 2
+    lines = [text.splitlines()[item.line(("spec", "resources")) - 1] for item in parsed]
     assert all("resources" in line and "{}" in line for line in lines)
 
 
 def test_json_texts_one_after_another():
-    found = items('{"a": 1}\n{"b": 2}\n\n{"c": 3}')
+    parsed = items('{"a": 1}\n{"b": 2}\n\n{"c": 3}')
 
-    assert [(each.value, each.line()) for each in found] == [({"a": 1}, 1), ({"b": 2}, 2), ({"c": 3}, 4)]
+    assert [(item.value, item.line()) for item in parsed] == [({"a": 1}, 1), ({"b": 2}, 2), ({"c": 3}, 4)]
 
 
 def test_an_unreadable_document_costs_only_itself():
     text = f"{POD}---\na: [\n---\n{POD}"
 
     assert len(items(text)) == 2
-    assert [(each.file, each.line) for each in problems(text)] == [("f", 12)]
+    assert [(problem.file, problem.line) for problem in problems(text)] == [("f", 12)]
 
 
 def test_json_before_what_cannot_be_read_stands():
     text = '{"a": 1}\n{"b": }\n'
 
-    assert [each.value for each in items(text)][:1] == [{"a": 1}]
+    assert [item.value for item in items(text)][:1] == [{"a": 1}]
 
 
 def test_merge_keys_and_anchors():

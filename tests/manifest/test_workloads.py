@@ -24,10 +24,10 @@ CHARTS = ROOT / "tests" / "charts.yaml"
 
 
 def test_every_pod_template_is_found():
-    found = {each.title: each for each in parse_workloads(CHARTS.read_text(), "charts.yaml")}
+    by_title = {workload.title: workload for workload in parse_workloads(CHARTS.read_text(), "charts.yaml")}
 
-    assert len(found) == 10
-    assert build_pod(found["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
+    assert len(by_title) == 10
+    assert build_pod(by_title["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
 
 
 def test_a_cluster_is_asked_with_what_its_admission_looks_at():
@@ -35,15 +35,15 @@ def test_a_cluster_is_asked_with_what_its_admission_looks_at():
         "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}, spec: {template: "
         "{metadata: {labels: {app: web}}, spec: {containers: [{name: a}]}}}}"
     )
-    (found,) = parse_workloads(text, "web.yaml")
+    (workload,) = parse_workloads(text, "web.yaml")
 
-    assert build_pod(found)["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
+    assert build_pod(workload)["metadata"] == {"name": "web-1", "namespace": "shop", "labels": {"app": "web"}}
 
 
 PATCH = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {template: {spec: {priorityClassName: b}}}}"
 
 
-MALFORMED = [f"{{apiVersion: v1, kind: Pod, spec: {{containers: {each}}}}}" for each in ("null", "[]", "[a]", "{a: b}")]
+MALFORMED = [f"{{apiVersion: v1, kind: Pod, spec: {{containers: {document}}}}}" for document in ("null", "[]", "[a]", "{a: b}")]
 
 
 @pytest.mark.parametrize("text", [PATCH, *MALFORMED, "kind: Service\napiVersion: v1", "", "a: [", "{{ .Values }}"])
@@ -66,17 +66,17 @@ spec: {limits: [{type: Container, default: {cpu: 1, memory: 1Gi}}]}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: two, namespace: b}, spec: {containers: [{name: c}]}}
 """
-    classes = [why.explain_versions(each, [37], 4 << 30)[0].reason.qos for each in parse_workloads(text, "all.yaml")]
+    classes = [why.explain_versions(workload, [37], 4 << 30)[0].reason.qos for workload in parse_workloads(text, "all.yaml")]
 
     assert classes == ["Guaranteed", "BestEffort"]
 
 
 def test_limit_ranges_of_several_namespaces_leave_a_pod_without_one_alone():
     ranges = "{{apiVersion: v1, kind: LimitRange, metadata: {{namespace: {}}}, spec: {{limits: []}}}}\n---\n"
-    (one,) = parse_workloads(ranges.format("a") + ONE.format("{}"), "all.yaml")
+    (workload,) = parse_workloads(ranges.format("a") + ONE.format("{}"), "all.yaml")
     (none,) = parse_workloads(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
 
-    assert (len(one.get_context("LimitRange")), len(none.get_context("LimitRange"))) == (1, 0)
+    assert (len(workload.get_context("LimitRange")), len(none.get_context("LimitRange"))) == (1, 0)
 
 
 def test_more_cpus_than_a_node_can_have_are_refused_before_it_boots():
@@ -107,16 +107,16 @@ def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
     folder = ROOT / "tests" / "captures_shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
     node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
-    held = parse_snapshot(raw).pods
+    observed_pods = parse_snapshot(raw).pods
     pods = parse_workloads(raw["web.yaml"], "web.yaml")
     for pod in pods:
-        wanted = why.explain(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree
-        found = tree.build_observed(held[pod.title.removeprefix("Pod ")])
-        for row in tree.build_rows([wanted]):
+        expected = why.explain(pod, 36, Behaviour.EMPTY_BLOCK_SHADOWS, node).tree
+        observed = tree.build_observed(observed_pods[pod.title.removeprefix("Pod ")])
+        for row in tree.build_rows([expected]):
             if row.key is not None:
-                assert found.value(row.key) == wanted.value(row.key), (pod.title, row.key)
+                assert observed.value(row.key) == expected.value(row.key), (pod.title, row.key)
 
-    assert {pod.title.removeprefix("Pod ") for pod in pods} == set(held) - {"critical"}
+    assert {pod.title.removeprefix("Pod ") for pod in pods} == set(observed_pods) - {"critical"}
 
 
 def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
@@ -133,13 +133,13 @@ def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
 def test_versions_that_agree_are_one_answer_which_names_no_others():
     (pod,) = parse_workloads(ONE.format("{requests: {cpu: 1}}"), "pod.yaml")
 
-    assert [each.versions for each in why.explain_versions(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
-    assert [each.versions for each in why.explain_versions(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
+    assert [answer.versions for answer in why.explain_versions(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
+    assert [answer.versions for answer in why.explain_versions(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
 
 
 def test_what_one_pod_lacks_costs_the_others_no_answer(tmp_path, capsys):
-    bad, fine = ONE.format("{requests: {cpu: lots}}"), ONE.format("{requests: {cpu: 1}}")
-    (tmp_path / "pods.yaml").write_text(f"{bad}\n---\n{fine}")
+    bad, valid = ONE.format("{requests: {cpu: lots}}"), ONE.format("{requests: {cpu: 1}}")
+    (tmp_path / "pods.yaml").write_text(f"{bad}\n---\n{valid}")
 
     assert main(["why", str(tmp_path / "pods.yaml"), "--json", "--versions", "1.37"]) == EXIT_USAGE
     first, second = json.loads(capsys.readouterr().out)["pods"]
@@ -165,10 +165,10 @@ def test_in_a_folder_what_cannot_be_read_costs_only_itself(tmp_path, capsys):
         (tmp_path / name).write_text(text)
 
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
-    shown = capsys.readouterr()
-    assert "BestEffort, because" in shown.out
-    assert [f"{name}.yaml" in shown.err for name in "abcd"] == [True, True, True, False]
-    assert f"skipped: {tmp_path / 'mkdocs.yml'}" in shown.err
+    output = capsys.readouterr()
+    assert "BestEffort, because" in output.out
+    assert [f"{name}.yaml" in output.err for name in "abcd"] == [True, True, True, False]
+    assert f"skipped: {tmp_path / 'mkdocs.yml'}" in output.err
 
 
 KUBECTL = """\
@@ -202,9 +202,9 @@ def test_a_live_cluster_is_asked_and_nothing_is_created_in_it(cluster, capsys):
     (cluster / "pods.yaml").write_text(f"{text.replace('name: p', 'name: refused')}\n---\n{text}")
 
     assert main(["try", "--live", str(cluster / "pods.yaml")]) == EXIT_OK
-    shown = capsys.readouterr().out
-    assert "spec.x: must be less" in shown
-    assert "proxy" in shown
+    output = capsys.readouterr().out
+    assert "spec.x: must be less" in output
+    assert "proxy" in output
     assert (cluster / "sent").exists()
     assert not (cluster / "created").exists()
 
@@ -233,21 +233,21 @@ def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    found = explain_stuck({"status": status})
+    reason = explain_stuck({"status": status})
 
-    assert bool(found) == bool(part)
-    assert part in found
+    assert bool(reason) == bool(part)
+    assert part in reason
 
 
 @pytest.mark.e2e
 def test_why_gives_every_value_that_the_charts_pods_have_on_real_nodes(cache, artifacts):
     environment = {"LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
     argv = [sys.executable, "-m", "lab", "try", str(CHARTS), "--versions", "1.36,1.37"]
-    done = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
+    result = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 
-    assert done.returncode == 0, done.stderr
-    assert "`lab why`" not in done.stdout, done.stdout
-    assert done.stdout.count("BestEffort") == 2 * 2 + 1, done.stdout
+    assert result.returncode == 0, result.stderr
+    assert "`lab why`" not in result.stdout, result.stdout
+    assert result.stdout.count("BestEffort") == 2 * 2 + 1, result.stdout
 
 
 def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):
@@ -255,9 +255,9 @@ def test_a_limit_range_without_a_namespace_does_not_reach_other_files(tmp_path):
     (tmp_path / "below" / "pod.yaml").write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a}]}}")
     (tmp_path / "limits.yml").write_text("{apiVersion: v1, kind: LimitRange, spec: {limits: []}}")
     (tmp_path / "config.toml").write_text("a = 1")
-    [found] = load_workloads(str(tmp_path))
+    [workload] = load_workloads(str(tmp_path))
 
-    assert found.context == ()
+    assert workload.context == ()
     (tmp_path / "below" / "pod.yaml").unlink()
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
 

@@ -55,7 +55,7 @@ class Cloud:
     """
 
     def __init__(self) -> None:
-        self.things: dict[str, dict[str, JSON]] = {path: {} for path in KINDS}
+        self.resources: dict[str, dict[str, JSON]] = {path: {} for path in KINDS}
         self.calls: list[tuple[str, str, JSON]] = []
         self.against_description: list[str] = []
         """Violations of the OpenAPI description."""
@@ -116,10 +116,10 @@ class Cloud:
 
     def _get_visible(self, path: str) -> dict[str, JSON]:
         now = len(self.calls)
-        return {key: thing for key, thing in self.things[path].items() if self._visible_from[path, key] < now}
+        return {key: resource for key, resource in self.resources[path].items() if self._visible_from[path, key] < now}
 
     def _route(self, method: str, path: str, query: dict[str, str], body: JSON) -> tuple[int, Any]:
-        collection = next((each for each in KINDS if path.startswith(each)), path)
+        collection = next((prefix for prefix in KINDS if path.startswith(prefix)), path)
         key, _, part = path.removeprefix(collection).removeprefix("/").partition("/")
         action = {"GET": "read", "POST": "update" if part else "create", "DELETE": "delete"}[method]
         if f"{KINDS.get(part if method == 'GET' and part else collection, path)}:{action}" in self.missing_scopes:
@@ -142,33 +142,33 @@ class Cloud:
         return paginate(path, list(self._get_visible(path).values()), query)
 
     def _route_resource(self, method: str, collection: str, key: str, part: str, body: JSON) -> tuple[int, Any]:
-        thing = self._get_visible(collection).get(key)
-        if thing is None:
+        resource = self._get_visible(collection).get(key)
+        if resource is None:
             return NOT_FOUND
         if part == "firewalls":
-            tags = set(thing["tags"] if self.lists_firewalls_by_tag else ())
+            tags = set(resource["tags"] if self.lists_firewalls_by_tag else ())
             firewalls = self._get_visible(part).values()
-            return paginate(part, [f for f in firewalls if thing["id"] in f["droplet_ids"] or tags & {*f["tags"]}], {})
+            return paginate(part, [f for f in firewalls if resource["id"] in f["droplet_ids"] or tags & {*f["tags"]}], {})
         if method == "GET":
-            return 200, {KINDS[collection]: thing}
+            return 200, {KINDS[collection]: resource}
         if part == "droplets":
             for droplet_id in body["droplet_ids"]:
                 if self._get_visible(part).get(str(droplet_id), {}).get("status") != "active":
                     return unprocessable("invalid droplet id")
-                thing["droplet_ids"].append(droplet_id)
-                self._apply_firewall(thing, droplet_id)
+                resource["droplet_ids"].append(droplet_id)
+                self._apply_firewall(resource, droplet_id)
         elif collection != "droplets":
-            del self.things[collection][key]
+            del self.resources[collection][key]
         elif key in self._deleting:
             return unprocessable("Droplet already has a pending event.")
-        elif not thing["locked"]:
+        elif not resource["locked"]:
             self._deleting.add(key)
             self._schedule(self.delete_delay, lambda: self._destroy(key))
         return 204, None
 
     def _delete_by_tag(self, tag: str) -> tuple[int, Any]:
         def destroy_tagged() -> None:
-            for key in [key for key, droplet in self.things["droplets"].items() if tag in droplet["tags"]]:
+            for key in [key for key, droplet in self.resources["droplets"].items() if tag in droplet["tags"]]:
                 self._destroy(key)
 
         if tag not in self._get_visible("tags") and self.unknown_tag_status != 204:
@@ -177,7 +177,7 @@ class Cloud:
         return 204, None
 
     def _destroy(self, key: str) -> None:
-        if droplet := self.things["droplets"].pop(key, None):
+        if droplet := self.resources["droplets"].pop(key, None):
             self.on_droplet_deleted(droplet)
 
     def _apply_firewall(self, firewall: JSON, droplet_id: int) -> None:
@@ -194,7 +194,7 @@ class Cloud:
         addresses = {"private": "10.0.0.2", "public": self.get_address(droplet)}
         networks = [{"type": kind, "ip_address": address} for kind, address in addresses.items()]
         droplet.update(status="active", locked=False, networks={"v4": networks, "v6": []})
-        for firewall in self.things["firewalls"].values():
+        for firewall in self.resources["firewalls"].values():
             if set(firewall["tags"]) & set(droplet["tags"]):
                 self._apply_firewall(firewall, droplet["id"])
 
@@ -208,21 +208,21 @@ class Cloud:
             return self.unknown_key_message.format(unknown.pop())
         if body["size"] in self.restricted_sizes:
             return "This size is currently restricted, please open a ticket to increase your account tier."
-        if len(self.things[path]) >= self.limit:
+        if len(self.resources[path]) >= self.limit:
             return "creating this/these droplet(s) will exceed your droplet limit"
         return ""
 
     def _create(self, path: str, body: JSON) -> tuple[int, Any]:
         if message := self._find_objection(path, body):
             return unprocessable(message)
-        thing = build_resource(path, next(self._ids), body)
-        key = str(thing.get("id", body["name"]))
-        self.things[path][key] = thing
+        resource = build_resource(path, next(self._ids), body)
+        key = str(resource.get("id", body["name"]))
+        self.resources[path][key] = resource
         self._visible_from[path, key] = len(self.calls) + (self.key_lag if path == "account/keys" else self.lag)
         if path == "droplets":
-            self._schedule(self.create_delay, lambda: self._activate(thing))
-            self.on_droplet_created(thing, body)
-        return (202 if path in ("droplets", "firewalls") else 201), {KINDS[path]: thing, "links": {}}
+            self._schedule(self.create_delay, lambda: self._activate(resource))
+            self.on_droplet_created(resource, body)
+        return (202 if path in ("droplets", "firewalls") else 201), {KINDS[path]: resource, "links": {}}
 
 
 def build_resource(path: str, number: int, body: JSON) -> JSON:
@@ -235,7 +235,7 @@ def build_resource(path: str, number: int, body: JSON) -> JSON:
             "droplet_ids": [], **body, "id": f"00000000-0000-4000-8000-{number:012}", "status": "succeeded",
             "created_at": NOW, "pending_changes": [],
         }  # fmt: skip
-    plan = next(each for each in SIZES if each["slug"] == body["size"])
+    plan = next(entry for entry in SIZES if entry["slug"] == body["size"])
     return {
         "id": number, "name": body["name"], "tags": body["tags"], "status": "new", "locked": True,
         "networks": {"v4": [], "v6": []}, "size": plan, "size_slug": body["size"], "vcpus": plan["vcpus"],
@@ -244,11 +244,11 @@ def build_resource(path: str, number: int, body: JSON) -> JSON:
     }  # fmt: skip
 
 
-def paginate(path: str, things: list[JSON], query: dict[str, str]) -> tuple[int, Any]:
+def paginate(path: str, resources: list[JSON], query: dict[str, str]) -> tuple[int, Any]:
     page, per_page = int(query.get("page", 1)), int(query.get("per_page", 20))
-    links = {"pages": {"next": "unreachable://elsewhere/?page=2"}} if len(things) > page * per_page else {}
-    shown = things[(page - 1) * per_page : page * per_page]
-    return 200, {f"{KINDS[path]}s": shown, "links": links, "meta": {"total": len(things)}}
+    links = {"pages": {"next": "unreachable://elsewhere/?page=2"}} if len(resources) > page * per_page else {}
+    page_items = resources[(page - 1) * per_page : page * per_page]
+    return 200, {f"{KINDS[path]}s": page_items, "links": links, "meta": {"total": len(resources)}}
 
 
 def unprocessable(message: str) -> tuple[int, Any]:
@@ -332,12 +332,12 @@ def validate(method: str, path: str, query: dict[str, str], text: bytes, status:
         "https://api.digitalocean.com", method.lower(), path, args=query, data=text or None,
         headers={"Authorization": f"Bearer {TOKEN}"}, content_type="application/json",
     )  # fmt: skip
-    found = []
+    errors = []
     try:
         if status < 400:
             description().validate_request(request)
         description().validate_response(request, MockResponse(answer, status_code=status))
     except OpenAPIError as fault:
         why = getattr(fault.__cause__, "schema_errors", fault.__cause__)
-        found.append(f"{method} {path}: {status}: {fault!r}: {why!r}"[:1000])
-    return found
+        errors.append(f"{method} {path}: {status}: {fault!r}: {why!r}"[:1000])
+    return errors

@@ -17,5 +17,5 @@ def provider(cache, artifacts):
 
 @pytest.fixture(scope="session")
 def node(provider):
-    with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as made:
-        yield made
+    with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
+        yield shared_node

@@ -26,8 +26,8 @@ def test_a_wait_that_fails_tells_the_last_state():
 
 
 def test_a_command_gives_both_streams_and_takes_input():
-    done = sh("cat; echo error >&2", stdin="text")
-    assert (done.stdout, done.stderr, done.exit_status) == ("text", "error\n", 0)
+    result = sh("cat; echo error >&2", stdin="text")
+    assert (result.stdout, result.stderr, result.exit_status) == ("text", "error\n", 0)
 
 
 @pytest.mark.parametrize(("script", "status"), [("exit 3", 3), ("kill -9 $$", 137), ("no-such-program", 127)])

@@ -26,7 +26,7 @@ def home(tmp_path, monkeypatch):
 
 
 @pytest.fixture
-def lent(node, tmp_path):
+def host_provider(node, tmp_path):
     """Its provider, with the host's key in the user's known hosts."""
     (tmp_path / ".ssh").mkdir()
     shutil.copy(node.host.address.known_hosts, tmp_path / ".ssh" / "known_hosts")
@@ -35,7 +35,7 @@ def lent(node, tmp_path):
     return OwnHostProvider(tmp_path / "cache", None, options, print)
 
 
-def borrowed(provider, keep=False):
+def open_node(provider, keep=False):
     return provider.node("mine", expires_s=time.time() - 1, files={}, keep=lambda: keep)
 
 
@@ -44,25 +44,25 @@ def install(host):
     put_texts(host, dict.fromkeys(texts, ("", 0o600)))
 
 
-def test_what_was_installed_is_removed(lent, node, capsys):
-    with borrowed(lent) as mine:
-        assert mine.facts["vcpus"] == "2"
-        assert mine.facts["memory_mib"] == "1024"
-        assert "Debian" in mine.facts["image"]
+def test_what_was_installed_is_removed(host_provider, node, capsys):
+    with open_node(host_provider) as ssh_node:
+        assert ssh_node.facts["vcpus"] == "2"
+        assert ssh_node.facts["memory_mib"] == "1024"
+        assert "Debian" in ssh_node.facts["image"]
         assert "can reinstall" in capsys.readouterr().out
-        install(mine.host)
+        install(ssh_node.host)
     assert node.host.run(Command(argv=("ls", "/opt/lab", "/etc/rancher"), check=False)).exit_status == 2
-    assert lent.list_nodes() == []
+    assert host_provider.list_nodes() == []
 
 
-def test_a_host_with_kubernetes_is_refused_until_the_labs_own_is_collected(lent, node):
-    with borrowed(lent, keep=True) as mine:
-        install(mine.host)
-    with pytest.raises(NodeError, match=r"Kubernetes is already installed .*/etc/rancher"), borrowed(lent):
+def test_a_host_with_kubernetes_is_refused_until_the_labs_own_is_collected(host_provider, node):
+    with open_node(host_provider, keep=True) as ssh_node:
+        install(ssh_node.host)
+    with pytest.raises(NodeError, match=r"Kubernetes is already installed .*/etc/rancher"), open_node(host_provider):
         pytest.fail("it was not refused")
-    assert [(record.id, record.is_left_over) for record in lent.list_nodes()] == [(mine.id, True)]
-    lent.delete_node(mine.id)
-    with borrowed(lent):
+    assert [(record.id, record.is_left_over) for record in host_provider.list_nodes()] == [(ssh_node.id, True)]
+    host_provider.delete_node(ssh_node.id)
+    with open_node(host_provider):
         pass
 
 
@@ -82,8 +82,8 @@ def test_an_alias_of_a_local_vm_logs_in_with_the_agent(node, tmp_path, monkeypat
             agent.stdout.readline()
             subprocess.run(["ssh-add", node.host.address.identity], check=True)
             assert provider.architecture() == "amd64"
-            with borrowed(provider) as mine:
-                subprocess.run([*provider.ssh_argv(mine.id), "true"], check=True)
+            with open_node(provider) as ssh_node:
+                subprocess.run([*provider.ssh_argv(ssh_node.id), "true"], check=True)
         finally:
             agent.terminate()
 
@@ -107,7 +107,7 @@ def test_an_unknown_name_is_a_usage_error(tmp_path, monkeypatch):
 
     monkeypatch.setattr(socket, "create_connection", unknown)
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), print)
-    with pytest.raises(UsageError, match="cannot resolve lab"), borrowed(provider):
+    with pytest.raises(UsageError, match="cannot resolve lab"), open_node(provider):
         pytest.fail("there is no node")
 
 
@@ -117,7 +117,7 @@ def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeyp
     monkeypatch.setattr(own_host, "_connect", lambda _: host)
     monkeypatch.setattr(own_host, "_read_facts", lambda _: {})
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), progress)
-    with interrupt_on_signal(), borrowed(provider):
+    with interrupt_on_signal(), open_node(provider):
         progress.side_effect = SystemExit(1)
         host.run.side_effect = lambda _: signal.raise_signal(signal.SIGTERM)
     assert provider.list_nodes() == []

@@ -28,8 +28,8 @@ def test_a_failed_command_says_what_it_said(node):
 
 def test_streams_of_megabytes_in_all_directions_at_once(node):
     text = "0123456789abcde\n" * 200_000
-    done = sh(node, "tee /dev/stderr", stdin=text, timeout_s=120)
-    assert done.stdout == done.stderr == text
+    result = sh(node, "tee /dev/stderr", stdin=text, timeout_s=120)
+    assert result.stdout == result.stderr == text
 
 
 def test_a_command_may_leave_its_input_unread(node):
@@ -37,8 +37,8 @@ def test_a_command_may_leave_its_input_unread(node):
 
 
 def test_words_arrive_as_they_are(node):
-    word = "two  words; $HOME 'quoted' \"too\"\n*"
-    assert node.host.run(Command(argv=("printf", "%s", word))).stdout == word
+    argument = "two  words; $HOME 'quoted' \"too\"\n*"
+    assert node.host.run(Command(argv=("printf", "%s", argument))).stdout == argument
 
 
 def test_at_its_deadline_a_command_ends_and_the_next_one_works(node):
@@ -79,10 +79,10 @@ def test_texts_have_their_modes(node):
 
 
 def test_another_host_key_is_refused_before_anything_is_sent(node, tmp_path):
-    stranger = tmp_path / "known_hosts"
-    stranger.write_text(f"{node.host.address.known_as} {KeyPair.make().public}\n")
+    known_hosts = tmp_path / "known_hosts"
+    known_hosts.write_text(f"{node.host.address.known_as} {KeyPair.make().public}\n")
     with pytest.raises(NodeError, match="host key mismatch"):
-        SshHost(replace(node.host.address, known_hosts=stranger), "node").connect()
-    stranger.write_text("")
+        SshHost(replace(node.host.address, known_hosts=known_hosts), "node").connect()
+    known_hosts.write_text("")
     with pytest.raises(NodeError, match=r"host key of .* is unknown"):
-        SshHost(replace(node.host.address, known_hosts=stranger), "node").connect()
+        SshHost(replace(node.host.address, known_hosts=known_hosts), "node").connect()

@@ -96,20 +96,20 @@ lab run --versions v1.36.3 --stages cpu --node ID
 
 
 @pytest.fixture
-def called(monkeypatch):
+def received_args(monkeypatch):
     """Every command is read as typed, and does nothing: the words that it was given."""
-    given = {}
-    for place in [each for commands in COMMANDS.values() for each in commands.values()]:
+    arguments = {}
+    for place in [entry for commands in COMMANDS.values() for entry in commands.values()]:
         module, _, name = place.partition(":")
         command = getattr(import_module(f"lab.cli.{module}"), name)
-        monkeypatch.setattr(f"lab.cli.{module}.{name}", functools.wraps(command)(lambda **words: given.update(words)))
-    return given
+        monkeypatch.setattr(f"lab.cli.{module}.{name}", functools.wraps(command)(lambda **kwargs: arguments.update(kwargs)))
+    return arguments
 
 
 @pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines()])
-def test_what_was_documented_is_taken(called, capfd, line):
+def test_what_was_documented_is_taken(received_args, capfd, line):
     assert main(shlex.split(line)[1:]) == EXIT_OK, capfd.readouterr().err
-    assert called or line.endswith(("nodes", "doctor"))
+    assert received_args or line.endswith(("nodes", "doctor"))
 
 
 @pytest.mark.parametrize("line", GONE.splitlines())
@@ -121,12 +121,12 @@ def test_what_is_gone_is_refused_with_what_to_type(capfd, monkeypatch, line):
     assert "No such" not in err
 
 
-def test_what_follows_a_node_is_for_the_command_there(called):
+def test_what_follows_a_node_is_for_the_command_there(received_args):
     main(["ssh", "ID", "df", "-h"])
-    assert called["command"] == ["df", "-h"]
+    assert received_args["command"] == ["df", "-h"]
 
 
-def test_earlier_words_mean_what_they_meant(called):
+def test_earlier_words_mean_what_they_meant(received_args):
     for line, name, value in [
         ("run --provider qemu --versions v1.36.3", "provider", "local"),
         ("run --provider=ssh --host me@203.0.113.7", "provider", "host"),
@@ -135,10 +135,10 @@ def test_earlier_words_mean_what_they_meant(called):
         ("verify", "dry_run", True),
     ]:
         main(line.split())
-        assert called[name] == value
+        assert received_args[name] == value
     main(["summary", "--html", "--check", "--results", "old"])
-    assert str(called["html"]) == "old/summary.html"
-    assert called["check"] is True
+    assert str(received_args["html"]) == "old/summary.html"
+    assert received_args["check"] is True
 
 
 def test_findings_as_sarif_are_written_as_in_the_documented_ci_job(capfd):

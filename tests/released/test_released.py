@@ -30,8 +30,8 @@ def folder(request, tmp_path) -> Path:
 
 
 def readings(folder: Path) -> dict[str, Reading]:
-    found = read_all(Store(folder / "results").attempts(), history.read(folder / "CLAIM.md"))
-    return {str(reading.path.relative_to(folder / "results")): reading for reading in found}
+    stored = read_all(Store(folder / "results").attempts(), history.read(folder / "CLAIM.md"))
+    return {str(reading.path.relative_to(folder / "results")): reading for reading in stored}
 
 
 def lost(before: Any, now: Any, place: str) -> Iterator[str]:
@@ -54,11 +54,11 @@ def load_verdicts(folder: Path, place: str) -> dict[str, str]:
 def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
     if migrated:
         assert main(["summary", str(folder)]) == 0
-    found = readings(folder)
+    by_attempt = readings(folder)
     views = json.loads((folder / "views.json").read_text())
 
-    assert found.keys() == views.keys()
-    for place, reading in found.items():
+    assert by_attempt.keys() == views.keys()
+    for place, reading in by_attempt.items():
         assert {verdict.claim: verdict.outcome.value for verdict in reading.verdicts} == load_verdicts(folder, place)
         assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 

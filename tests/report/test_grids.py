@@ -55,7 +55,7 @@ def test_eviction_shows_the_position_next_to_the_predictions(readings):
 
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
-    finding = find([each for each in readings if each.stage == "class" or each.cell.version == "v1.36.5"])
+    finding = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
     assert all(title.endswith("v1.36.5") for title in list(columns_of(finding, "kernel"))[1:])
 
 
@@ -75,6 +75,6 @@ def test_terminal_tables_are_split_so_that_no_word_breaks(readings):
 @pytest.mark.parametrize("stage", ["class", "kernel", "quota", "cpu", "eviction"])
 @pytest.mark.parametrize("label", ["v1.34.12", "v1.37.1", "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"])
 def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings, stage, label):
-    answer = format_answer(find([each for each in readings if (each.stage, each.cell.label) == (stage, label)]))
+    answer = format_answer(find([reading for reading in readings if (reading.stage, reading.cell.label) == (stage, label)]))
     assert "resources: {}" in answer
     assert ". " not in answer

@@ -40,7 +40,7 @@ def attempt(version: str, stage: str, *, claims_text: str | None = None, **chang
     raw = {path.name: path.read_text() for path in folder.iterdir()}
     known = claims() if claims_text is None else parse_claims(claims_text)
     judged = judge(by_name[stage], cell_of(version), raw, known)
-    made = Reading(
+    reading = Reading(
         path=folder,
         cell=cell_of(version),
         stage=stage,
@@ -57,7 +57,7 @@ def attempt(version: str, stage: str, *, claims_text: str | None = None, **chang
         claim_digests=frozenset(),
         **{field.name: getattr(judged, field.name) for field in dataclasses.fields(judged)},
     )
-    return dataclasses.replace(made, **changes)
+    return dataclasses.replace(reading, **changes)
 
 
 @pytest.fixture(autouse=True)
@@ -70,18 +70,18 @@ def select(attempts):
     return select_for(attempts, EXPERIMENT)
 
 
-def found(*attempts: Reading, text: str | None = None) -> Finding:
+def build_finding(*attempts: Reading, text: str | None = None) -> Finding:
     known = claims() if text is None else parse_claims(text)
     return Finding(group=select(attempts).groups[0], claims=known, stages=by_name, labels=LABELS)
 
 
-def with_outcome(made: Reading, claim: str, outcome: Outcome, reason: str = "changed") -> Reading:
+def with_outcome(reading: Reading, claim: str, outcome: Outcome, reason: str = "changed") -> Reading:
     """The attempt with another verdict on one claim."""
     verdicts = tuple(
         dataclasses.replace(verdict, outcome=outcome, reason=reason) if verdict.claim == claim else verdict
-        for verdict in made.verdicts
+        for verdict in reading.verdicts
     )
-    return dataclasses.replace(made, verdicts=verdicts)
+    return dataclasses.replace(reading, verdicts=verdicts)
 
 
 BEFORE, AFTER = "v1.34.12", "v1.37.1"
@@ -126,7 +126,7 @@ def test_what_does_not_count_is_in_no_table_but_accounted_for():
     early = attempt(BEFORE, "class", countable=False, uncountable_reasons=("no claim yet",), number=4)
     old = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.FALSIFIED)
     selection = select([quick, early, old, attempt(BEFORE, "class", number=2)])
-    assert [one.number for one in selection.attempts] == [2]
+    assert [reading.number for reading in selection.attempts] == [2]
     lines = summary.list_excluded(selection)
     assert "no claim yet: upstream-v1.34.12 class attempt 4" in lines
     # Measuring again until a claim holds must show.
@@ -137,14 +137,14 @@ def test_what_does_not_count_is_in_no_table_but_accounted_for():
 
 
 def test_the_title_speaks_of_the_versions_that_showed_it():
-    assert "On Kubernetes 1.34 an empty" in found(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
-    assert "On Kubernetes" not in found(attempt(AFTER, "class")).title()
+    assert "On Kubernetes 1.34 an empty" in build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
+    assert "On Kubernetes" not in build_finding(attempt(AFTER, "class")).title()
 
 
 @pytest.mark.parametrize("outcome", [Outcome.FALSIFIED, Outcome.UNKNOWN])
 def test_no_headline_without_its_evidence(outcome):
     broken = with_outcome(attempt(BEFORE, "class"), "class-empty-block", outcome)
-    finding = found(broken, attempt(AFTER, "class"))
+    finding = build_finding(broken, attempt(AFTER, "class"))
     assert "BestEffort" not in finding.title()
     assert "class-empty-block" in finding.list_remarks()[0][1]
     assert f"1 {outcome.value.lower()}" in finding.count()
@@ -159,7 +159,7 @@ def test_versions_in_words(minor_versions, text):
 
 
 def test_effects_are_good_bad_or_not_measured_and_never_guessed():
-    finding = found(attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota"))
+    finding = build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota"))
     rows = {row.stage: row.texts for row in finding.effects(finding.plain_cells)}
     assert rows == {
         "class": [("BestEffort", False), ("Burstable", True)],
@@ -169,14 +169,14 @@ def test_effects_are_good_bad_or_not_measured_and_never_guessed():
 
 def test_without_effects_the_first_screen_is_what_the_stages_saw():
     text = "```yaml\nid: one\nstage: class\ntitle: One\nwhen: 'True'\npredict: agree\nfalsify: not agree\n```"
-    finding = found(attempt(BEFORE, "class", claims_text=text), text=text)
+    finding = build_finding(attempt(BEFORE, "class", claims_text=text), text=text)
     first, *_ = summary.render([finding], select([])).split("<details>")
     assert first.startswith("# 1 claim: 1 held")
     assert "| v1.34.12" in first
 
 
 @pytest.mark.parametrize(
-    ("effect", "said"),
+    ("effect", "message"),
     [
         ("{label: a}", "missing show"),
         ("{label: a, show: 'import os'}", "not a valid expression"),
@@ -184,9 +184,9 @@ def test_without_effects_the_first_screen_is_what_the_stages_saw():
         ("words", "effect"),
     ],
 )
-def test_a_wrong_effect_is_refused_with_its_line(effect, said):
+def test_a_wrong_effect_is_refused_with_its_line(effect, message):
     text = "```yaml\nid: one\nstage: class\ntitle: One\nwhen: 'True'\npredict: agree\nfalsify: not agree\n"
-    with pytest.raises(UsageError, match=rf"line \d+: .*{said}"):
+    with pytest.raises(UsageError, match=rf"line \d+: .*{message}"):
         parse_claims(f"{text}effect: {effect}\n```")
 
 
@@ -225,8 +225,8 @@ class Links(HTMLParser):
     ("version", "stage"), [(BEFORE, "class"), (BEFORE, "kernel"), (AFTER, "quota"), (AFTER, "eviction")]
 )
 def test_every_number_on_the_page_leads_to_its_raw_line(version, stage):
-    made = attempt(version, stage)
-    read = Links(page.render([found(made)], select([made])))
+    reading = attempt(version, stage)
+    read = Links(page.render([build_finding(reading)], select([reading])))
     assert not read.tags & {"script", "link", "iframe", "img"}
     assert {target for target, _ in read.links} <= {f"#{anchor}" for anchor in read.lines}
     raw_lines = {target: text for target, text in read.links if "-raw-" in target}
@@ -238,15 +238,15 @@ def test_every_number_on_the_page_leads_to_its_raw_line(version, stage):
 
 
 def test_words_of_a_node_are_text_on_the_page():
-    made = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.UNKNOWN, "<script>alert(1)</script>")
-    assert "<script" not in page.render([found(made)], select([made]), notes="<script>alert(2)</script>")
+    reading = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.UNKNOWN, "<script>alert(1)</script>")
+    assert "<script" not in page.render([build_finding(reading)], select([reading]), notes="<script>alert(2)</script>")
 
 
 # --- differences and other forms --------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
-    ("a", "b", "said"),
+    ("a", "b", "expected"),
     [
         (["BestEffort"], ["Burstable"], "changed"),
         ([1000], [-997], "changed"),
@@ -258,16 +258,16 @@ def test_words_of_a_node_are_text_on_the_page():
         ([0], [1], "changed"),
     ],
 )
-def test_what_counts_as_changed(a, b, said):
+def test_what_counts_as_changed(a, b, expected):
     assert (
         diff.classify_change(a, b, ("cpu", "web", "CPU"))
         == diff.classify_change(a, b, ("kernel", "web", "oom_score"))
-        == said
+        == expected
     )
 
 
 def test_a_diff_says_first_whether_it_matters():
-    findings = [found(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
+    findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 4 of ")
@@ -301,25 +301,25 @@ def test_published_numbers_written_as_text_are_numbers(tmp_path):
 
 
 def test_what_was_not_measured_is_empty_in_the_table_of_values():
-    made = attempt(BEFORE, "class")
-    pods = made.observation.pods
+    reading = attempt(BEFORE, "class")
+    pods = reading.observation.pods
     unlisted = {**pods, "be": dataclasses.replace(pods["be"], listed=None)}
-    made = dataclasses.replace(made, observation=dataclasses.replace(made.observation, pods=unlisted))
-    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([made]), by_name).to_csv(index=False))))
-    mine = {(row["pod"], row["quantity"]): row["value"] for row in rows}
-    assert mine["be", "class"] == ""
-    assert mine["emp-burstable", "class"] == "BestEffort"
+    reading = dataclasses.replace(reading, observation=dataclasses.replace(reading.observation, pods=unlisted))
+    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([reading]), by_name).to_csv(index=False))))
+    values = {(row["pod"], row["quantity"]): row["value"] for row in rows}
+    assert values["be", "class"] == ""
+    assert values["emp-burstable", "class"] == "BestEffort"
 
 
 def test_junit_fails_for_what_is_falsified_and_never_passes_what_is_unknown():
-    made = attempt(BEFORE, "class")
+    reading = attempt(BEFORE, "class")
     for claim, outcome in (
         ("class-empty-block", "FALSIFIED"),
         ("class-controls", "UNKNOWN"),
         ("class-views-agree", "MISSED"),
     ):
-        made = with_outcome(made, claim, Outcome(outcome), "a node said \x1b[31m")
-    root = ElementTree.fromstring(ci.render_junit([found(made)]))
+        reading = with_outcome(reading, claim, Outcome(outcome), "a node said \x1b[31m")
+    root = ElementTree.fromstring(ci.render_junit([build_finding(reading)]))
     kinds = {case.get("name"): case[0].tag for case in root.iter("testcase")}
     assert kinds["class-empty-block"] == "failure"
     assert kinds["class-controls"] == "error"
@@ -329,14 +329,14 @@ def test_junit_fails_for_what_is_falsified_and_never_passes_what_is_unknown():
 
 def test_cells_with_changed_gates_have_a_table_of_their_own():
     gated = Cell(distro="upstream", version=AFTER, gates=(Gate.parse("PodLevelResourcesFixKubeletQOSClass=false"),))
-    made = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated)]
-    text = summary.render([found(*made)], select(made))
+    readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated)]
+    text = summary.render([build_finding(*readings)], select(readings))
     assert "FixKubelet" not in text.partition("\n## ")[0]
     assert "FixKubelet" in text.partition("with feature gate overrides")[2].partition("</details>")[0]
 
 
 def test_a_quick_run_shows_what_each_stage_saw():
-    [(header, rows)], _ = terminal.build_stage_tables(found(attempt("v1.37.1", "class")), "class")
+    [(header, rows)], _ = terminal.build_stage_tables(build_finding(attempt("v1.37.1", "class")), "class")
 
     assert header == ["Pod", "status.qosClass\nv1.37.1"]
     assert ["no requests", "BestEffort"] in rows
@@ -362,16 +362,16 @@ headline: A pod that asks for nothing is BestEffort
 @pytest.mark.parametrize("outcome", [Outcome.UNKNOWN, Outcome.FALSIFIED])
 def test_what_failed_on_one_version_is_not_hidden_by_another(outcome):
     both = [attempt(version, "class", claims_text=ONE_CLAIM) for version in (BEFORE, AFTER)]
-    assert found(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
+    assert build_finding(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
 
-    finding = found(both[0], with_outcome(both[1], "be-is-best-effort", outcome), text=ONE_CLAIM)
+    finding = build_finding(both[0], with_outcome(both[1], "be-is-best-effort", outcome), text=ONE_CLAIM)
     assert finding.count() == finding.title()
     assert f"1 {outcome.value.lower()}" in finding.count()
 
 
 def test_failed_claims_and_what_to_do_stand_on_the_first_screen():
     failed = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.FALSIFIED)
-    text = summary.render([found(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n")
+    text = summary.render([build_finding(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n")
     first, _, folded = text.partition("<details>")
 
     assert "falsified: `class-controls`" in first
@@ -381,30 +381,30 @@ def test_failed_claims_and_what_to_do_stand_on_the_first_screen():
 
 
 def test_repetitions_are_told_apart_in_the_table_of_values():
-    made = attempt(BEFORE, "eviction")
-    [once] = made.observation.repetitions
-    twice = dataclasses.replace(made.observation, repetitions=(once, dataclasses.replace(once, repetition=2)))
-    rows = export.build_frame(select([dataclasses.replace(made, observation=twice)]), by_name)
+    reading = attempt(BEFORE, "eviction")
+    [once] = reading.observation.repetitions
+    twice = dataclasses.replace(reading.observation, repetitions=(once, dataclasses.replace(once, repetition=2)))
+    rows = export.build_frame(select([dataclasses.replace(reading, observation=twice)]), by_name)
 
     assert set(rows[rows.quantity == "first reclaim after"].repetition) == {1, 2}
 
 
 def test_seconds_are_compared_with_the_number_of_nodes_side_by_side(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
-    sides = [diff.load_side("1.34", tmp_path, lambda _, made=made: [found(made)]) for made in (alone, shared)]
+    sides = [diff.load_side("1.34", tmp_path, lambda _, reading=reading: [build_finding(reading)]) for reading in (alone, shared)]
 
     assert diff.compare(*sides).inputs() == ["eviction: nodes in parallel (1 / 2)"]
 
 
 def test_a_diff_lists_every_changed_setting():
-    findings = [found(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
+    findings = [build_finding(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
     rows = diff.compare(*(diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER))).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
 
 def test_a_stage_without_an_observation_shows_its_problem():
     failed = attempt(BEFORE, "class", observation=None, view=None, problem="timed out")
-    finding, selection = found(failed), select([failed])
+    finding, selection = build_finding(failed), select([failed])
     assert "timed out" in summary.render([finding], selection)
     assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
@@ -413,10 +413,10 @@ def test_a_stage_without_an_observation_shows_its_problem():
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
 def test_names_stay_text_in_markdown_and_html(name):
-    made = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.UNKNOWN, name)
-    text = summary.render([dataclasses.replace(found(made), labels={"be": name})], select([made]))
+    reading = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.UNKNOWN, name)
+    text = summary.render([dataclasses.replace(build_finding(reading), labels={"be": name})], select([reading]))
     assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
-    html = page.render([found(made)], select([made]))
+    html = page.render([build_finding(reading)], select([reading]))
     assert not Links(html).tags & {"b", "img"}
     assert "\x1b" not in text + html
 
@@ -425,10 +425,10 @@ def test_names_stay_text_in_markdown_and_html(name):
     ("name", "written"), [("=1+1", "'=1+1"), ("-1+1", "'-1+1"), (" @a", "' @a"), ("\t=a\x1b", "'\\t=a\\x1b")]
 )
 def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
-    made = attempt(AFTER, "kernel")
-    pods = {**made.observation.pods, name: made.observation.pods["be"]}
-    made = dataclasses.replace(made, observation=dataclasses.replace(made.observation, pods=pods))
-    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([made]), by_name).to_csv(index=False))))
+    reading = attempt(AFTER, "kernel")
+    pods = {**reading.observation.pods, name: reading.observation.pods["be"]}
+    reading = dataclasses.replace(reading, observation=dataclasses.replace(reading.observation, pods=pods))
+    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([reading]), by_name).to_csv(index=False))))
     assert written in {row["pod"] for row in rows}
     assert "-997" in {row["value"] for row in rows}
 
@@ -436,7 +436,7 @@ def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
 def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
-    finding = found(*read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md")))
+    finding = build_finding(*read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md")))
     console.show_table(*terminal.build_effects_table(finding))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
@@ -451,7 +451,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
         attempt(version, "class", environment=Environment(must_agree=LOCAL, shown=facts))
         for version, facts in ((BEFORE, {"runc": "1.3.6"}), (AFTER, shown))
     ]
-    findings = [found(*attempts)]
+    findings = [build_finding(*attempts)]
     assert len(findings[0].group.cells) == 2
     for report in (summary, page):
         assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
@@ -468,13 +468,13 @@ def test_headlines_and_effect_labels_stay_text(text):
         "A pod that asks for nothing is BestEffort", f"{quoted}\neffect: {{label: {quoted}, show: minor}}"
     )
     claims_text = claim + claim.replace("id: be-is", "id: again")
-    made = attempt(BEFORE, "class", claims_text=claims_text)
-    finding = dataclasses.replace(found(made, text=claims_text), labels={"be": text})
-    rendered = MarkdownIt().enable("table").render(summary.render([finding], select([made])))
+    reading = attempt(BEFORE, "class", claims_text=claims_text)
+    finding = dataclasses.replace(build_finding(reading, text=claims_text), labels={"be": text})
+    rendered = MarkdownIt().enable("table").render(summary.render([finding], select([reading])))
     assert not Links(rendered).tags & {"a", "img", "pre", "blockquote", "ol"}
     assert rendered.count("<h1>") == 1
     assert rendered.count("<details>") == rendered.count("</details>")
-    html = page.render([finding], select([made]))
+    html = page.render([finding], select([reading]))
     assert "img" not in Links(html).tags
     assert all(target.startswith("#") for target, _ in Links(html).links)
     if "`" not in text:
@@ -483,7 +483,7 @@ def test_headlines_and_effect_labels_stay_text(text):
 
 def test_control_characters_in_labels_leave_the_svg_files_well_formed():
     finding = dataclasses.replace(
-        found(attempt("v1.36.5", "cpu"), attempt(AFTER, "quota")), labels={"be": "\x1b", "cpu-ctl": "\x1b"}
+        build_finding(attempt("v1.36.5", "cpu"), attempt(AFTER, "quota")), labels={"be": "\x1b", "cpu-ctl": "\x1b"}
     )
     for name, data in pictures.render_files(finding).items():
         assert name.endswith(".png") or ElementTree.fromstring(data).tag.endswith("svg")

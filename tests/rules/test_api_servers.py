@@ -105,9 +105,9 @@ class Server:
 
     def wait_for(self, path: str, *keys: str) -> None:
         def probe() -> tuple[bool | None, str]:
-            found = self.session.get(self.url + path, timeout=PATIENCE_S).json()
-            is_there = found.get("kind") != "Status" and all(found := found.get(key, {}) for key in keys)
-            return (True if is_there else None), str(found)
+            body = self.session.get(self.url + path, timeout=PATIENCE_S).json()
+            is_there = body.get("kind") != "Status" and all(body := body.get(key, {}) for key in keys)
+            return (True if is_there else None), str(body)
 
         wait_until(path, probe, Deadline.after(PATIENCE_S), interval_s=0.2)
 
@@ -151,20 +151,20 @@ def server(request, cache, artifacts, tmp_path_factory):
     cell = Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
     folder = tmp_path_factory.mktemp("server")
     try:
-        nowhere = SimpleNamespace(folder=folder, controller_address="127.0.0.1")
-        plane = Installation(nowhere, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
+        fake_node = SimpleNamespace(folder=folder, controller_address="127.0.0.1")
+        plane = Installation(fake_node, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
         plane.start_etcd()
         plane.start_apiserver()
         plane.start_controllers()
-        here = folder / "control-plane"
-        config = yaml.safe_load((here / "admin.kubeconfig").read_text())
+        plane_folder = folder / "control-plane"
+        config = yaml.safe_load((plane_folder / "admin.kubeconfig").read_text())
         with requests.Session() as session:
             session.trust_env = False
-            session.verify, session.cert = f"{here}/ca.crt", (f"{here}/admin.crt", f"{here}/admin.key")
+            session.verify, session.cert = f"{plane_folder}/ca.crt", (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key")
             url = config["clusters"][0]["cluster"]["server"]
-            found = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
-            make_namespaces(found)
-            yield found
+            api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
+            make_namespaces(api_server)
+            yield api_server
     finally:
         processes.kill_all(folder)
 
@@ -263,12 +263,12 @@ def by_hand(label: str) -> dict[str, str]:
 def with_images(spec: Mapping[str, Any]) -> dict[str, Any]:
     keys = ("initContainers", "containers", "ephemeralContainers")
     images = {"image": "registry.invalid/none"}
-    return {**spec, **{key: [{**images, **each} for each in spec[key]] for key in keys if key in spec}}
+    return {**spec, **{key: [{**images, **container} for container in spec[key]] for key in keys if key in spec}}
 
 
 def test_every_documented_shape_has_the_class_of_its_column(server):
     column = by_hand(server.behaviour.label)
-    found: dict[str, str] = {}
+    classes: dict[str, str] = {}
     expected: dict[str, str] = {}
     namespaces: dict[str, str] = {}
     for shape in pod_shapes.SHAPES:
@@ -284,12 +284,12 @@ def test_every_documented_shape_has_the_class_of_its_column(server):
             assert status == 422, answer
             assert shape.name.startswith(MAY_BE_REFUSED), f"{shape.name}: {answer}"
             continue
-        found[shape.name] = answer["status"]["qosClass"]
+        classes[shape.name] = answer["status"]["qosClass"]
         # One behaviour has no column; the classifier speaks for it.
         by_classifier = qos.classify(shape.spec, server.behaviour, shape.limit_ranges)
         expected[shape.name] = column[shape.name] if column else by_classifier
-    assert found == expected
-    assert len(found) >= len(pod_shapes.SHAPES) - len(MAY_BE_REFUSED)
+    assert classes == expected
+    assert len(classes) >= len(pod_shapes.SHAPES) - len(MAY_BE_REFUSED)
 
 
 @pytest.mark.parametrize("posted", ["Guaranteed", "nonsense"])
@@ -312,8 +312,8 @@ def test_what_is_miswritten_is_judged_as_by_the_api_server(server):
         {"resource": {"requests": {"cpu": 1}}},
     ]
     for containers in [
-        *([{"name": name} for name in each] for each in names),
-        *([{"name": "a", **each}] for each in fields),
+        *([{"name": name} for name in group] for group in names),
+        *([{"name": "a", **field}] for field in fields),
     ]:
         spec = with_images({"containers": containers})
 

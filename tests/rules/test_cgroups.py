@@ -250,14 +250,14 @@ PODS = st.dictionaries(
 )
 def test_share_is_work_conserving_and_fair(cpus, tree):
     shares = compute_fair_share(cpus, tree)
-    demand = sum(want for _, pods in tree.values() for _, want in pods.values())
-    given_out = sum(cores for pods in shares.values() for cores in pods.values())
-    assert given_out == pytest.approx(min(cpus, demand))
+    demand = sum(pod_demand for _, pods in tree.values() for _, pod_demand in pods.values())
+    allocated = sum(cores for pods in shares.values() for cores in pods.values())
+    assert allocated == pytest.approx(min(cpus, demand))
     for name, (_, pods) in tree.items():
         assert set(shares[name]) == set(pods)
         per_weight = [
-            (shares[name][pod] / weight, shares[name][pod] >= want - 1e-9) for pod, (weight, want) in pods.items()
+            (shares[name][pod] / weight, shares[name][pod] >= pod_demand - 1e-9) for pod, (weight, pod_demand) in pods.items()
         ]
-        hungry = [rate for rate, satisfied in per_weight if not satisfied]
+        unsatisfied_rates = [rate for rate, satisfied in per_weight if not satisfied]
         for rate, _ in per_weight:
-            assert all(rate <= other * (1 + 1e-6) for other in hungry)
+            assert all(rate <= other * (1 + 1e-6) for other in unsatisfied_rates)

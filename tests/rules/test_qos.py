@@ -204,8 +204,8 @@ def test_containers_are_combined():
 
 
 def test_sums_that_cancel_are_still_burstable():
-    one, other = resources("1/1Gi", "2/1Gi"), resources("2/1Gi", "2/1Gi")
-    assert classify(pod(one, other), FIXED) == "Burstable"
+    first, second = resources("1/1Gi", "2/1Gi"), resources("2/1Gi", "2/1Gi")
+    assert classify(pod(first, second), FIXED) == "Burstable"
 
 
 def test_init_containers_and_sidecars_count_and_ephemeral_containers_do_not():

@@ -217,11 +217,11 @@ def test_first_limit_range_wins():
 
 def test_reading():
     init = [{"resources": {}}, {"restartPolicy": "Always"}, {"restartPolicy": "Never"}]
-    found = read_pod(pod({"requests": {"cpu": None, "memory": " 1Ki "}}, init=init, ephemeralContainers=[{}]))
-    assert found.containers == (req({"memory": 1024}),)
-    assert found.init_containers == (req(),) * 3
-    assert found.sidecars == {1}
-    assert found.all_containers == (req(),) * 3 + found.containers
+    parsed = read_pod(pod({"requests": {"cpu": None, "memory": " 1Ki "}}, init=init, ephemeralContainers=[{}]))
+    assert parsed.containers == (req({"memory": 1024}),)
+    assert parsed.init_containers == (req(),) * 3
+    assert parsed.sidecars == {1}
+    assert parsed.all_containers == (req(),) * 3 + parsed.containers
 
 
 @pytest.mark.parametrize(

@@ -147,5 +147,5 @@ def test_generated_pods_cover_every_shape_and_class_and_tell_all_behaviours_apar
         counted.update(pair for pair in itertools.combinations(Behaviour, 2) if classes[pair[0]] != classes[pair[1]])
 
     count()
-    wanted = {*SHAPES, *itertools.product(Behaviour, CLASSES), *itertools.combinations(Behaviour, 2)}
-    assert wanted - set(counted) == set()
+    expected = {*SHAPES, *itertools.product(Behaviour, CLASSES), *itertools.combinations(Behaviour, 2)}
+    assert expected - set(counted) == set()

@@ -76,11 +76,11 @@ def test_memory_in_bytes(text, size):
 @given(digits=st.text("0123456789", min_size=1, max_size=40), places=st.text("0123456789", max_size=80))
 def test_places_are_rounded_up_to_nano_and_else_exact(suffix, digits, places):
     scale = {"": 1, "Ki": 2**10, "Ei": 2**60, "n": Fraction(1, 10**9), "E": 10**18, "e-9": Fraction(1, 10**9)}[suffix]
-    whole = Fraction(f"{digits}.{places or 0}") * scale
+    exact = Fraction(f"{digits}.{places or 0}") * scale
     if suffix.endswith("i"):
-        whole = min(whole, Fraction(2**63 - 1))
+        exact = min(exact, Fraction(2**63 - 1))
 
-    assert parse_quantity(f"{digits}.{places}{suffix}") == Fraction(math.ceil(whole * 10**9), 10**9)
+    assert parse_quantity(f"{digits}.{places}{suffix}") == Fraction(math.ceil(exact * 10**9), 10**9)
 
 
 def test_binary_suffix_is_capped_at_int64_and_decimal_is_not():

@@ -191,8 +191,8 @@ PODS = st.lists(
 
 
 @given(PODS, st.sampled_from(list(MODELS)), st.sampled_from(list(MODELS)))
-def test_separable_means_that_no_order_fits_both(pods, one, other):
-    first, second = MODELS[one].rank(pods), MODELS[other].rank(pods)
+def test_separable_means_that_no_order_fits_both(pods, first_model, second_model):
+    first, second = MODELS[first_model].rank(pods), MODELS[second_model].rank(pods)
     both = [
         order
         for order in itertools.permutations([p.name for p in pods])
@@ -210,14 +210,14 @@ def test_the_order_of_the_input_does_not_matter(pods, name, rng):
     assert sorted(n for group in ranked for n in group) == sorted(p.name for p in pods)
 
 
-def less(one, other):
+def less(first, second):
     """The comparison as the kubelet writes it: three comparators, the first that differs decides."""
-    over = [p.usage_bytes > p.memory_request_bytes for p in (one, other)]
+    over = [p.usage_bytes > p.memory_request_bytes for p in (first, second)]
     if over[0] != over[1]:
         return over[0]
-    if one.priority != other.priority:
-        return one.priority < other.priority
-    return one.usage_bytes - one.memory_request_bytes > other.usage_bytes - other.memory_request_bytes
+    if first.priority != second.priority:
+        return first.priority < second.priority
+    return first.usage_bytes - first.memory_request_bytes > second.usage_bytes - second.memory_request_bytes
 
 
 @given(PODS)

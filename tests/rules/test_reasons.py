@@ -46,28 +46,28 @@ FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m"
     ],
 )
 def test_the_reason_names_who_and_what_decides(spec, behaviour, parts, written):
-    found = explain_class(spec, behaviour)
+    explanation = explain_class(spec, behaviour)
 
-    assert all(part in "; ".join(found.because) for part in parts), found.because
-    assert found.changes[0].whole == written
+    assert all(part in "; ".join(explanation.because) for part in parts), explanation.because
+    assert explanation.changes[0].whole == written
 
 
 def test_what_is_to_be_written_keeps_what_the_pod_has():
     """It is pasted over the old block."""
-    has = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "0.5"}, "claims": [{"name": "gpu"}]}
-    [change] = explain_class({"containers": [{"name": "web", "resources": has}]}, FIXED).changes
+    existing = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "0.5"}, "claims": [{"name": "gpu"}]}
+    [change] = explain_class({"containers": [{"name": "web", "resources": existing}]}, FIXED).changes
 
-    assert change.whole == {**has, "requests": {"cpu": "1"}}
+    assert change.whole == {**existing, "requests": {"cpu": "1"}}
 
 
 @given(pods(SHAPES))
 def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
     ranges = [limit_range(LIMIT_RANGES[drawn.ranges])]
     for behaviour in Behaviour:
-        found = explain_class(drawn.spec, behaviour, ranges)
-        assert found.qos == classify(drawn.spec, behaviour, ranges)
-        assert found.because
+        explanation = explain_class(drawn.spec, behaviour, ranges)
+        assert explanation.qos == classify(drawn.spec, behaviour, ranges)
+        assert explanation.because
         pod = apply_defaults(drawn.spec, behaviour.defaults, ranges)
-        if found.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
-            after = classify(apply_changes(drawn.spec, found.changes), behaviour, ranges)
-            assert CLASSES.index(found.higher) == CLASSES.index(after) > CLASSES.index(found.qos), found
+        if explanation.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
+            after = classify(apply_changes(drawn.spec, explanation.changes), behaviour, ranges)
+            assert CLASSES.index(explanation.higher) == CLASSES.index(after) > CLASSES.index(explanation.qos), explanation

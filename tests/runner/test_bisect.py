@@ -13,16 +13,16 @@ OLD, NEW, UNKNOWN = Outcome.FALSIFIED, Outcome.HELD, Outcome.UNKNOWN
 
 @pytest.mark.parametrize("changed", range(1, 16))
 def test_the_change_is_found_in_few_steps(changed):
-    asked = []
+    probed = []
 
     def judge(release):
-        asked.append(release)
+        probed.append(release)
         return OLD if RELEASES.index(release) < changed else NEW
 
     change = search(RELEASES, judge)
 
     assert (change.before, change.after) == (RELEASES[changed - 1], RELEASES[changed])
-    assert len(asked) == len(set(asked)) <= count_steps(len(RELEASES)) == 6
+    assert len(probed) == len(set(probed)) <= count_steps(len(RELEASES)) == 6
 
 
 def test_what_cannot_be_judged_is_passed_over_and_named():

@@ -24,23 +24,23 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
         attempt.save("pods.json", "{}")
         return attempt.seal()
 
-    here = Store(tmp_path / "here")
-    measured(here.root, ())
-    there = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
+    local = Store(tmp_path / "here")
+    measured(local.root, ())
+    remote = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
     file = ClaimFile(path=None, text="", claims=claims(), state="clean")
 
-    assert import_results(tmp_path / "there", here, file, "run") == 1
-    _, taken = here.attempts()
-    assert (taken.number, taken.run_id, taken.started, taken.countable) == (2, "run", there.started, True)
-    assert taken.raw() == {"pods.json": "{}"}
-    import_results(tmp_path / "there", here, file)
-    assert len(here.attempts()) == 2, "it is here already"
+    assert import_results(tmp_path / "there", local, file, "run") == 1
+    _, added = local.attempts()
+    assert (added.number, added.run_id, added.started, added.countable) == (2, "run", remote.started, True)
+    assert added.raw() == {"pods.json": "{}"}
+    import_results(tmp_path / "there", local, file)
+    assert len(local.attempts()) == 2, "it is here already"
 
     edited = replace(file, claims=tuple(replace(claim, predict="True") for claim in claims()))
     for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():
         import_results(tmp_path / "there", Store(tmp_path / name), other)
         (imported,) = Store(tmp_path / name).attempts()
-        assert (imported.countable, imported.claim_digests) == (False, there.claim_digests)
+        assert (imported.countable, imported.claim_digests) == (False, remote.claim_digests)
 
 
 def test_archives_are_unpacked_on_a_python_without_extraction_filters(tmp_path, monkeypatch):

@@ -24,7 +24,7 @@ def wait_for(file: Path) -> None:
     )
 
 
-class Half:
+class FakeBuilder:
     """Kubernetes and provider in one: each half of the build ends only when the other has begun."""
 
     name = "local"
@@ -37,8 +37,8 @@ class Half:
         return list(self.needed)
 
     def prepare(self, *cell):
-        mine, other = ("kubernetes", "node") if cell else ("node", "kubernetes")
-        (self.folder / mine).write_text(str(os.getpid()))
+        this, other = ("kubernetes", "node") if cell else ("node", "kubernetes")
+        (self.folder / this).write_text(str(os.getpid()))
         wait_for(self.folder / other)
         if self.fails:
             if cell:
@@ -47,19 +47,19 @@ class Half:
 
 
 def test_both_halves_are_built_side_by_side(tmp_path):
-    said = []
-    build_missing([CELL], Half(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), Half(tmp_path), said.append)
-    assert len(said) == 1
-    assert "Linux, Kubernetes v1.38.0; about" in said[0]
+    messages = []
+    build_missing([CELL], FakeBuilder(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), FakeBuilder(tmp_path), messages.append)
+    assert len(messages) == 1
+    assert "Linux, Kubernetes v1.38.0; about" in messages[0]
 
 
 def test_what_fails_ends_the_other_half(tmp_path):
     with pytest.raises(NodeError, match="no Go module"):
-        build_missing([CELL], Half(tmp_path, fails=True), Half(tmp_path, fails=True), print)
+        build_missing([CELL], FakeBuilder(tmp_path, fails=True), FakeBuilder(tmp_path, fails=True), print)
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "node").read_text()), 0)
 
 
 def test_nothing_is_said_where_nothing_is_missing(tmp_path):
-    build_missing([CELL], Half(tmp_path, ()), Half(tmp_path, ()), lambda text: pytest.fail(text))
+    build_missing([CELL], FakeBuilder(tmp_path, ()), FakeBuilder(tmp_path, ()), lambda text: pytest.fail(text))
     assert list(tmp_path.iterdir()) == []

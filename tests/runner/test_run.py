@@ -55,19 +55,19 @@ class Notes:
         self.path = path
         path.touch()
 
-    def add(self, word: str) -> None:
+    def add(self, event: str) -> None:
         with self.path.open("a") as file:
-            file.write(f"{word}\n")
+            file.write(f"{event}\n")
 
     def read(self) -> list[str]:
         return self.path.read_text().split()
 
-    def wait_for(self, word: str, times: int) -> None:
+    def wait_for(self, event: str, times: int) -> None:
         for _ in range(6000):
-            if self.read().count(word) >= times:
+            if self.read().count(event) >= times:
                 return
             time.sleep(0.01)
-        raise AssertionError(f"not {times} times {word}: {self.read()}")
+        raise AssertionError(f"not {times} times {event}: {self.read()}")
 
 
 class Provider:
@@ -169,8 +169,8 @@ def plan(*stages, cells=(OLD,), **changes):
 def outcomes(lab):
     """Outcomes by cell and stage, of the newest attempts."""
     return {
-        (each.cell, each.stage): {verdict.outcome for verdict in read(each, lab.claims).verdicts}
-        for each in lab.store.attempts()
+        (attempt.cell, attempt.stage): {verdict.outcome for verdict in read(attempt, lab.claims).verdicts}
+        for attempt in lab.store.attempts()
     }
 
 
@@ -184,7 +184,7 @@ def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
 
 
 @pytest.mark.parametrize(
-    ("happens", "code"),
+    ("failure", "code"),
     [
         (raising(TransportError("the node is lost")), EXIT_NODE),
         (raising(ZeroDivisionError("a fault of the lab")), EXIT_BUG),
@@ -193,8 +193,8 @@ def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
     ],
     ids=["lost", "fault", "SIGTERM", "SIGHUP"],
 )
-def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes, happens, code):
-    assert lifecycle.run(plan(replaying("class", happens), replaying("kernel")), lab) == code
+def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes, failure, code):
+    assert lifecycle.run(plan(replaying("class", failure), replaying("kernel")), lab) == code
     assert notes.read() == ["made", "gone"]
     assert lab.store.attempts() == []
     assert not list(lab.store.root.rglob("*.partial"))
@@ -290,7 +290,7 @@ def test_missing_measures_again_what_another_kind_of_node_answered(lab, notes):
 def test_what_a_distribution_runs_in_place_of_a_program_is_in_the_stamp(lab):
     changed = replace(lab, scripts={**SCRIPTS, "k3s_facts.sh": "another program"})
     k3s = replace(OLD, distro="k3s")
-    stamps = [[each.compute_stamp(by_name["class"], cell, Options()) for each in (lab, changed)] for cell in (OLD, k3s)]
+    stamps = [[runner.compute_stamp(by_name["class"], cell, Options()) for runner in (lab, changed)] for cell in (OLD, k3s)]
 
     assert [old.difference(new) for old, new in stamps] == [[], ["script/k3s_facts.sh"]]
 
@@ -298,12 +298,12 @@ def test_what_a_distribution_runs_in_place_of_a_program_is_in_the_stamp(lab):
 def test_a_quick_run_never_counts(lab):
     lifecycle.run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
     assert lab.store.attempts() == []
-    assert [each.countable for each in lab.store.attempts(quick=True)] == [False]
+    assert [attempt.countable for attempt in lab.store.attempts(quick=True)] == [False]
 
 
 def test_results_do_not_count_when_nobody_can_date_their_claims(lab):
     lifecycle.run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
-    assert [each.countable for each in lab.store.attempts()] == [False]
+    assert [attempt.countable for attempt in lab.store.attempts()] == [False]
 
 
 def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
@@ -349,8 +349,8 @@ def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removi
     os.kill(process.pid, number)
     process.join(60)
     assert process.exitcode == code
-    gone = {"gone": 2} if code == EXIT_INTERRUPTED else {}
-    assert Counter(notes.read()) == {"made": 2, "measuring": 2, **gone}
+    deletions = {"gone": 2} if code == EXIT_INTERRUPTED else {}
+    assert Counter(notes.read()) == {"made": 2, "measuring": 2, **deletions}
 
 
 @pytest.mark.parametrize("is_local", [True, False], ids=["forked", "spawned"])

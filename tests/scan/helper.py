@@ -14,9 +14,9 @@ def findings(value, *, kind=None, source=None, limit_ranges=(), **options):
     """Findings of the pod specs of one object."""
     item = Item(value=value, file="f", kind=kind, source=source)
     context = tuple({**obj, "kind": "LimitRange"} for obj in limit_ranges)
-    found = [
+    results = [
         diagnose(replace(workload, context=context), **options)
         for workload in search(item)
         if isinstance(workload, Workload)
     ]
-    return [finding for finding in found if finding is not None]
+    return [finding for finding in results if finding is not None]

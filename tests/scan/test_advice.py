@@ -16,8 +16,8 @@ def find(spec, *, stored=None, **metadata):
     value = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p", **metadata}, "spec": spec}
     if stored is not None:
         value["status"] = {"qosClass": stored}
-    [found] = findings(value, live=stored is not None)
-    return found
+    [finding] = findings(value, live=stored is not None)
+    return finding
 
 
 def test_only_a_burstable_pod_is_advised_to_set_values_at_pod_level():
@@ -35,9 +35,9 @@ def test_a_running_pod_keeps_its_class_until_it_is_recreated():
 
 
 def test_a_static_pod_is_fixed_in_its_file():
-    found = find(SMALL, stored="BestEffort", annotations={"kubernetes.io/config.mirror": "x"})
+    finding = find(SMALL, stored="BestEffort", annotations={"kubernetes.io/config.mirror": "x"})
 
-    assert "file on its node" in found.fixes[0]
+    assert "file on its node" in finding.fixes[0]
 
 
 @settings(max_examples=200, deadline=None)
@@ -45,8 +45,8 @@ def test_a_static_pod_is_fixed_in_its_file():
 def test_every_affected_pod_gets_a_fix_that_does_not_cost_what_it_lost(drawn):
     if drawn.spec.get("resources") is None:
         return
-    found = find(drawn.spec)
+    finding = find(drawn.spec)
 
-    assert bool(found.fixes) == (found.affected is True)
-    if classify(drawn.spec, Behaviour.FIXED) == GUARANTEED and any("manager" in text for text in found.effects):
-        assert not any("set real" in text for text in found.fixes)
+    assert bool(finding.fixes) == (finding.affected is True)
+    if classify(drawn.spec, Behaviour.FIXED) == GUARANTEED and any("manager" in text for text in finding.effects):
+        assert not any("set real" in text for text in finding.fixes)

@@ -75,17 +75,17 @@ def test_an_object_inside_another_keeps_its_name():
         {**workload("DaemonSet", "apps/v1", SPEC), "metadata": {"generateName": "ds-"}},
     ]
     outer = {"apiVersion": "template.openshift.io/v1", "kind": "Template", "metadata": {"name": "t"}, "objects": inner}
-    found = findings(outer)
+    results = findings(outer)
 
-    assert [(each.kind, each.namespace, each.name, each.path) for each in found] == [
+    assert [(finding.kind, finding.namespace, finding.name, finding.path) for finding in results] == [
         ("Deployment", "n", "os", "objects[0].spec.template.spec"),
         ("DeploymentConfig", None, "dc", "objects[1].spec.template.spec"),
         ("Pod", "n", "p", "objects[2].items[0].spec"),
         ("DaemonSet", None, "ds-", "objects[3].spec.template.spec"),
     ]
-    assert str(found[0].producer) == "Helm c-1"
-    assert [each.affected for each in found] == [True, True, False, True]
-    assert [any(text.startswith("memory pressure") for text in each.effects) for each in found] == [
+    assert str(results[0].producer) == "Helm c-1"
+    assert [finding.affected for finding in results] == [True, True, False, True]
+    assert [any(text.startswith("memory pressure") for text in finding.effects) for finding in results] == [
         True, True, False, False,
     ]  # fmt: skip
 
@@ -202,7 +202,7 @@ def test_where_another_version_runs_only_a_pod_with_a_wrong_stored_class_is_affe
     affected = {minor: findings(pod(SPEC), minor=minor)[0].affected for minor in (33, 34, 36, 37, 38)}
     assert affected == {33: False, 34: True, 36: True, 37: False, 38: False}
     live = [findings(pod(SPEC, status={"qosClass": stored}), minor=37, live=True)[0] for stored in CLASSES]
-    assert [(each.affected, each.reason) for each in live] == [(True, STORED_CLASS), (False, EMPTY_BLOCK)]
+    assert [(finding.affected, finding.reason) for finding in live] == [(True, STORED_CLASS), (False, EMPTY_BLOCK)]
 
 
 def test_an_upgrade_ahead_is_told_apart_from_one_behind():

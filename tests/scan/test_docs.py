@@ -25,7 +25,7 @@ def test_the_role_allows_what_is_listed_and_no_more():
 
 def test_the_hooks_that_are_shown_exist():
     hooks = yaml.safe_load((ROOT / ".pre-commit-hooks.yaml").read_text())
-    [shown] = [block for block in blocks() if "repos" in block]
+    [config] = [block for block in blocks() if "repos" in block]
 
-    assert [hook["id"] for hook in shown["repos"][0]["hooks"]] == [hook["id"] for hook in hooks]
+    assert [hook["id"] for hook in config["repos"][0]["hooks"]] == [hook["id"] for hook in hooks]
     assert all(re.compile(hook.get("files", "")) for hook in hooks)

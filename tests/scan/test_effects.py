@@ -14,7 +14,7 @@ WHOLE = {"name": "a", "resources": {"limits": {"cpu": "2", "memory": "1Gi"}}}
 PRESSURE = "node.kubernetes.io/memory-pressure"
 
 
-def told(spec, kind="Pod", **more):
+def describe_effects(spec, kind="Pod", **more):
     """Effects of the one finding of an object, by the word before the colon."""
     body = {"spec": spec, **more} if kind == "Pod" else {"spec": {"template": {"spec": spec}}, **more}
     version = {"Pod": "v1", "Rollout": "argoproj.io/v1alpha1"}.get(kind, "apps/v1")
@@ -35,7 +35,7 @@ def burstable(**more):
 
 
 def test_a_guaranteed_pod():
-    text = told({"resources": {}, "containers": [WHOLE]})
+    text = describe_effects({"resources": {}, "containers": [WHOLE]})
 
     assert numbers(text["weight"]) == [1, 79]
     assert numbers(text["OOM score"]) == [1000, -997]
@@ -47,7 +47,7 @@ def test_sidecars_and_init_containers_count():
     def container(cpu, **more):
         return {"name": "c", "resources": {"requests": {"cpu": cpu}}, **more}
 
-    text = told({
+    text = describe_effects({
         "resources": {},
         "containers": [container("100m")],
         "initContainers": [container("200m", restartPolicy="Always"), container("500m"), container("50m")],
@@ -59,7 +59,7 @@ def test_sidecars_and_init_containers_count():
 
 
 def test_a_pod_that_requests_no_cpu_loses_no_weight():
-    text = told({"resources": {}, "containers": [{"name": "a", "resources": {"requests": {"memory": "64Mi"}}}]})
+    text = describe_effects({"resources": {}, "containers": [{"name": "a", "resources": {"requests": {"memory": "64Mi"}}}]})
 
     assert "weight" not in text
     assert "slice" in text
@@ -68,7 +68,7 @@ def test_a_pod_that_requests_no_cpu_loses_no_weight():
 def test_values_at_pod_level_count():
     both = {"cpu": 2, "memory": "1Gi"}
     spec = {"resources": {"requests": both, "limits": both}, "containers": [{"name": "a"}]}
-    text = told(spec, status={"qosClass": BEST_EFFORT})
+    text = describe_effects(spec, status={"qosClass": BEST_EFFORT})
 
     assert numbers(text["weight"]) == [1, 79]
     assert [file in text["limits at pod level"] for file in ("cpu.max", "memory.max")] == [True, True]
@@ -80,7 +80,7 @@ def test_a_completed_block_changes_the_limits():
         "resources": {"requests": {"cpu": 2, "memory": "1Gi"}},
         "containers": [{"name": "a", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}],
     }
-    text = told(spec)
+    text = describe_effects(spec)
 
     assert numbers(text["limits at pod level"]) == [100000, 100000, 200000, 100000]
     assert "preemption" in text
@@ -88,7 +88,7 @@ def test_a_completed_block_changes_the_limits():
 
 
 def test_the_overhead_of_a_runtime_class_counts():
-    assert numbers(told(burstable(overhead={"cpu": "400m"}))["weight"]) == [1, 20]
+    assert numbers(describe_effects(burstable(overhead={"cpu": "400m"}))["weight"]) == [1, 20]
 
 
 # --- priority and tolerations -----------------------------------------------------------------------------------------
@@ -110,11 +110,11 @@ TREATED = {"OOM score", "memory pressure", "preemption", "swap"}
     ],
 )  # fmt: skip
 def test_what_critical_pods_are_spared(spec, left):
-    assert TREATED & told(burstable(**spec)).keys() == left
+    assert TREATED & describe_effects(burstable(**spec)).keys() == left
 
 
 def test_a_cluster_critical_pod_makes_room_for_a_node_critical_one():
-    text = told(burstable(priorityClassName="system-cluster-critical"))
+    text = describe_effects(burstable(priorityClassName="system-cluster-critical"))
 
     assert "system-node-critical" in text["preemption"]
 
@@ -122,8 +122,8 @@ def test_a_cluster_critical_pod_makes_room_for_a_node_critical_one():
 def test_the_pod_of_a_static_pod_is_critical():
     metadata = {"annotations": {"kubernetes.io/config.mirror": "x"}}
 
-    assert TREATED & told(burstable(), metadata=metadata).keys() == {"OOM score"}
-    assert TREATED & told(burstable(priority=0), metadata=metadata).keys() == {"OOM score", "preemption"}
+    assert TREATED & describe_effects(burstable(), metadata=metadata).keys() == {"OOM score"}
+    assert TREATED & describe_effects(burstable(priority=0), metadata=metadata).keys() == {"OOM score", "preemption"}
 
 
 @pytest.mark.parametrize(
@@ -137,16 +137,16 @@ def test_the_pod_of_a_static_pod_is_critical():
     ],
 )  # fmt: skip
 def test_who_tolerates_memory_pressure_is_not_rejected(toleration, tolerated):
-    assert ("memory pressure" not in told(burstable(tolerations=[toleration]))) is tolerated
+    assert ("memory pressure" not in describe_effects(burstable(tolerations=[toleration]))) is tolerated
 
 
 def test_the_pods_of_a_daemon_set_tolerate_memory_pressure():
-    assert "memory pressure" not in told(burstable(), kind="DaemonSet")
-    assert "memory pressure" in told(burstable(), kind="Deployment")
+    assert "memory pressure" not in describe_effects(burstable(), kind="DaemonSet")
+    assert "memory pressure" in describe_effects(burstable(), kind="Deployment")
 
 
 def test_a_node_critical_daemon_set():
-    text = told(burstable(priorityClassName="system-node-critical"), kind="DaemonSet")
+    text = describe_effects(burstable(priorityClassName="system-node-critical"), kind="DaemonSet")
 
     assert set(text) == {"weight", "slice", "quota", "resize"}
 
@@ -159,7 +159,7 @@ def test_a_node_critical_daemon_set():
 )
 def test_the_static_policy_looks_at_each_container(cpus, whole):
     containers = [{"name": f"c{n}", "resources": {"limits": {"cpu": c, "memory": "1Gi"}}} for n, c in enumerate(cpus)]
-    text = told({"resources": {}, "containers": containers})
+    text = describe_effects({"resources": {}, "containers": containers})
 
     assert ("CPU manager" in text, "memory manager" in text) == (whole, not whole)
 
@@ -173,7 +173,7 @@ def test_the_static_policy_looks_at_each_container(cpus, whole):
     ],
 )  # fmt: skip
 def test_swap_is_for_containers_below_their_memory_limit(resources, swaps):
-    assert ("swap" in told({"resources": {}, "containers": [{"name": "a", "resources": resources}]})) is swaps
+    assert ("swap" in describe_effects({"resources": {}, "containers": [{"name": "a", "resources": resources}]})) is swaps
 
 
 @pytest.mark.parametrize("wrong", [BURSTABLE, BEST_EFFORT, "nonsense"])
@@ -198,6 +198,6 @@ def test_standing_survives_any_spec():
     ],
 )
 def test_the_size_of_a_memory_volume(source, container, size):
-    effects = told({"resources": {}, "containers": [container], "volumes": [{"name": "shm", "emptyDir": source}]})
+    effects = describe_effects({"resources": {}, "containers": [container], "volumes": [{"name": "shm", "emptyDir": source}]})
 
     assert effects.get("memory volume") == (size and f"emptyDir shm is sized to {size} instead of 1024 MiB")

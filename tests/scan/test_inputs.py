@@ -35,9 +35,9 @@ concurrent = 4
 
 
 def scan(text, file="f.yaml", **options):
-    found = Scan(None, False, None)
-    found.add_text(text, file, **options)
-    return found.finish()
+    scanner = Scan(None, False, None)
+    scanner.add_text(text, file, **options)
+    return scanner.finish()
 
 
 def answers(text, file="f.yaml"):
@@ -234,7 +234,7 @@ def test_the_version_of_the_chart_tells_that_of_the_runner(folder, chart, affect
     (folder / "release.yaml").write_text(flux + indented(config, 8))
     (folder / "web.yaml").unlink()
 
-    assert [each.affected for each in scan_paths(".").diagnoses] == [affected] * 2
+    assert [diagnosis.affected for diagnosis in scan_paths(".").diagnoses] == [affected] * 2
 
 
 def test_the_chart_next_to_values_tells_the_version(folder):
@@ -244,7 +244,7 @@ def test_the_chart_next_to_values_tells_the_version(folder):
     )
     (folder / "values.yaml").write_text(f"gitlab-runner:\n  runners:\n    config: |\n{indented(config, 6)}")
 
-    assert [each.producer.detail for each in scan_paths("values.yaml").diagnoses] == ["19.5.2"]
+    assert [diagnosis.producer.detail for diagnosis in scan_paths("values.yaml").diagnoses] == ["19.5.2"]
 
 
 def test_texts_in_terraform_are_read(folder):
@@ -258,19 +258,19 @@ def test_texts_in_terraform_are_read(folder):
     (folder / "web.yaml").unlink()
     report = scan_paths(".")
 
-    assert [(each.file, each.line, each.affected) for each in report.diagnoses] == [
+    assert [(diagnosis.file, diagnosis.line, diagnosis.affected) for diagnosis in report.diagnoses] == [
         ("main.tf", 19, True), ("main.tf", 7, None), ("values.yaml.tftpl", 5, None)
     ]  # fmt: skip
     assert (report.problems, report.files) == ([], 2)
 
 
 def test_a_namespace_keeps_what_names_none():
-    found = Scan("team", False, None)
-    found.add_text(
+    scanner = Scan("team", False, None)
+    scanner.add_text(
         "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")]), "f"
     )
 
-    assert [diagnosis.name for diagnosis in found.finish().hits] == ["web", "a"]
+    assert [diagnosis.name for diagnosis in scanner.finish().hits] == ["web", "a"]
 
 
 # --- what cannot be read ----------------------------------------------------------------------------------------------
@@ -373,8 +373,8 @@ TEMPLATES = st.fixed_dictionaries({"containers": CONTAINERS}, optional={"resourc
 def kyaml(value):
     """As `kubectl -o kyaml` writes it: braces, bare keys, commas at the end."""
     if isinstance(value, dict):
-        return "{" + "".join(f"\n{key}: {kyaml(each)}," for key, each in value.items()) + "}"
-    return "[" + "".join(f"{kyaml(each)}," for each in value) + "]" if isinstance(value, list) else json.dumps(value)
+        return "{" + "".join(f"\n{key}: {kyaml(item)}," for key, item in value.items()) + "}"
+    return "[" + "".join(f"{kyaml(item)}," for item in value) + "]" if isinstance(value, list) else json.dumps(value)
 
 
 def dump(value):
@@ -407,14 +407,14 @@ def test_every_form_of_an_object_gives_its_answer(template):
         "spec": {"template": {"spec": template}},
     }
 
-    def found(text):
+    def summarize(text):
         report = scan(text)
         assert report.problems == []
-        return report.specs, [(each.affected, each.reason, dict(each.classes)) for each in report.diagnoses]
+        return report.specs, [(diagnosis.affected, diagnosis.reason, dict(diagnosis.classes)) for diagnosis in report.diagnoses]
 
-    expected = found(dump(value))
+    expected = summarize(dump(value))
     assert expected[0] == 1
     for name, form in FORMS.items():
-        assert found(form(value)) == expected, name
+        assert summarize(form(value)) == expected, name
     patch = {**value, "spec": {"template": {"spec": {key: template[key] for key in ("resources",) if key in template}}}}
-    assert found(dump({"patches": [{"patch": dump(patch)}]}))[1] == found(dump(patch))[1]
+    assert summarize(dump({"patches": [{"patch": dump(patch)}]}))[1] == summarize(dump(patch))[1]

@@ -120,7 +120,7 @@ def test_containers_of_another_document_or_block_do_not_count():
 
 @pytest.mark.parametrize("name", ["one line", "next line", "piped", "json", "limits"])
 def test_the_advice_can_be_pasted_and_helps(name):
-    [found] = diagnose_template(Text(HEAD + UNSAFE[name] + CONTAINERS), "t.yaml")
-    before, after = re.findall(r"\{\{.*?\}\}", found.fixes[0])
+    [finding] = diagnose_template(Text(HEAD + UNSAFE[name] + CONTAINERS), "t.yaml")
+    before, after = re.findall(r"\{\{.*?\}\}", finding.fixes[0])
 
     assert not list(diagnose_template(Text(f"{HEAD}{before}\n{UNSAFE[name]}{after}\n{CONTAINERS}"), "t.yaml"))

@@ -52,10 +52,10 @@ def test_classes_and_blocks_of_a_capture():
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claims = applicable(STAGE, version)
 
-    assert "class-views-agree" in made
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert "class-views-agree" in claims
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 def test_tables_and_notes_show_views_that_differ():
@@ -64,9 +64,9 @@ def test_tables_and_notes_show_views_that_differ():
     drop_pod("be")(raw)
     observation = observation_of(STAGE, "v1.34.12", raw)
 
-    shown = read_tables(qos_class, observation)
+    cells = read_tables(qos_class, observation)
     for pod, classes in {"plr-burstable": ("Guaranteed", "Burstable"), "be": ("unknown", "BestEffort")}.items():
-        assert (shown[pod, "status.qosClass"], shown[pod, "Class of the cgroup"]) == classes
+        assert (cells[pod, "status.qosClass"], cells[pod, "Class of the cgroup"]) == classes
     assert "plr-burstable: status.qosClass is Guaranteed, expected Burstable" in qos_class.notes(observation, {})
 
 
@@ -116,10 +116,10 @@ def move_cgroup(name: str, path: str):
     return lambda raw: edit_records(raw, "cgroups.jsonl", edit)
 
 
-def exchange(one: str, other: str, *files: str):
+def exchange(first: str, second: str, *files: str):
     def change(raw: Raw) -> None:
         for name in files:
-            exchange_words(raw, name, {one: other, other: one})
+            exchange_words(raw, name, {first: second, second: first})
 
     return change
 
@@ -222,7 +222,7 @@ def test_mutant_of_the_gates_is_noticed(version):
 def test_a_mutant_that_cannot_be_read_says_why():
     raw = load("v1.34.12", STAGE)
     cut("cgroups.jsonl")(raw)
-    found = judged(STAGE, "v1.34.12", raw)
+    judgement = judged(STAGE, "v1.34.12", raw)
 
-    assert "pod-cgroups: a line is not JSON" in found.problem
-    assert {verdict.reason for verdict in found.verdicts} == {found.problem}
+    assert "pod-cgroups: a line is not JSON" in judgement.problem
+    assert {verdict.reason for verdict in judgement.verdicts} == {judgement.problem}

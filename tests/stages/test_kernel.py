@@ -43,7 +43,7 @@ def test_numbers_of_a_capture():
     """Read with `systemd-cgls` and `cat` by hand they are the same."""
     pods = judged(STAGE, "v1.34.12", load("v1.34.12", STAGE)).view["pods"]
     half, fifth = "50000 100000", "20000 100000"
-    wanted = {
+    expected = {
         "be": (1, "max 100000", "max", 1, "max 100000", 1000),
         "ctl-burstable": (4, half, "536870912", 17, half, 937),
         "emp-burstable": (1, "max 100000", "max", 17, half, 1000),
@@ -51,7 +51,7 @@ def test_numbers_of_a_capture():
         "emp-guaranteed": (1, "max 100000", "max", 29, fifth, 1000),
         "plr-burstable": (4, half, "536870912", 59, half, 937),
     }
-    assert wanted == {
+    assert expected == {
         name: (
             *(pod["pod"][file] for file in COMPARED),
             pod["container"]["cpu_weight"],
@@ -64,10 +64,10 @@ def test_numbers_of_a_capture():
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claims = applicable(STAGE, version)
 
-    assert FORMULAS in made
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert FORMULAS in claims
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -112,11 +112,11 @@ def test_tables_and_notes_show_read_values_and_what_no_formula_explains():
     set_file("be", "pod", "memory.max", None)(raw)
     observation = observation_of(STAGE, "v1.34.12", raw)
 
-    shown = read_tables(kernel, observation)
+    cells = read_tables(kernel, observation)
     settings = ["pod cpu.weight", "container cpu.weight", "pod cpu.max", "pod memory.max", "oom_score_adj"]
-    assert [shown[name, "ctl-burstable"] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
-    assert [shown[name, "be"] for name in settings] == ["1", "1", "max", "unknown", "1000"]
-    assert shown["kubepods-burstable.slice", "cpu.weight"] == "12"
+    assert [cells[name, "ctl-burstable"] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
+    assert [cells[name, "be"] for name in settings] == ["1", "1", "max", "unknown", "1000"]
+    assert cells["kubepods-burstable.slice", "cpu.weight"] == "12"
     assert kernel.notes(observation, {})[1:] == [
         "not explained: ctl-burstable pod cpu_weight: 17, formula gives 4",
     ]
@@ -131,8 +131,8 @@ def own_container(record: Record) -> bool:
 
 
 def at(record: Record, name: str, level: str) -> bool:
-    found = own_container(record) if level == "container" else record.get("level") == level
-    return found and record["pod"] == name
+    is_match = own_container(record) if level == "container" else record.get("level") == level
+    return is_match and record["pod"] == name
 
 
 def set_file(name: str, level: str, file: str, value: str | None):
@@ -146,18 +146,18 @@ def set_file(name: str, level: str, file: str, value: str | None):
 
 def exchange_formulas(raw: Raw) -> None:
     """The log-quadratic number in the pod's level and the linear one in its container's."""
-    found: dict[str, str] = {}
+    weights: dict[str, str] = {}
     edit_records(
         raw,
         "cgroups.jsonl",
         lambda record: (
-            found.update({record["level"]: record["files"]["cpu.weight"]}) or record
+            weights.update({record["level"]: record["files"]["cpu.weight"]}) or record
             if at(record, "ctl-burstable", "pod") or at(record, "ctl-burstable", "container")
             else record
         ),
     )
-    set_file("ctl-burstable", "pod", "cpu.weight", found["container"])(raw)
-    set_file("ctl-burstable", "container", "cpu.weight", found["pod"])(raw)
+    set_file("ctl-burstable", "pod", "cpu.weight", weights["container"])(raw)
+    set_file("ctl-burstable", "container", "cpu.weight", weights["pod"])(raw)
 
 
 def set_parent(record: Record, name: str, weight: str) -> Record:
@@ -201,10 +201,10 @@ def second_process(name: str, adjust: str):
     return change
 
 
-def exchange(one: str, other: str, *names: str):
+def exchange(first: str, second: str, *names: str):
     def change(raw: Raw) -> None:
         for name in names:
-            exchange_words(raw, name, {one: other, other: one})
+            exchange_words(raw, name, {first: second, second: first})
 
     return change
 

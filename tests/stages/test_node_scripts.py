@@ -30,7 +30,7 @@ def test_every_program_that_a_stage_names_is_there():
 def test_the_programs_use_the_standard_library_and_each_other_alone():
     for path in SCRIPTS.glob("*.py"):
         lines = [line.split() for line in path.read_text().splitlines() if line.startswith(("import ", "from "))]
-        imported = {words[1].split(".")[0] for words in lines}
+        imported = {tokens[1].split(".")[0] for tokens in lines}
         assert imported - set(NAMES) <= sys.stdlib_module_names, path.name
 
 
@@ -90,14 +90,14 @@ def test_read_of_what_is_not_there_is_none_and_not_empty(scripts, tmp_path):
     assert scripts.labnode.read(str(tmp_path / "file")) == ""
 
 
-@pytest.mark.parametrize(("number", "gone"), [(19, True), (95, True), (5, False), (13, False)])
-def test_read_takes_a_cgroup_that_is_being_removed_for_gone_and_no_other_error(scripts, monkeypatch, number, gone):
+@pytest.mark.parametrize(("number", "is_removed"), [(19, True), (95, True), (5, False), (13, False)])
+def test_read_takes_a_cgroup_that_is_being_removed_for_gone_and_no_other_error(scripts, monkeypatch, number, is_removed):
     def fail(path: str, errors: str) -> None:
         raise OSError(number, os.strerror(number))
 
     monkeypatch.setattr(scripts.labnode, "open", fail, raising=False)
 
-    with contextlib.nullcontext() if gone else pytest.raises(OSError, match=os.strerror(number)):
+    with contextlib.nullcontext() if is_removed else pytest.raises(OSError, match=os.strerror(number)):
         assert scripts.labnode.read("/sys/fs/cgroup/x") is None
 
 
@@ -144,10 +144,10 @@ def test_meminfo_of_this_machine_and_of_a_key_that_is_not_there(scripts):
 
 
 def test_pod_memory_of_a_pod_and_of_one_that_is_gone(scripts, tree):
-    there = tree("a", memory_current="4096", memory_stat="anon 1\ninactive_file 512")
+    cgroup = tree("a", memory_current="4096", memory_stat="anon 1\ninactive_file 512")
     bare = tree("b", memory_current="8192")
 
-    assert scripts.labnode.pod_memory({"a": there, "b": bare, "c": f"{bare}-gone"}) == {
+    assert scripts.labnode.pod_memory({"a": cgroup, "b": bare, "c": f"{bare}-gone"}) == {
         "a": {"current": 4096, "inactive_file": 512},
         "b": {"current": 8192, "inactive_file": None},
         "c": None,
@@ -165,9 +165,9 @@ def summary(**pods: dict[str, Any] | None) -> dict[str, Any]:
 
 
 def test_condense_keeps_working_sets_and_their_times(scripts):
-    found = scripts.labnode.condense(summary(a={"time": "T1", "workingSetBytes": 5, "rssBytes": 4}, b=None, c={}))
+    condensed = scripts.labnode.condense(summary(a={"time": "T1", "workingSetBytes": 5, "rssBytes": 4}, b=None, c={}))
 
-    assert found == {
+    assert condensed == {
         "available": 7,
         "working_set": 8,
         "time": "T0",
@@ -198,9 +198,9 @@ class Connection:
 
 def reader(scripts: SimpleNamespace, connection: Connection) -> Any:
     """A summary reader whose connection is there already (its certificates are the node's)."""
-    made = object.__new__(scripts.labnode.Summary)
-    made._connection = connection
-    return made
+    instance = object.__new__(scripts.labnode.Summary)
+    instance._connection = connection
+    return instance
 
 
 def test_the_summary_reader_gives_an_error_text_and_no_figures(scripts):
@@ -256,9 +256,9 @@ def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts, scrip
     blobs = {name.rpartition("/")[2]: file_of(content, name) for name in members(content) if name.startswith("blobs/")}
 
     def blob(entry: dict[str, Any]) -> bytes:
-        found = blobs[entry["digest"].removeprefix("sha256:")]
-        assert len(found) == entry["size"]
-        return found
+        blob_bytes = blobs[entry["digest"].removeprefix("sha256:")]
+        assert len(blob_bytes) == entry["size"]
+        return blob_bytes
 
     assert json.loads(file_of(content, "oci-layout")) == {"imageLayoutVersion": "1.0.0"}
     assert all(hashlib.sha256(data).hexdigest() == name for name, data in blobs.items())
@@ -279,13 +279,13 @@ def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts, scrip
 
 def test_the_layer_holds_the_program_and_a_link_for_every_word_that_a_pod_runs(scripts):
     content = scripts.oci_image.layer(BUSYBOX)
-    found = members(content)
+    entries = members(content)
 
     assert file_of(content, "bin/busybox") == BUSYBOX
-    assert found["bin/busybox"].mode == 0o755
+    assert entries["bin/busybox"].mode == 0o755
     for applet in ("sh", "sleep", "dd"):
-        assert (found[f"bin/{applet}"].issym(), found[f"bin/{applet}"].linkname) == (True, "busybox")
-    assert all(found[name].isdir() for name in ("dev", "etc", "proc", "sys", "tmp"))
+        assert (entries[f"bin/{applet}"].issym(), entries[f"bin/{applet}"].linkname) == (True, "busybox")
+    assert all(entries[name].isdir() for name in ("dev", "etc", "proc", "sys", "tmp"))
 
 
 # --- pod_cgroups ------------------------------------------------------------------------------------------------------
@@ -313,8 +313,8 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_form_that_the_parser_t
 
     assert scripts.pod_cgroups.main() == 0
 
-    found = parse_records(capsys.readouterr().out, "pod-cgroups")
-    levels = [(record["level"], record["pod"], record["path"]) for record in filter_by_kind(found, "level")]
+    records = parse_records(capsys.readouterr().out, "pod-cgroups")
+    levels = [(record["level"], record["pod"], record["path"]) for record in filter_by_kind(records, "level")]
     assert levels == [
         ("pod", "there", f"/{BURSTABLE}"),
         ("container", "there", f"/{BURSTABLE}/cri-containerd-a.scope"),
@@ -322,12 +322,12 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_form_that_the_parser_t
         ("parent", "", "/kubepods.slice/kubepods-burstable.slice"),
     ]
     assert cgroups.parse_qos_from_path(levels[0][2]) == "Burstable"
-    files = [record["files"] for record in filter_by_kind(found, "level")]
+    files = [record["files"] for record in filter_by_kind(records, "level")]
     assert files[0] == {name.replace("_", "."): value for name, value in FILES.items()}
     assert files[1] == {**dict.fromkeys(files[0]), "cpu.weight": "17"}
     assert files[2]["cpu.weight"] == "79"
-    assert [(record["pod"], record["uid"]) for record in filter_by_kind(found, "absent")] == [("gone", "11111111-0000")]
-    alive, ended = filter_by_kind(found, "process")
+    assert [(record["pod"], record["uid"]) for record in filter_by_kind(records, "absent")] == [("gone", "11111111-0000")]
+    alive, ended = filter_by_kind(records, "process")
     assert (alive["pid"], alive["comm"]) == (own, Path(f"/proc/{own}/comm").read_text().strip())
     assert -1000 <= int(alive["oom_score_adj"]) <= 1000
     assert (ended["comm"], ended["cgroup"], ended["oom_score_adj"], ended["oom_score"]) == (None, None, None, None)

@@ -41,11 +41,11 @@ def test_folders_are_those_that_are_there_and_the_containers_own(scripts, tree):
     container = tree(f"{BURSTABLE}/cri-containerd-id2.scope")
     tree(f"{BURSTABLE}/cri-containerd-id1.scope")
     system = tree("system.slice")
-    found = scripts.cpu_window.folders(target, neighbour, "id2")
+    folders = scripts.cpu_window.folders(target, neighbour, "id2")
 
-    assert found["target-container"] == container
-    assert (found["target-pod"], found["neighbour-pod"], found["system"]) == (target, neighbour, system)
-    assert {"user", "besteffort", "lab"} & set(found) == set()
+    assert folders["target-container"] == container
+    assert (folders["target-pod"], folders["neighbour-pod"], folders["system"]) == (target, neighbour, system)
+    assert {"user", "besteffort", "lab"} & set(folders) == set()
     assert "target-container" not in scripts.cpu_window.folders(target, neighbour, "id3")
 
 
@@ -57,12 +57,12 @@ def test_pod_processes_counts_every_pod_of_the_node(scripts, tree):
     assert scripts.cpu_window.pod_processes() == {BURSTABLE.rpartition("/")[2]: 3, "kubepods-podbb.slice": 0}
 
 
-def window_main(scripts: SimpleNamespace, monkeypatch: Any, *words: str) -> tuple[int, list[tuple[str, str]], Clock]:
+def window_main(scripts: SimpleNamespace, monkeypatch: Any, *args: str) -> tuple[int, list[tuple[str, str]], Clock]:
     clock, sent = Clock(), []
     monkeypatch.setattr(scripts.cpu_window, "time", clock)
     monkeypatch.setattr(scripts.cpu_window, "send", lambda uid, name: sent.append((uid, name)))
     options = ["container=id2", "warmup_s=5", "window_s=20", "interval_s=1"]
-    monkeypatch.setattr(sys, "argv", ["cpu_window.py", *words, *options])
+    monkeypatch.setattr(sys, "argv", ["cpu_window.py", *args, *options])
     return scripts.cpu_window.main(), sent, clock
 
 
@@ -72,15 +72,15 @@ def test_a_window_has_its_samples_at_both_ends_and_runs_the_neighbour_meanwhile(
     tree("kubepods.slice/kubepods-podbb.slice", cpu_stat="usage_usec 3")
     code, sent, clock = window_main(scripts, monkeypatch, f"target={UID}", "neighbour=bb")
 
-    found = parse_records(capsys.readouterr().out, "cpu-window", 2)
-    samples = filter_by_kind(found, "sample")
+    records = parse_records(capsys.readouterr().out, "cpu-window", 2)
+    samples = filter_by_kind(records, "sample")
     assert (code, clock.now) == (0, 75.0)
     assert [record["mono"] for record in samples] == [55.0 + number for number in range(21)]
     assert sent == [("bb", "CONT"), ("bb", "STOP")]
     assert samples[0]["usage_usec"]["target-container"] == 4
     assert samples[0]["usage_usec"]["kubepods"] is None
     assert samples[0]["running"] == {"target": 1, "neighbour": 0}
-    assert filter_by_kind(found, "before")[0]["weights"]["target-pod"] == "20"
+    assert filter_by_kind(records, "before")[0]["weights"]["target-pod"] == "20"
 
 
 def test_the_neighbour_is_stopped_even_when_sampling_fails(scripts, tree, capsys, monkeypatch):
@@ -117,12 +117,12 @@ def test_a_window_without_its_pods_says_so(scripts, tree, capsys, monkeypatch):
 def test_the_hog_holds_its_target_in_whole_blocks_and_counts_how_often_it_was_below_its_floor(scripts, monkeypatch):
     monkeypatch.setattr(scripts.hog, "BLOCK_MIB", 2)
     hog = scripts.hog.Hog(target_mib=1000, floor_mib=500)
-    held = []
+    sizes = []
     for available in (1000, 1001, 1021, 999, 996, 499, 1002):
         hog.adjust(available)
-        held.append(hog.held_mib())
+        sizes.append(hog.held_mib())
 
-    assert held == [0, 0, 20, 20, 16, 0, 2]
+    assert sizes == [0, 0, 20, 20, 16, 0, 2]
     assert hog.floor_hits == 1
     os.close(hog.file)
 
@@ -170,21 +170,21 @@ def test_the_hog_does_not_press_when_a_pod_has_no_cgroup(scripts, tree, capsys, 
 
     assert scripts.hog.main() == 1
 
-    found = parse_records(capsys.readouterr().out, "hog", 3)
-    assert (found[0]["missing"], found[-1]["ok"], found[-1]["reason"]) == (["evict-a"], False, "no cgroup of evict-a")
+    records = parse_records(capsys.readouterr().out, "hog", 3)
+    assert (records[0]["missing"], records[-1]["ok"], records[-1]["reason"]) == (["evict-a"], False, "no cgroup of evict-a")
 
 
 # --- working_set ------------------------------------------------------------------------------------------------------
 
 
-def seen(size: int | None, time: str, name: str = "a") -> dict[str, Any]:
+def build_summary(size: int | None, time: str, name: str = "a") -> dict[str, Any]:
     return {"pods": {f"lab/{name}": size}, "times": {f"lab/{name}": time}}
 
 
 ERROR = {"error": "status 500"}
 
 
-def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[dict[str, Any]], *words: str):
+def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[dict[str, Any]], *args: str):
     """Run the program over the answers given, one a second; the exit code, the polls taken and the last record."""
     clock, left = Clock(), list(answers)
 
@@ -199,31 +199,31 @@ def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[
     monkeypatch.setattr(scripts.working_set, "pod_cgroup", lambda uid: None)
     monkeypatch.setattr(scripts.working_set, "time", clock)
     options = ["url=https://127.0.0.1:10250", "folder=/etc/lab", "deadline_s=10", "tolerance=5", "namespace=lab"]
-    monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *(words or ("a=uid-a:100",))])
+    monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *(args or ("a=uid-a:100",))])
     code = scripts.working_set.main()
-    found = parse_records(capsys.readouterr().out, "working-set", 2)
-    assert len(filter_by_kind(found, "poll")) == len(answers) - len(left)
-    return code, len(filter_by_kind(found, "poll")), found[-1]
+    records = parse_records(capsys.readouterr().out, "working-set", 2)
+    assert len(filter_by_kind(records, "poll")) == len(answers) - len(left)
+    return code, len(filter_by_kind(records, "poll")), records[-1]
 
 
 @pytest.mark.parametrize(
     ("answers", "polls"),
     [
-        ([seen(100, "1"), seen(100, "2")], 2),
-        ([seen(100, "1"), seen(100, "1"), seen(100, "1"), seen(100, "2")], 4),
-        ([seen(95, "1"), seen(105, "2")], 2),
-        ([seen(94, "1"), seen(100, "2"), seen(100, "3")], 3),
-        ([seen(100, "1"), seen(106, "2"), seen(100, "3"), seen(100, "4")], 4),
-        ([seen(100, "1"), ERROR, seen(100, "2"), seen(100, "3")], 4),
-        ([seen(100, "1"), seen(None, "2"), seen(100, "3"), seen(100, "4")], 4),
-        ([{"pods": {}, "times": {}}, seen(100, "1"), seen(100, "2")], 3),
+        ([build_summary(100, "1"), build_summary(100, "2")], 2),
+        ([build_summary(100, "1"), build_summary(100, "1"), build_summary(100, "1"), build_summary(100, "2")], 4),
+        ([build_summary(95, "1"), build_summary(105, "2")], 2),
+        ([build_summary(94, "1"), build_summary(100, "2"), build_summary(100, "3")], 3),
+        ([build_summary(100, "1"), build_summary(106, "2"), build_summary(100, "3"), build_summary(100, "4")], 4),
+        ([build_summary(100, "1"), ERROR, build_summary(100, "2"), build_summary(100, "3")], 4),
+        ([build_summary(100, "1"), build_summary(None, "2"), build_summary(100, "3"), build_summary(100, "4")], 4),
+        ([{"pods": {}, "times": {}}, build_summary(100, "1"), build_summary(100, "2")], 3),
     ],
     ids=["at once", "same figure for long", "at the tolerance", "below", "above again", "error", "none", "not there"],
 )
 def test_the_right_size_must_be_seen_at_two_times_without_another_between(scripts, monkeypatch, capsys, answers, polls):
-    code, taken, end = wait(scripts, monkeypatch, capsys, answers)
+    code, polls_made, end = wait(scripts, monkeypatch, capsys, answers)
 
-    assert (code, taken, end["ok"], end["off"]) == (0, polls, True, [])
+    assert (code, polls_made, end["ok"], end["off"]) == (0, polls, True, [])
 
 
 def test_every_pod_must_hold_its_size(scripts, monkeypatch, capsys):
@@ -231,17 +231,17 @@ def test_every_pod_must_hold_its_size(scripts, monkeypatch, capsys):
         return {"pods": {"lab/a": first, "lab/b": second}, "times": {"lab/a": time, "lab/b": time}}
 
     answers = [both(100, 10, "1"), both(100, 200, "2"), both(100, 200, "3")]
-    code, taken, _ = wait(scripts, monkeypatch, capsys, answers, "a=uid-a:100", "b=uid-b:200")
+    code, polls_made, _ = wait(scripts, monkeypatch, capsys, answers, "a=uid-a:100", "b=uid-b:200")
 
-    assert (code, taken) == (0, 3)
+    assert (code, polls_made) == (0, 3)
 
 
 def test_the_deadline_names_the_pods_that_are_off(scripts, monkeypatch, capsys):
-    answers = [seen(100, "1")] + [seen(20, "2")] * 20
-    code, taken, end = wait(scripts, monkeypatch, capsys, answers)
+    answers = [build_summary(100, "1")] + [build_summary(20, "2")] * 20
+    code, polls_made, end = wait(scripts, monkeypatch, capsys, answers)
 
     assert (code, end["ok"], end["off"]) == (1, False, ["a"])
-    assert taken == 12
+    assert polls_made == 12
 
 
 def test_another_namespaces_pod_of_the_same_name_does_not_count(scripts, monkeypatch, capsys):

@@ -13,13 +13,13 @@ from tests.captures_helper import ROOT
 
 FOLDER = ROOT / "tests" / "captures_shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
-SEEN = parse_snapshot(RAW)
-PODS = kernel.view(SEEN)["pods"]
+SNAPSHOT = parse_snapshot(RAW)
+PODS = kernel.view(SNAPSHOT)["pods"]
 
 
 def test_every_number_is_what_the_formulas_give():
-    assert kernel.view(SEEN)["mismatches"] == []
-    assert not [note for note in kernel.notes(SEEN, {}) if "not explained" in note]
+    assert kernel.view(SNAPSHOT)["mismatches"] == []
+    assert not [note for note in kernel.notes(SNAPSHOT, {}) if "not explained" in note]
 
 
 @pytest.mark.parametrize(
@@ -44,12 +44,12 @@ def test_numbers_of_the_pod(name, weight, cpu_max, memory_mib):
 
 
 def test_every_container_is_read_also_one_that_has_ended():
-    found = PODS["with-sidecar"]["containers"]
+    containers = PODS["with-sidecar"]["containers"]
 
-    assert {name: (part["kind"], part["cpu_weight"]) for name, part in found.items()} == {
+    assert {name: (part["kind"], part["cpu_weight"]) for name, part in containers.items()} == {
         "web": ("container", 17), "log": ("container", 6), "setup": ("init", 40), "proxy": ("sidecar", 11),
     }  # fmt: skip
-    assert all(part["oom_score_adj"] is not None for part in found.values())
+    assert all(part["oom_score_adj"] is not None for part in containers.values())
 
 
 def test_the_pods_are_those_of_the_manifest(tmp_path):

@@ -33,10 +33,10 @@ KINDS = ("dry_run", "create")
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claims = applicable(STAGE, version)
 
-    assert CONTROLS in made
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert CONTROLS in claims
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 def test_answers_of_a_capture():
@@ -56,14 +56,14 @@ def test_the_table_shows_answers_that_differ_and_that_are_absent():
     raw = load("v1.34.12", STAGE)
     copy_answer("ctl-burstable", "be", "create")(raw)
     without("answer-emp-burstable-dry_run.json", "answer-emp-burstable-create.json")(raw)
-    shown = read_tables(quota, observation_of(STAGE, "v1.34.12", raw))
+    cells = read_tables(quota, observation_of(STAGE, "v1.34.12", raw))
 
-    assert (shown["be", "Creation"], shown["be", "Dry run"]) == ("admitted", "refused")
-    assert ("emp-burstable", "Creation") not in shown
+    assert (cells["be", "Creation"], cells["be", "Dry run"]) == ("admitted", "refused")
+    assert ("emp-burstable", "Creation") not in cells
 
 
 @pytest.mark.parametrize(
-    ("said", "meaning", "message"),
+    ("answer", "meaning", "message"),
     [
         (None, None, "not submitted"),
         ({"exit": 0, "stdout": "pod/x\n", "stderr": ""}, "admitted", "pod/x"),
@@ -77,8 +77,8 @@ def test_the_table_shows_answers_that_differ_and_that_are_absent():
         ),
     ],
 )  # fmt: skip
-def test_only_this_quotas_refusal_is_a_refusal(said, meaning, message):
-    assert quota.parse_answer(said) == quota.Response(meaning=meaning, message=message)
+def test_only_this_quotas_refusal_is_a_refusal(answer, meaning, message):
+    assert quota.parse_answer(answer) == quota.Response(meaning=meaning, message=message)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -96,35 +96,35 @@ def copy_answer(source: str, target: str, *kinds: str):
     return change
 
 
-def exchange_answers(one: str, other: str):
+def exchange_answers(first_pod: str, second_pod: str):
     def change(raw: Raw) -> None:
         for kind in KINDS:
-            first, second = answer_file(one, kind), answer_file(other, kind)
+            first, second = answer_file(first_pod, kind), answer_file(second_pod, kind)
             raw[first], raw[second] = raw[second], raw[first]
 
     return change
 
 
-def exchange_everywhere(one: str, other: str):
+def exchange_everywhere(first: str, second: str):
     """Answers and stored pods: as if the manifests had been mixed up."""
 
     def change(raw: Raw) -> None:
-        exchange_answers(one, other)(raw)
+        exchange_answers(first, second)(raw)
 
         def edit(data: Record) -> None:
             for item in data["items"]:
                 name = item["metadata"]["name"]
-                item["metadata"]["name"] = {one: other, other: one}.get(name, name)
+                item["metadata"]["name"] = {first: second, second: first}.get(name, name)
 
         edit_json(raw, "pods-after.json", edit)
 
     return change
 
 
-def set_answer(name: str, **said: object):
+def set_answer(name: str, **fields: object):
     def change(raw: Raw) -> None:
         for kind in KINDS:
-            edit_json(raw, answer_file(name, kind), lambda data: data.update(said))
+            edit_json(raw, answer_file(name, kind), lambda data: data.update(fields))
 
     return change
 

@@ -22,20 +22,20 @@ def test_every_source_is_a_line_that_speaks_of_the_value(stage, version):
     for value in with_source:
         name, _, number = value.source.rpartition(":")
         line = raw[name].splitlines()[int(number) - 1]
-        word = {
+        keyword = {
             "class": '"qosClass"',
             "pod-level block": '"resources"',
             "CPU received": "target-container",
             "CPU of the neighbour": "neighbour-pod",
             "answer of the quota": '"exit"',
         }.get(value.quantity, value.pod or value.quantity.split()[0])
-        assert word in line, value
+        assert keyword in line, value
 
 
 @pytest.mark.parametrize(("stage", "version"), CAPTURES)
 def test_tables_and_notes_use_the_labels_of_the_experiment(stage, version):
     observation = observation_of(stage.name, version, load(version, stage.name))
-    shown = str([read_tables(stage, observation, LABELS), stage.notes(observation, LABELS)])
+    output = str([read_tables(stage, observation, LABELS), stage.notes(observation, LABELS)])
 
-    assert "resources: {}" in shown
-    assert "emp-" not in shown
+    assert "resources: {}" in output
+    assert "emp-" not in output

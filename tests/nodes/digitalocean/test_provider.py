@@ -52,34 +52,34 @@ class Machine:
 
 @pytest.fixture
 def cloud(monkeypatch):
-    made = Cloud()
+    account = Cloud()
     monkeypatch.setattr(droplet, "SshHost", Machine)
     monkeypatch.setattr(droplet, "POLL_S", 0.01)
     monkeypatch.setattr(resources, "POLL_S", 0.01)
-    with serving(made) as url:
+    with serving(account) as url:
         monkeypatch.setenv("LAB_DIGITALOCEAN_API", url)
         monkeypatch.setenv("DIGITALOCEAN_TOKEN", TOKEN)
-        yield made
-    assert made.against_description == []
+        yield account
+    assert account.against_description == []
 
 
 def make(tmp_path, **options):
     return DropletProvider(tmp_path, None, DropletOptions(**{"allow_from": "198.51.100.4", **options}), print)
 
 
-def borrowed(provider, expires_s=None, keep=False):
+def open_node(provider, expires_s=None, keep=False):
     return provider.node("v1.36.5", expires_s=expires_s or time.time() + 3600, files={}, keep=lambda: keep)
 
 
 def is_empty(cloud):
-    return not any(cloud.things.values())
+    return not any(cloud.resources.values())
 
 
 def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, cloud):
     provider = make(tmp_path)
     provider.require_ready()
     assert str(provider.hourly_price()) == "0.03571"
-    with borrowed(provider) as node:
+    with open_node(provider) as node:
         assert node.facts == {"engine": "kvm", "vcpus": "2", "memory_mib": "4096", "image": "ubuntu-24-04-x64"}
         assert node.host.address.host == "203.0.113.7"
         assert [record.id for record in provider.list_nodes()] == [node.id]
@@ -89,8 +89,8 @@ def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, clou
     assert len({body["name"] for body in posts.values()}) == 1
     (rule,) = posts["firewalls"]["inbound_rules"]
     assert rule == {"protocol": "tcp", "ports": "22", "sources": {"addresses": ["198.51.100.4/32"]}}
-    given = yaml.safe_load(posts["droplets"]["user_data"])["ssh_keys"]
-    assert given["ed25519_private"].startswith("-----BEGIN OPENSSH PRIVATE KEY-----\n")
+    host_keys = yaml.safe_load(posts["droplets"]["user_data"])["ssh_keys"]
+    assert host_keys["ed25519_private"].startswith("-----BEGIN OPENSSH PRIVATE KEY-----\n")
     assert is_empty(cloud)
     assert not node.folder.exists()
 
@@ -111,9 +111,9 @@ def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, clou
 def test_a_droplet_is_used_behind_its_firewall_however_the_api_behaves(tmp_path, cloud, settings):
     vars(cloud).update(settings)
     is_refused = bool(cloud.missing_scopes or cloud.errors)
-    with borrowed(make(tmp_path)):
-        (created,) = cloud.things["droplets"].values()
-        firewall = cloud.things["firewalls"][FIREWALL_ID]
+    with open_node(make(tmp_path)):
+        (created,) = cloud.resources["droplets"].values()
+        firewall = cloud.resources["firewalls"][FIREWALL_ID]
         assert (created["status"], firewall["status"]) == ("active", "succeeded")
         assert firewall["tags"] == created["tags"]
         assert firewall["droplet_ids"] == ([] if is_refused else [created["id"]])
@@ -126,7 +126,7 @@ def test_a_droplet_without_its_firewall_is_not_used(tmp_path, cloud, monkeypatch
     vars(cloud).update(lag=0, create_delay=0, firewall_delay=1000, missing_scopes={"firewall:update"})
     if "neither" in state:
         cloud.on_droplet_created = lambda created, _: created.update(tags=[])
-    with pytest.raises(WaitTimeout, match=f"the firewall of .*{state}"), borrowed(make(tmp_path)):
+    with pytest.raises(WaitTimeout, match=f"the firewall of .*{state}"), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
@@ -135,7 +135,7 @@ def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp
     monkeypatch.setattr(resources, "RETRY_S", 0)
     cloud.lag = 0
     provider = make(tmp_path, size="g-2vcpu-8gb")
-    with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), borrowed(provider):
+    with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), open_node(provider):
         pytest.fail("there is no node")
     assert is_empty(cloud)
     assert ("GET", "droplets", {}) not in cloud.calls, "cleanup searched for a droplet that was refused"
@@ -144,21 +144,21 @@ def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp
 @pytest.mark.parametrize("is_restricted", [True, False])
 def test_only_a_restricted_size_gets_advice_about_the_size(tmp_path, cloud, is_restricted):
     cloud.errors = {} if is_restricted else {("POST", "droplets"): [422]}
-    with pytest.raises(ProviderRefusal) as caught, borrowed(make(tmp_path, size="g-2vcpu-8gb")):
+    with pytest.raises(ProviderRefusal) as caught, open_node(make(tmp_path, size="g-2vcpu-8gb")):
         pytest.fail("there is no node")
     assert ("--size s-4vcpu-8gb" in str(caught.value)) == is_restricted
 
 
 @pytest.mark.parametrize(("memory_mib", "size"), [(4096, "s-2vcpu-4gb"), (8192, "s-4vcpu-8gb")])
 def test_the_default_size_fits_the_experiment(tmp_path, cloud, memory_mib, size):
-    with borrowed(make(tmp_path, memory_mib=memory_mib)):
-        assert cloud.things["droplets"]["104"]["size_slug"] == size
+    with open_node(make(tmp_path, memory_mib=memory_mib)):
+        assert cloud.resources["droplets"]["104"]["size_slug"] == size
 
 
 def test_background_jobs_are_stopped_after_cloud_init(tmp_path, cloud, monkeypatch):
     # DigitalOcean's Ubuntu 24.04 image finishes with status 2 (digitalocean/marketplace-partners#186).
     monkeypatch.setattr(Machine, "cloud_init", 2)
-    with borrowed(make(tmp_path)) as node:
+    with open_node(make(tmp_path)) as node:
         wait, stop, *_ = node.host.commands
     assert wait[:3] == ("cloud-init", "status", "--wait")
     assert stop[:2] == ("systemctl", "stop")
@@ -169,7 +169,7 @@ def test_background_jobs_are_stopped_after_cloud_init(tmp_path, cloud, monkeypat
 def test_the_droplet_name_is_a_valid_host_name(tmp_path, cloud):
     cell = "k3s-v1.37.1+PodLevelResourcesFixKubeletQOSClass=false"
     with make(tmp_path).node(cell, expires_s=time.time() + 3600, files={}, keep=lambda: False):
-        assert len(cloud.things["droplets"]["104"]["name"]) <= 63
+        assert len(cloud.resources["droplets"]["104"]["name"]) <= 63
 
 
 @pytest.mark.parametrize("fault", ["cloud-init", "user-data"])
@@ -178,14 +178,14 @@ def test_a_droplet_that_failed_to_start_does_not_stay(tmp_path, cloud, monkeypat
         monkeypatch.setattr(Machine, "cloud_init", 1)
     else:
         monkeypatch.setattr(droplet, "user_data", lambda *_: 1 / 0)
-    with pytest.raises((NodeError, ZeroDivisionError)), borrowed(make(tmp_path), keep=True):
+    with pytest.raises((NodeError, ZeroDivisionError)), open_node(make(tmp_path), keep=True):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
 
 def test_when_ssh_does_not_answer_the_firewall_is_suspected(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(Machine, "answers", False)
-    with pytest.raises(NodeError, match=r"allows only 198\.51\.100\.4/32.*--allow-from"), borrowed(make(tmp_path)):
+    with pytest.raises(NodeError, match=r"allows only 198\.51\.100\.4/32.*--allow-from"), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
@@ -207,7 +207,7 @@ def test_what_was_made_without_an_answer_is_found_and_removed(tmp_path, cloud, s
     # Ctrl-C is ignored in what a shell starts in the background.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     vars(cloud).update(settings)
-    with pytest.raises((NodeError, KeyboardInterrupt)), borrowed(make(tmp_path)):
+    with pytest.raises((NodeError, KeyboardInterrupt)), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
@@ -215,7 +215,7 @@ def test_what_was_made_without_an_answer_is_found_and_removed(tmp_path, cloud, s
 def test_after_an_error_of_the_server_a_droplet_is_not_waited_for_for_ever(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(resources, "LAG_S", 0.1)
     cloud.errors = {("POST", "droplets"): [500]}
-    with pytest.raises(NodeError, match="as planned"), borrowed(make(tmp_path)):
+    with pytest.raises(NodeError, match="as planned"), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
@@ -232,8 +232,8 @@ def test_after_an_error_of_the_server_a_droplet_is_not_waited_for_for_ever(tmp_p
 )
 def test_a_droplet_is_asked_to_go_until_it_is_gone(tmp_path, cloud, settings):
     vars(cloud).update(settings)
-    with borrowed(make(tmp_path)) as node:
-        assert node.id in next(iter(cloud.things["droplets"].values()))["name"]
+    with open_node(make(tmp_path)) as node:
+        assert node.id in next(iter(cloud.resources["droplets"].values()))["name"]
     assert is_empty(cloud)
     assert not any(cloud.errors.values())
 
@@ -242,9 +242,9 @@ def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypa
     monkeypatch.setattr(resources, "DELETE_S", 0)
     cloud.errors = {("DELETE", "droplets/104"): [422]}
     provider = make(tmp_path)
-    with pytest.raises(CleanupError, match=r"droplet 104: .*cost money.*lab down v1-36-5"), borrowed(provider) as node:
+    with pytest.raises(CleanupError, match=r"droplet 104: .*cost money.*lab down v1-36-5"), open_node(provider) as node:
         pass
-    assert all(cloud.things.values()), "the droplet keeps its firewall"
+    assert all(cloud.resources.values()), "the droplet keeps its firewall"
     assert [(record.id, record.is_left_over) for record in provider.list_nodes()] == [(node.id, True)]
     monkeypatch.setattr(resources, "DELETE_S", 60)
     provider.delete_node(node.id)
@@ -256,14 +256,14 @@ def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypa
 @pytest.mark.parametrize("scope", ["tag:create", "firewall:create", "ssh_key:create", "droplet:create"])
 def test_a_token_that_may_not_make_something_leaves_nothing(tmp_path, cloud, scope):
     cloud.missing_scopes = {scope}
-    with pytest.raises(NodeError, match=r"POST .*not authorized"), borrowed(make(tmp_path)):
+    with pytest.raises(NodeError, match=r"POST .*not authorized"), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
 
 
 def test_no_droplet_is_made_with_a_token_that_could_not_remove_it(tmp_path, cloud):
     cloud.missing_scopes = {"droplet:delete"}
-    with pytest.raises(NodeError, match=r"DELETE droplets: .*not authorized"), borrowed(make(tmp_path)):
+    with pytest.raises(NodeError, match=r"DELETE droplets: .*not authorized"), open_node(make(tmp_path)):
         pytest.fail("there is no node")
     assert is_empty(cloud)
     assert ("POST", "droplets") not in [call[:2] for call in cloud.calls]
@@ -271,40 +271,40 @@ def test_no_droplet_is_made_with_a_token_that_could_not_remove_it(tmp_path, clou
 
 def test_what_a_token_may_not_remove_is_named_after_what_went_wrong_first(tmp_path, cloud):
     cloud.missing_scopes = {"droplet:create", "firewall:delete", "tag:delete"}
-    with pytest.raises(CleanupError) as caught, borrowed(make(tmp_path)):
+    with pytest.raises(CleanupError) as caught, open_node(make(tmp_path)):
         pytest.fail("there is no node")
-    first, then = str(caught.value).splitlines()
+    first, second = str(caught.value).splitlines()
     assert "POST droplets" in first
-    assert f"firewall {FIREWALL_ID}" in then
-    assert "tag nlab-v1-36-5" in then
-    assert "money" not in then
+    assert f"firewall {FIREWALL_ID}" in second
+    assert "tag nlab-v1-36-5" in second
+    assert "money" not in second
 
 
 def test_garbage_is_what_has_expired_and_is_ours(tmp_path, cloud):
     cloud.answer("POST", "tags", {}, {"name": "production"})
     others = {"name": "web", "tags": ["production"], "size": "s-2vcpu-4gb"}
     cloud.answer("POST", "droplets", {}, others)
-    with borrowed(make(tmp_path / "a"), keep=True) as young:
+    with open_node(make(tmp_path / "a"), keep=True) as recent:
         pass
-    with borrowed(make(tmp_path / "a"), expires_s=time.time() - 5, keep=True) as old:
+    with open_node(make(tmp_path / "a"), expires_s=time.time() - 5, keep=True) as old:
         pass
     # Another machine finds it as well.
     provider = make(tmp_path / "b")
-    assert {record.id: record.is_left_over for record in provider.list_nodes()} == {old.id: True, young.id: False}
+    assert {record.id: record.is_left_over for record in provider.list_nodes()} == {old.id: True, recent.id: False}
     provider.delete_node(old.id)
-    for path, things in cloud.things.items():
-        assert [thing["name"] for thing in things.values() if old.id in thing["name"]] == [], path
-        assert [thing["name"] for thing in things.values() if young.id in thing["name"]], (
+    for path, resources in cloud.resources.items():
+        assert [resource["name"] for resource in resources.values() if old.id in resource["name"]] == [], path
+        assert [resource["name"] for resource in resources.values() if recent.id in resource["name"]], (
             f"the neighbour lost its {path}"
         )
-    provider.delete_node(young.id)
-    assert [thing["name"] for things in cloud.things.values() for thing in things.values()] == ["production", "web"]
+    provider.delete_node(recent.id)
+    assert [resource["name"] for resources in cloud.resources.values() for resource in resources.values()] == ["production", "web"]
 
 
 @pytest.mark.parametrize("scope", ["firewall:delete", "ssh_key:delete"])
 def test_another_machine_finds_a_leftover_that_has_no_tag(tmp_path, cloud, scope):
     cloud.missing_scopes = {scope}
-    with pytest.raises(CleanupError), borrowed(make(tmp_path / "a")) as node:
+    with pytest.raises(CleanupError), open_node(make(tmp_path / "a")) as node:
         pass
     cloud.missing_scopes = set()
     provider = make(tmp_path / "b")
@@ -315,14 +315,14 @@ def test_another_machine_finds_a_leftover_that_has_no_tag(tmp_path, cloud, scope
 
 def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, cloud, monkeypatch):
     provider = make(tmp_path)
-    with borrowed(provider, keep=True) as node:
+    with open_node(provider, keep=True) as node:
         assert [record.is_left_over for record in provider.list_nodes()] == [False]
     # As kill -9 leaves it: nobody holds the folder, and nobody said that it is to be kept.
     (tmp_path / "droplets" / node.id / "kept-until").unlink()
     assert [record.is_left_over for record in provider.list_nodes()] == [True]
     monkeypatch.delenv("DIGITALOCEAN_TOKEN")
-    (unseen,) = provider.list_nodes()
-    assert "DIGITALOCEAN_TOKEN is not set" in unseen.state
+    (leftover,) = provider.list_nodes()
+    assert "DIGITALOCEAN_TOKEN is not set" in leftover.state
 
 
 @pytest.mark.parametrize(
@@ -344,8 +344,8 @@ def test_what_is_wrong_is_said_before_anything_is_made(tmp_path, cloud, options,
 
 
 def test_a_range_may_reach_the_droplet(tmp_path, cloud):
-    with borrowed(make(tmp_path, allow_from="198.51.100.4/24")):
-        (firewall,) = cloud.things["firewalls"].values()
+    with open_node(make(tmp_path, allow_from="198.51.100.4/24")):
+        (firewall,) = cloud.resources["firewalls"].values()
         assert firewall["inbound_rules"][0]["sources"] == {"addresses": ["198.51.100.0/24"]}
 
 
@@ -404,7 +404,7 @@ def test_signals_with_broken_output_do_not_stop_the_deletion(tmp_path, cloud, mo
         return delete(client, path)
 
     provider = DropletProvider(tmp_path, None, DropletOptions(allow_from="198.51.100.4"), progress)
-    with interrupt_on_signal(), borrowed(provider):
+    with interrupt_on_signal(), open_node(provider):
         monkeypatch.setattr(digitalocean_api.Client, "delete", delete_after_signals)
     assert is_empty(cloud)
 
@@ -440,8 +440,8 @@ def test_netrc_does_not_replace_the_token(tmp_path, cloud, monkeypatch):
 
 def test_requests_time_out(monkeypatch):
     monkeypatch.setattr(digitalocean_api, "CREATE_S", 0.02)
-    with socket.create_server(("127.0.0.1", 0)) as silent:
-        monkeypatch.setenv("LAB_DIGITALOCEAN_API", f"http://127.0.0.1:{silent.getsockname()[1]}/v2/")
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        monkeypatch.setenv("LAB_DIGITALOCEAN_API", f"http://127.0.0.1:{listener.getsockname()[1]}/v2/")
         client = digitalocean_api.Client(TOKEN, timeout_s=0.01, retries=0)
         with pytest.raises(NodeError, match=r"timeout=0\.01"):
             client.all("tags", "tags")

@@ -30,10 +30,10 @@ def is_running(process):
 
 
 def test_what_a_dead_lab_started_ends_with_the_node_and_nothing_else(tmp_path):
-    ours, neighbour = start_elsewhere(tmp_path / "node"), start_elsewhere(tmp_path / "node-2")
-    assert is_running(ours)
+    node_pid, neighbour_pid = start_elsewhere(tmp_path / "node"), start_elsewhere(tmp_path / "node-2")
+    assert is_running(node_pid)
     processes.kill_all(tmp_path / "node")
-    assert not is_running(ours)
-    assert is_running(neighbour)
+    assert not is_running(node_pid)
+    assert is_running(neighbour_pid)
     processes.kill_all(tmp_path / "node-2")
-    assert not is_running(neighbour)
+    assert not is_running(neighbour_pid)

@@ -51,20 +51,20 @@ def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
     program = tmp_path / "program"
     program.write_text("#!/bin/sh\nhostname\n")
     options = {"expires_s": time.time() + 60, "files": {"/usr/local/bin/program": program}, "keep": lambda: False}
-    with provider.node("v1.36.5+Gate=false", **options) as one, provider.node("two", **options) as two:
-        for node in (one, two):
+    with provider.node("v1.36.5+Gate=false", **options) as first, provider.node("two", **options) as second:
+        for node in (first, second):
             assert node.host.run(Command(argv=("program",))).stdout == "node\n"
             assert node.cpu_s() > 0.1
             assert node.host.run(Command(argv=("swapon", "--show=SIZE", "--noheadings"))).stdout.strip() == "64M"
-        assert {record.id for record in provider.list_nodes()} >= {one.id, two.id}
+        assert {record.id for record in provider.list_nodes()} >= {first.id, second.id}
         assert left_over(provider) == [], "a node in use is no garbage"
-        argv = [*provider.ssh_argv(one.id), "nproc"]
+        argv = [*provider.ssh_argv(first.id), "nproc"]
         assert subprocess.run(argv, capture_output=True, text=True, check=True).stdout == "2\n"
-    for node in (one, two):
+    for node in (first, second):
         assert not node.folder.exists()
         assert processes_of(cache, node.id) == []
     with pytest.raises(UsageError):
-        provider.delete_node(one.id)
+        provider.delete_node(first.id)
 
 
 def test_an_error_inside_the_block_takes_the_node_with_it(provider, cache):

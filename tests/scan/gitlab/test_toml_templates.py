@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from lab.scan.gitlab.toml_templates import read_toml
 
-WORDS = st.text("abcxyz_", min_size=1, max_size=8)
-VALUES = st.one_of(WORDS.map(lambda word: f'"{word}"'), st.integers(0, 99).map(str), st.just('["a", "b"]'))
+NAMES = st.text("abcxyz_", min_size=1, max_size=8)
+VALUES = st.one_of(NAMES.map(lambda name: f'"{name}"'), st.integers(0, 99).map(str), st.just('["a", "b"]'))
 # What is around a line or stands for its value, in the templates that people keep such files in.
 WRAPPED = [
     ("{{{{- if .Values.{0} }}}}\n{1}\n{{{{- else }}}}\n{0} = 7\n{{{{- end }}}}", False),
@@ -25,16 +25,16 @@ WRAPPED = [
 ]
 
 
-@given(st.dictionaries(WORDS, st.tuples(VALUES, st.sampled_from(WRAPPED)), min_size=1, max_size=6))
+@given(st.dictionaries(NAMES, st.tuples(VALUES, st.sampled_from(WRAPPED)), min_size=1, max_size=6))
 def test_a_template_has_the_values_of_its_first_branches(drawn):
     plain = {name: f"{name} = {value}" for name, (value, _) in drawn.items()}
     text = "\n".join(form.format(name, plain[name]) for name, (_, (form, _)) in drawn.items())
-    found = read_toml(f"[[runners]]\n{text}\n[other]\na = '${{A}}'\n")
+    document = read_toml(f"[[runners]]\n{text}\n[other]\na = '${{A}}'\n")
 
-    assert found["other"] == {"a": "${A}"}
-    assert found["runners"][0].keys() == drawn.keys()
+    assert document["other"] == {"a": "${A}"}
+    assert document["runners"][0].keys() == drawn.keys()
     known = {name: tomllib.loads(plain[name])[name] for name, (_, (_, is_filled)) in drawn.items() if not is_filled}
-    assert {name: found["runners"][0][name] for name in known} == known
+    assert {name: document["runners"][0][name] for name in known} == known
 
 
 @pytest.mark.parametrize(

@@ -54,9 +54,9 @@ def test_an_upgrade_names_the_pods_that_it_makes_anew():
 def test_a_text_that_is_missing_costs_its_own_step_only():
     raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
     del raw["2-kernel.log"]
-    found = steps.STAGE.view(steps.parse(raw))["steps"]
+    views = steps.STAGE.view(steps.parse(raw))["steps"]
 
-    assert [step["pods"] is None for step in found.values()][:3] == [False, True, False]
+    assert [step["pods"] is None for step in views.values()][:3] == [False, True, False]
 
 
 def test_a_step_that_was_not_taken_has_no_words_of_the_server():
@@ -78,15 +78,15 @@ def raw():
     return {path.name: path.read_text() for path in (ROOT / "tests" / "captures_steps").iterdir()}
 
 
-def seen(raw):
+def view_steps(raw):
     return steps.STAGE.view(steps.parse(raw))["steps"]
 
 
 def test_the_kernels_victims_are_named_by_container(raw):
-    found = seen(raw)["too much"]
+    view = view_steps(raw)["too much"]
 
-    assert found["killed"] == ("web", "web")
-    assert found["killed_containers"] == ("web/proxy", "web/app")
+    assert view["killed"] == ("web", "web")
+    assert view["killed_containers"] == ("web/proxy", "web/app")
 
 
 def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(raw):
@@ -101,7 +101,7 @@ def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(r
         for key in ("containerStatuses", "initContainerStatuses"):
             for status in web["status"].get(key, []):
                 status["restartCount"] = restarts.get(status["name"], 0)
-        return seen({**raw, f"{step}-pods.json": json.dumps(pods)})["too much"]["killed_containers"]
+        return view_steps({**raw, f"{step}-pods.json": json.dumps(pods)})["too much"]["killed_containers"]
 
     assert killed(proxy=3) == ("web/proxy", "web/app")
     assert killed(proxy=3, app=3) is None
@@ -109,40 +109,40 @@ def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(r
 
 def test_available_memory_is_that_of_its_own_step(raw):
     raw["2-available.txt"] = "MemAvailable:    3145728 kB\n"
-    available = [step["available_mib"] for step in seen(raw).values()]
+    available = [step["available_mib"] for step in view_steps(raw).values()]
 
     assert available[:2] == [None, 3072]
 
 
 def test_the_order_of_evictions_is_the_kubelets_with_its_figures(raw):
-    found = steps.parse(raw).steps["pressure"].snapshot
+    snapshot = steps.parse(raw).steps["pressure"].snapshot
 
-    assert [each.pod for each in found.select(Kind.EVICTING)] == ["over-its-request", "asks-nothing", "blocked"]
-    assert "main was using 410992Ki, request is 64Mi" in found.select(Kind.EVICTING)[0].message
-    assert found.ranking == ("over-its-request", "asks-nothing", "blocked")
+    assert [event.pod for event in snapshot.select(Kind.EVICTING)] == ["over-its-request", "asks-nothing", "blocked"]
+    assert "main was using 410992Ki, request is 64Mi" in snapshot.select(Kind.EVICTING)[0].message
+    assert snapshot.ranking == ("over-its-request", "asks-nothing", "blocked")
 
 
 def test_without_the_kubelets_log_nobody_knows_whom_it_evicted(raw):
     del raw["7-evictions.log"]
 
-    assert seen(raw)["pressure"]["evicted"] is None
-    assert seen(raw)["pressure"]["pods"]["asks-nothing"]["reason"] == "Evicted"
+    assert view_steps(raw)["pressure"]["evicted"] is None
+    assert view_steps(raw)["pressure"]["pods"]["asks-nothing"]["reason"] == "Evicted"
 
 
 def test_after_a_missed_deadline_people_see_the_pods_and_claims_do_not(raw):
     raw["7-problem.txt"] = "gave up waiting for step pressure: evicted 4; last seen: evicted: asks-nothing\n"
 
-    assert seen(raw)["pressure"]["pods"] is None
-    shown = read_tables(steps, steps.parse(raw))
-    assert (shown["pressure", "Outcome"], shown["pressure", "asks-nothing", "State"]) == ("did not finish", "Evicted")
+    assert view_steps(raw)["pressure"]["pods"] is None
+    cells = read_tables(steps, steps.parse(raw))
+    assert (cells["pressure", "Outcome"], cells["pressure", "asks-nothing", "State"]) == ("did not finish", "Evicted")
     assert "pressure: gave up waiting" in str(steps.notes(steps.parse(raw), {}))
 
 
 def test_what_hangs_for_a_reason_is_seen_by_claims(raw):
     raw["7-hangs.txt"] = "last seen: asks-nothing is being resized: Error: below current usage\n"
 
-    assert seen(raw)["pressure"]["pods"] is not None
-    assert "below current usage" in seen(raw)["pressure"]["hangs"]
+    assert view_steps(raw)["pressure"]["pods"] is not None
+    assert "below current usage" in view_steps(raw)["pressure"]["hangs"]
 
 
 # --- a path of versions -----------------------------------------------------------------------------------------------
@@ -159,9 +159,9 @@ def test_what_hangs_for_a_reason_is_seen_by_claims(raw):
     ids=str,
 )
 def test_no_kubelet_is_ever_newer_than_its_api_server(path, order):
-    found = upgrade.add_upgrade_steps(RESIZE, path).steps
+    all_steps = upgrade.add_upgrade_steps(RESIZE, path).steps
 
-    assert [component for step in found for component in step.upgrade or {}] == order
+    assert [component for step in all_steps for component in step.upgrade or {}] == order
 
 
 def test_the_table_names_the_component_that_was_upgraded():
