@@ -1,4 +1,4 @@
-"""What all tests share: the folder of binaries, and the same random examples on every run."""
+"""Shared fixtures: the artifacts folder, and deterministic Hypothesis examples."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ NO_BINARIES = "no Kubernetes binaries"
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
 
-# No verdict depends on how busy the machine is. `--hypothesis-profile=default` searches with fresh examples instead.
+# Results must not depend on machine load. `--hypothesis-profile=default` searches with fresh examples instead.
 hypothesis.settings.register_profile(
     "ci", derandomize=True, deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
 )
@@ -66,7 +66,7 @@ def artifacts(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="session")
 def cache(artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A cache with the user's image, kernel and programs, but whose nodes are the tests' own."""
+    """A cache with the user's image, kernel and binaries, but with a separate folder for nodes."""
     own = tmp_path_factory.mktemp("cache")
     for name in ("images", "kernels", "programs"):
         (USER_CACHE / name).mkdir(parents=True, exist_ok=True)

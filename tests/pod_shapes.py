@@ -22,7 +22,7 @@ _LIMIT_RANGE = {"spec": {"limits": [{"type": "Container", "default": _CPU_MEMORY
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shape:
-    """One row: a pod spec as data, and the LimitRange objects of its namespace."""
+    """A pod spec as data, and the LimitRange objects of its namespace."""
 
     name: str
     spec: Mapping[str, Any]

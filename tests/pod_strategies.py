@@ -1,9 +1,9 @@
-"""Generated pod specs, rich in shapes of the pod-level block, most of them such that an API server takes them.
+"""Hypothesis strategies for pod specs with many shapes of the pod-level block. An API server accepts most of them.
 
-:func:`pods` gives a :class:`DrawnPod`. Its ``shape`` names the pod-level block, so that a test can count what it
-covered. Amounts are drawn first and spelled afterwards, in one of the ways that Kubernetes takes for the same amount.
-What would be refused (a limit below its request, huge pages without cpu or memory, a block below its containers) is
-made rarely or never, so that a test against a real server compares classes and not refusals.
+:func:`pods` returns a :class:`DrawnPod`. Its ``shape`` names the pod-level block, so that a test can count its
+coverage. Amounts are drawn first and then written in one of the equivalent quantity notations. Invalid specs (a
+limit below its request, huge pages without cpu or memory, a block below its containers) are rare or absent, so that
+a test against a real API server compares classes and not rejections.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 GI = 2**30
 MI = 2**20
 
-# Amount to its spellings. Thousandths for cpu (some are finer, which the API server rounds up), bytes for memory.
+# Spellings by amount: millicores for cpu (some are finer, which the API server rounds up), bytes for memory.
 CPU = {
     0: ("0", 0, "0m", "0.0"),
     0.4: ("400u", "0.0004", "0.4m"),
@@ -53,7 +53,7 @@ POD_MEMORY = {
 HUGE = "hugepages-2Mi"
 GADGET = "example.com/gadget"
 
-# Blocks in which nothing is set. `claims` may not be set at pod level: an API server refuses even an empty list.
+# Blocks in which nothing is set. `claims` is forbidden at pod level: an API server rejects even an empty list.
 EMPTY_BLOCKS: dict[str, Any] = {
     "{}": {},
     "{requests: {}}": {"requests": {}},
@@ -79,7 +79,7 @@ EMPTY_CONTAINER_RESOURCES: tuple[Any, ...] = (
     None, {}, {"requests": {}}, {"limits": {}}, {"requests": {}, "limits": {}}, {"claims": []}, {"requests": None},
 )  # fmt: skip
 
-# LimitRange items by name; each stands alone in a namespace.
+# LimitRange items by name. Each has its own namespace.
 LIMIT_RANGES: dict[str, list[dict[str, Any]]] = {
     "none": [],
     "requests": [{"type": "Container", "defaultRequest": {"cpu": "10m", "memory": "16Mi"}}],
@@ -125,7 +125,7 @@ def amounts_of_one(draw: st.DrawFn, scale: dict[Any, tuple[Any, ...]]) -> tuple[
 
 @st.composite
 def container_resources(draw: st.DrawFn) -> dict[str, Any]:
-    """A container's real requests and limits; possibly with resources that make no class."""
+    """A container's non-empty requests and limits, possibly with resources that do not affect the QoS class."""
     requests: dict[str, Any] = {}
     limits: dict[str, Any] = {}
     for name, scale in (("cpu", CPU), ("memory", MEMORY)):
@@ -204,7 +204,7 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
 def pods(draw: st.DrawFn, shapes: tuple[str, ...] = (*SHAPES, *SHAPES, *REFUSED_BLOCKS)) -> DrawnPod:
     """A pod with a pod-level block of one of the ``shapes``."""
     shape = draw(st.sampled_from(shapes))
-    # A zero at pod level leaves little room, and in a Guaranteed pod every container must be so.
+    # A zero at pod level leaves little room, and a Guaranteed pod needs every container to be Guaranteed.
     container_kinds = ["empty", "guaranteed", "guaranteed", "any", "any", "any"]
     kind = draw(st.sampled_from(["empty", "empty", "any"] if shape.startswith("zero") else container_kinds))
     spec: dict[str, Any] = {"containers": draw(containers("c", 3, kind))}
@@ -219,6 +219,6 @@ def pods(draw: st.DrawFn, shapes: tuple[str, ...] = (*SHAPES, *SHAPES, *REFUSED_
         spec["resources"] = REFUSED_BLOCKS[shape]
     elif shape != "absent":
         spec["resources"] = draw(real_block(shape))
-    # A zero at pod level has no room for what a LimitRange gives to the containers.
+    # A zero at pod level leaves no room for the containers' LimitRange defaults.
     fitting_ranges = ["none"] if shape.startswith("zero") else ["none", *LIMIT_RANGES]
     return DrawnPod(shape, spec, draw(st.sampled_from(fitting_ranges)))

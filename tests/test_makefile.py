@@ -1,4 +1,4 @@
-"""The Makefile's targets, with stand-ins for the package tools."""
+"""The Makefile's targets, with fake package tools."""
 
 import os
 import shlex

@@ -1,4 +1,4 @@
-"""A folder with an experiment, and a stand-in for the node: it says what a real one of v1.37.1 said."""
+"""An experiment folder, and a fake node that replays the output of a real v1.37.1 node."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-import lab.cli.run  # before anything is replaced: it reads the options of all providers
+import lab.cli.run  # imported before patching: it reads the options of all providers
 import lab.kubernetes
 from lab import stages
 from lab.core.model import Environment
@@ -49,14 +49,14 @@ falsify: pods['emp-burstable'].status_class != 'Burstable'
 
 @pytest.fixture(autouse=True)
 def no_cloud(monkeypatch, tmp_path):
-    """No test of the command line finds a token, or the user's cache."""
+    """Hide the user's token and cache from the CLI tests."""
     for name in droplet.TOKENS:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
 
 
 class Experiment:
-    """A folder in which a user types commands."""
+    """An experiment folder in a Git repository."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -76,7 +76,7 @@ class Experiment:
 
 @pytest.fixture
 def experiment(tmp_path, monkeypatch):
-    """A committed claim about one pod; it is also the current folder."""
+    """An experiment with a committed claim about one pod. It is also the working directory."""
     experiment = Experiment(tmp_path / "question")
     (experiment.folder / "manifests").mkdir(parents=True)
     (experiment.folder / "manifests" / "pods.yaml").write_text(POD)
@@ -87,7 +87,7 @@ def experiment(tmp_path, monkeypatch):
 
 
 class FakeBackend:
-    """Provider and Kubernetes in one. A test changes ``texts``, ``price`` or ``fails`` before it runs the lab."""
+    """A fake provider and Kubernetes installer. Set ``texts``, ``price`` or ``fails`` before running the lab."""
 
     name = "local"
     is_local = several = True
@@ -153,7 +153,7 @@ class FakeBackend:
 
 @pytest.fixture
 def node(tmp_path, monkeypatch):
-    """The stand-in, in the place of every provider and of Kubernetes. It knows the stage ``class``."""
+    """Replace every provider and the Kubernetes installer with the fake. It supports the ``class`` stage."""
     fake = FakeBackend(tmp_path)
 
     def collect(ctx):

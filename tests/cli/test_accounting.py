@@ -150,7 +150,7 @@ UNEVALUATED = {
 
 
 @pytest.mark.parametrize("name", UNEVALUATED)
-def test_what_may_create_pods_is_named_with_a_command(name):
+def test_objects_that_may_create_pods_are_reported_with_a_command(name):
     files, command = UNEVALUATED[name]
     write({"fine.yaml": pod(), **files})
 
@@ -196,7 +196,7 @@ def test_a_misspelt_or_misindented_field_is_named(text, named):
     assert run("scan a.yaml --strict")[0]
 
 
-def test_why_names_what_affects_admission():
+def test_why_reports_objects_that_affect_admission():
     labels = "{pod-security.kubernetes.io/enforce: baseline}"
     objects = [
         "apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingAdmissionPolicy\n",
@@ -220,7 +220,7 @@ def test_long_lists_are_grouped():
         assert all(f"39{suffix}" in run(f"{subcommand} . --details")[1] for suffix in (".yaml", ".j2"))
 
 
-def test_a_new_limit_is_an_example_with_its_consequence():
+def test_a_suggested_limit_is_marked_as_an_example_with_its_consequence():
     write({"a.yaml": pod() + "    resources: {requests: {cpu: 10m}, limits: {memory: 1Gi}}\n"})
 
     [change] = run_json("why .")["pods"][0]["answers"][0]["higher"]["write"]
@@ -232,7 +232,7 @@ def test_a_new_limit_is_an_example_with_its_consequence():
     assert all(text in run("why .")[1] for text in ("# for example", "throttled"))
 
 
-def test_try_lists_all_refusals_with_their_locations():
+def test_try_lists_all_rejections_with_their_locations():
     write({"a.yaml": "---\n".join(pod(name, spec="  hostPID: true\n") for name in "ab")})
 
     code, output = run("try a.yaml --real-images --versions 1.37")
@@ -254,7 +254,9 @@ WRAPPERS = st.sampled_from(["%s", "{{ if .a }}\n%s", "x = '''\n%s'''\n", "a: 1\n
     st.lists(st.lists(DOCUMENTS, min_size=1, max_size=3), min_size=1, max_size=3), st.booleans(), FOLDERS, SUFFIXES,
     WRAPPERS, st.sampled_from([pod("new"), pod("new", "namespace: other"), limits(), limits("namespace: other")]),
 )  # fmt: skip
-def test_an_unrelated_file_changes_no_other_answer_and_is_never_absent(files, kustomize, folder, suffix, wrapper, text):
+def test_an_unrelated_file_changes_no_other_result_and_is_always_reported(
+    files, kustomize, folder, suffix, wrapper, text
+):
     new = f"{folder}new{suffix}"
 
     def answer():

@@ -60,7 +60,8 @@ def test_unknown_releases_do_not_extend_the_search_beyond_max_cost(bisect, node)
 
 
 @pytest.mark.parametrize(
-    ("attribute", "error", "code"), [("fails", NodeError, EXIT_NODE), ("fails_on_removal", CleanupError, EXIT_LEFT_BEHIND)]
+    ("attribute", "error", "code"),
+    [("fails", NodeError, EXIT_NODE), ("fails_on_removal", CleanupError, EXIT_LEFT_BEHIND)],
 )
 def test_a_failed_or_leaked_node_stops_the_search(bisect, node, attribute, error, code):
     setattr(node, attribute, error("droplet 7"))

@@ -1,4 +1,4 @@
-"""`lab cure`: what it prints fits the version, and is what `lab scan` looks for."""
+"""`lab cure`: its output fits the version, and `lab scan` recognises it."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_the_policy_fits_the_version(capsys, argv, kind, version):
 @pytest.mark.parametrize(
     ("argv", "name"), [(["1.34"], "warning"), (["1.35", "--beta"], "policy-beta"), (["1.36"], "policy")]
 )
-def test_what_it_prints_was_measured(capsys, argv, name):
+def test_the_printed_policy_is_the_measured_one(capsys, argv, name):
     """The experiment applies the same policies to real nodes."""
     assert main(["cure", "--cluster-version", *argv]) == 0
     policy, _ = yaml.safe_load_all(capsys.readouterr().out)
@@ -50,7 +50,7 @@ def test_what_it_prints_was_measured(capsys, argv, name):
 
 
 @pytest.mark.parametrize("version", ["1.33", "1.37"])
-def test_other_versions_need_none(capsys, version):
+def test_unaffected_versions_need_no_policy(capsys, version):
     assert main(["cure", "--cluster-version", version]) == 0
     out, err = capsys.readouterr()
     assert (out, f"{version} needs no mitigation" in err) == ("", True)
@@ -76,7 +76,7 @@ def test_no_flag_is_ignored(capsys, argv):
     assert capsys.readouterr().out == ""
 
 
-def test_without_kubectl_the_version_is_asked_for(capsys, monkeypatch):
+def test_without_kubectl_the_version_is_required(capsys, monkeypatch):
     monkeypatch.setenv("PATH", "/nowhere")
 
     assert main(["cure"]) == 2

@@ -132,7 +132,7 @@ def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(expe
     assert "separate tables" not in read_summary()
 
 
-def test_a_run_that_the_summary_would_refuse_says_so_before_it_boots(experiment, node, capfd):
+def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, capfd):
     assert main([*RUN, "v1.37.1"]) == 0
     edit(experiment.folder / "manifests/pods.yaml", "100m", "200m")
     capfd.readouterr()
@@ -168,7 +168,7 @@ def test_missing_finds_the_attempt_of_its_environment_behind_a_newer_one(experim
 
 
 @pytest.mark.parametrize("flags", [[], ["--quick"]])
-def test_the_junit_report_of_a_failed_run_is_not_green(experiment, node, flags):
+def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags):
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml"]) == 0
     node.fails = NodeError("no boot")
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml", *flags]) == 5
@@ -220,7 +220,7 @@ def test_an_import_can_be_repeated_after_committing_the_claims(experiment, node,
 
 
 @pytest.mark.parametrize("path", ["v1.36.5,v1.37.1,v1.36.5", "PodLevelResourcesFixKubeletQOSClass=on,off,on"])
-def test_the_steps_of_a_path_are_not_a_change(experiment, node, monkeypatch, path):
+def test_the_steps_of_an_upgrade_path_are_not_reported_as_a_change(experiment, node, monkeypatch, path):
     def collect(ctx):
         ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}))
 

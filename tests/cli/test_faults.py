@@ -1,4 +1,4 @@
-"""How the program ends when something is wrong with itself, or with how it was installed."""
+"""Internal errors and incomplete installations."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def raises(monkeypatch):
     return raising
 
 
-def test_a_fault_of_the_lab_has_an_exit_code_of_its_own(raises, capfd):
+def test_an_internal_error_has_its_own_exit_code(raises, capfd):
     register_secret("dop_v1_of_a_test")
     raises(ZeroDivisionError("with dop_v1_of_a_test"))
     assert main(["scan"]) == 70
@@ -47,7 +47,7 @@ def test_a_fault_of_the_lab_has_an_exit_code_of_its_own(raises, capfd):
     ],
     ids=["git", "wheel", "index"],
 )
-def test_after_a_plain_install_the_rest_is_one_line_to_paste(raises, capfd, monkeypatch, origin, requirement):
+def test_a_missing_extra_prints_the_install_command(raises, capfd, monkeypatch, origin, requirement):
     class Distribution:
         def read_text(self, name):
             return json.dumps(origin) if origin and name == "direct_url.json" else None
@@ -60,7 +60,7 @@ def test_after_a_plain_install_the_rest_is_one_line_to_paste(raises, capfd, monk
     assert "make" not in err
 
 
-def test_an_installation_that_pip_does_not_know_is_no_fault(monkeypatch):
+def test_an_installation_unknown_to_pip_is_not_an_internal_error(monkeypatch):
     def unknown(name):
         raise importlib.metadata.PackageNotFoundError(name)
 
@@ -68,7 +68,7 @@ def test_an_installation_that_pip_does_not_know_is_no_fault(monkeypatch):
     assert "node-lab[run]" in installed.format_install_command()
 
 
-def test_a_shell_can_ask_how_a_word_goes_on(capfd, monkeypatch):
+def test_shell_completion(capfd, monkeypatch):
     monkeypatch.setattr("sys.argv", ["lab"])
     for name, value in {"_LAB_COMPLETE": "complete_bash", "COMP_WORDS": "lab plan --vers", "COMP_CWORD": "2"}.items():
         monkeypatch.setenv(name, value)
@@ -77,12 +77,12 @@ def test_a_shell_can_ask_how_a_word_goes_on(capfd, monkeypatch):
 
 
 @pytest.mark.parametrize("args", [["-h"], ["help"], ["scan", "-h"], ["help", "scan"]], ids=" ".join)
-def test_help_is_what_people_type_for_it(capfd, args):
+def test_common_spellings_of_help_are_accepted(capfd, args):
     assert main(args) == 0
     assert "--help" in capfd.readouterr().out
 
 
-def test_doctor_says_when_the_part_that_measures_is_missing(capfd, monkeypatch):
+def test_doctor_reports_a_missing_run_extra(capfd, monkeypatch):
     monkeypatch.setattr(installed, "find_spec", lambda name: None)
     assert main(["doctor", "--json"]) == EXIT_NODE
     line = next(line for line in json.loads(capfd.readouterr().out) if line["what"] == "lab")

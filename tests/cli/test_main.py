@@ -1,4 +1,4 @@
-"""The command line: wrong words are one line and exit code 2, before anything starts."""
+"""The command line: invalid arguments give a one-line error and exit code 2, before anything starts."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ VERSIONS = ("--versions", "v1.37.1")
 
 @pytest.fixture(autouse=True)
 def repository(monkeypatch):
-    """Its own experiment is in the current folder."""
+    """Run in a folder that has its own experiment."""
     monkeypatch.chdir(ROOT)
 
 
@@ -49,7 +49,7 @@ def repository(monkeypatch):
     ],
     ids=" ".join,
 )
-def test_wrong_words_are_named_in_one_line(capfd, args, message):
+def test_invalid_arguments_are_reported_in_one_line(capfd, args, message):
     assert main(args) == EXIT_USAGE
     out, err = capfd.readouterr()
     assert out == ""
@@ -67,7 +67,7 @@ def test_a_plan_starts_nothing(capfd, tmp_path):
 
 @pytest.fixture
 def results(tmp_path):
-    """A copy: `lab summary` writes into what it reads."""
+    """A copy, because `lab summary` writes to the results folder."""
     return shutil.copytree(ROOT / "results", tmp_path / "results")
 
 
@@ -82,7 +82,7 @@ def results(tmp_path):
     ],
     ids=lambda value: value[0] if isinstance(value, list) else "",
 )
-def test_json_is_all_that_programs_read(capfd, results, args, keys):
+def test_stdout_is_valid_json_with_the_expected_keys(capfd, results, args, keys):
     main([*args, "--json", *(["--results", str(results)] if args[0] in ("plan", "summary", "diff") else [])])
     data = json.loads(capfd.readouterr().out)
     assert keys <= (data[0] if isinstance(data, list) else data).keys()
@@ -98,7 +98,7 @@ def test_new_overwrites_nothing(tmp_path, name, code):
     assert (set(tmp_path.rglob("*")) == before) == (code == EXIT_USAGE)
 
 
-def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
+def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):
     shutil.copy(ROOT / "tests/charts.yaml", tmp_path)
     (tmp_path / "a-link.yaml").symlink_to("nowhere")
     (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
@@ -113,7 +113,9 @@ def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
 def run_fresh(*argv):
     """Return the output of a command in a new process, and the modules that it imported."""
     script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
-    result = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60)
+    result = subprocess.run(
+        [sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60
+    )
     return result.stdout, set(result.stderr.split())
 
 

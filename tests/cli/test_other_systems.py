@@ -74,7 +74,7 @@ def test_reports_use_forward_slashes(monkeypatch, file, uri):
 
 
 @pytest.mark.parametrize(("system", "advice"), [("windows", "WSL"), ("mac", "--host")])
-def test_try_rents_nothing_because_of_a_token(tmp_path, monkeypatch, system, advice):
+def test_try_creates_no_droplet_just_because_a_token_is_set(tmp_path, monkeypatch, system, advice):
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", "token")
     monkeypatch.setenv("LAB_DIGITALOCEAN_API", "not a URL")
     (tmp_path / "pod.yaml").write_text(POD)

@@ -64,7 +64,7 @@ def simulate(monkeypatch, system, machine):
         ("disk", 5, "GiB free"),
     ],
 )
-def test_a_run_stops_at_what_doctor_reports(tmp_path, cloud, monkeypatch, capfd, problem, code, message):
+def test_a_run_stops_at_problems_that_doctor_reports(tmp_path, cloud, monkeypatch, capfd, problem, code, message):
     problems = {
         "size": (mock, "SIZES", mock.SIZES[:1]),
         "scope": (cloud, "missing_scopes", {"firewall:read", "tag:read"}),
@@ -99,7 +99,9 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     env = {**os.environ, **platform_helper.simulate("mac")}
     with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, start_new_session=True) as lab:
         try:
-            wait_until("a droplet", lambda: (cloud.resources["droplets"] or None, ""), Deadline.after(120), interval_s=0.1)
+            wait_until(
+                "a droplet", lambda: (cloud.resources["droplets"] or None, ""), Deadline.after(120), interval_s=0.1
+            )
         finally:
             lab.stderr.close()
             os.killpg(lab.pid, number)

@@ -1,4 +1,4 @@
-"""Progress on a terminal, in a pipe, and when nobody reads it."""
+"""Progress on a terminal, in a pipe, and in a closed pipe."""
 
 import os
 import pty

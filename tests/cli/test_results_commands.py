@@ -1,4 +1,4 @@
-"""What reads stored results, as a user types it."""
+"""The commands that read stored results."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.cli.conftest import CLAIM
 from tests.cli.test_run_command import DISPROVED, RUN
 
 
-def test_check_notices_a_summary_that_is_not_what_the_results_give(experiment, node):
+def test_check_detects_a_stale_summary(experiment, node):
     assert main(RUN) == EXIT_OK
     assert main(["summary", "--check"]) == EXIT_OK
     summary = experiment.folder / "results" / "summary.md"
@@ -22,7 +22,7 @@ def test_check_notices_a_summary_that_is_not_what_the_results_give(experiment, n
     assert summary.read_text() == edited
 
 
-def test_the_summary_says_what_changed_since_and_what_was_not_measured(experiment, node):
+def test_the_summary_reports_changed_inputs_and_unmeasured_claims(experiment, node):
     experiment.write(CLAIM + CLAIM.replace("is-burstable", "weight").replace("stage: class", "stage: kernel"))
     assert main(RUN) == EXIT_OK
     manifest = next((experiment.folder / "manifests").glob("*.yaml"))
@@ -34,7 +34,7 @@ def test_the_summary_says_what_changed_since_and_what_was_not_measured(experimen
     assert "1 claim: 1 held, none falsified, none unknown, 1 more not measured" in text
 
 
-def test_a_claim_that_was_rewritten_afterwards_has_no_verdict(experiment, node, capfd):
+def test_a_claim_edited_after_the_measurement_has_no_verdict(experiment, node, capfd):
     assert main(RUN) == EXIT_OK
     experiment.write(DISPROVED, after_s=60)
     capfd.readouterr()
@@ -42,7 +42,7 @@ def test_a_claim_that_was_rewritten_afterwards_has_no_verdict(experiment, node, 
     assert [verdict["outcome"] for verdict in json.loads(capfd.readouterr().out)] == ["UNKNOWN"]
 
 
-def test_judge_reads_all_that_is_stored_and_verify_only_looks(experiment, node, capfd):
+def test_judge_reads_all_attempts_and_verify_writes_nothing(experiment, node, capfd):
     assert main([*RUN, "--junit", "reports/claims.xml"]) == EXIT_OK
     assert "is-burstable" in (experiment.folder / "reports" / "claims.xml").read_text()
     summary = experiment.folder / "results" / "summary.md"
@@ -59,7 +59,7 @@ def test_judge_reads_all_that_is_stored_and_verify_only_looks(experiment, node, 
     assert "pods.json" in capfd.readouterr().err
 
 
-def test_check_writes_nothing_whatever_else_is_asked(experiment, node):
+def test_check_writes_nothing_with_any_other_flag(experiment, node):
     assert main(RUN) == EXIT_OK
     before = sorted(experiment.folder.rglob("*"))
     for args in (["--html", "--check"], ["--check", "--html", "page.html"], ["--check", "--junit", "claims.xml"]):

@@ -1,4 +1,4 @@
-"""`lab run` as a user types it: when it refuses to start, and what its exit code says."""
+"""`lab run`: validation before the start, and exit codes."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ DISPROVED = CLAIM.replace("==", "~").replace("!=", "==").replace("~", "!=")
     ],
     ids=["held", "falsified", "unknown", "no node", "fault"],
 )
-def test_the_exit_code_says_what_became_of_the_claims(experiment, node, claim, missing, fails, code):
+def test_the_exit_code_reflects_the_verdicts(experiment, node, claim, missing, fails, code):
     experiment.write(claim)
     node.texts.pop(missing, None)
     node.fails = fails
@@ -48,7 +48,7 @@ def test_the_exit_code_says_what_became_of_the_claims(experiment, node, claim, m
 
 
 @pytest.mark.parametrize("allowed", ["0.05", "0.50"])
-def test_nothing_starts_that_costs_more_than_is_allowed(experiment, node, capfd, allowed):
+def test_no_node_starts_above_max_cost(experiment, node, capfd, allowed):
     node.price = Decimal(18)
     is_enough = allowed == "0.50"
     assert main([*RUN, "--max-cost", allowed]) == (EXIT_OK if is_enough else EXIT_USAGE)
@@ -56,7 +56,7 @@ def test_nothing_starts_that_costs_more_than_is_allowed(experiment, node, capfd,
     assert is_enough or allowed in capfd.readouterr().err
 
 
-def test_a_claim_that_is_not_committed_is_only_tried(experiment, node, capfd):
+def test_an_uncommitted_claim_allows_only_a_quick_run(experiment, node, capfd):
     experiment.write(CLAIM.replace("True", "minor > 36"), commit=False)
     assert main(["plan", *RUN[1:]]) == EXIT_OK
     assert "commit" in capfd.readouterr().out
@@ -66,7 +66,7 @@ def test_a_claim_that_is_not_committed_is_only_tried(experiment, node, capfd):
     assert main([*RUN, "--quick"]) == EXIT_OK
 
 
-def test_a_claim_about_a_value_that_does_not_exist_is_found_before_a_node_boots(experiment, node, capfd):
+def test_a_claim_about_an_unknown_value_is_rejected_before_a_node_boots(experiment, node, capfd):
     experiment.write(CLAIM.replace("stage: class", "stage: kernel").replace("status_class", "typo"))
     assert main(["run", "--versions", "v1.37.1"]) == EXIT_USAGE
     assert "has no typo" in capfd.readouterr().err
@@ -74,14 +74,14 @@ def test_a_claim_about_a_value_that_does_not_exist_is_found_before_a_node_boots(
 
 
 @pytest.mark.parametrize("named", ["pods['typo']", 'pods["typo"]', "pods.typo", "pods[ 'typo' ]"])
-def test_a_claim_about_a_pod_that_does_not_exist_is_found_before_a_node_boots(experiment, node, capfd, named):
+def test_a_claim_about_an_unknown_pod_is_rejected_before_a_node_boots(experiment, node, capfd, named):
     experiment.write(CLAIM.replace("pods['emp-burstable']", named))
     assert main(RUN) == EXIT_USAGE
     assert "typo" in capfd.readouterr().err
     assert not node.node_log.exists()
 
 
-def test_a_token_rents_nodes_and_the_first_line_says_what_is_free(experiment, node, capfd, monkeypatch):
+def test_a_token_selects_droplets_and_the_first_line_names_the_free_alternative(experiment, node, capfd, monkeypatch):
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", "dop_v1_of_a_test")
     node.price = Decimal("0.0625")
     assert main(["plan", "--versions", "v1.36.5"]) == EXIT_OK
@@ -92,7 +92,7 @@ def test_a_token_rents_nodes_and_the_first_line_says_what_is_free(experiment, no
     assert "rented" not in capfd.readouterr().out
 
 
-def test_an_experiment_that_needs_swap_takes_local_nodes(experiment, node, capfd):
+def test_an_experiment_that_needs_swap_uses_local_nodes(experiment, node, capfd):
     (experiment.folder / "manifests" / "cases.toml").write_text("[node]\nswap_mib = 512\n")
     assert main(["plan", "--versions", "v1.37.1"]) == EXIT_OK
     assert main(["plan", "--versions", "v1.37.1", "--host", "me@203.0.113.7"]) == EXIT_USAGE
@@ -114,7 +114,7 @@ def test_an_experiment_that_needs_swap_takes_local_nodes(experiment, node, capfd
     ],
     ids=" ".join,
 )
-def test_an_option_that_would_have_no_effect_is_refused(experiment, node, capfd, args):
+def test_an_option_that_would_have_no_effect_is_rejected(experiment, node, capfd, args):
     versions = [] if "--path" in args else ["--versions", "v1.37.1"]
     assert main(["run", *versions, *args]) == EXIT_USAGE
     assert args[-2] in capfd.readouterr().err
@@ -139,7 +139,7 @@ def test_stages_can_be_named_one_by_one(experiment, node, capfd):
     assert json.loads(capfd.readouterr().out)["stages"] == ["class", "eviction"]
 
 
-def test_quiet_leaves_out_progress_alone(experiment, node, capfd):
+def test_quiet_suppresses_only_progress(experiment, node, capfd):
     assert main([*RUN, "-q"]) == EXIT_OK
     out, err = capfd.readouterr()
     assert "HELD" in out

@@ -1,4 +1,4 @@
-"""`lab scan` as it is typed: answers, exit codes, forms of output, runners in all their places, a cluster."""
+"""`lab scan`: results, exit codes, output formats, GitLab runners and live clusters."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ spec:
 
 @pytest.fixture
 def run(capsys, tmp_path, monkeypatch):
-    """Runs a scan in a folder of its own; exit code, standard output and standard error."""
+    """Run a scan in a temporary folder. Return the exit code, stdout and stderr."""
     monkeypatch.chdir(tmp_path)
 
     def scan(*argv):
@@ -60,10 +60,10 @@ def write(folder, **files):
         path.write_text(text)
 
 
-# --- the answer -------------------------------------------------------------------------------------------------------
+# --- results ----------------------------------------------------------------------------------------------------------
 
 
-def test_the_answer_comes_first_with_file_and_line_and_fix(run, tmp_path):
+def test_the_result_comes_first_with_file_line_and_fix(run, tmp_path):
     write(tmp_path, a_yaml=HARMLESS, sub__b_yaml=POD)
     code, out, _ = run(".")
 
@@ -94,7 +94,7 @@ def test_exit_codes(run, tmp_path, text, code):
     assert run(".")[0] == code
 
 
-def test_where_nothing_was_read_one_line_says_so(run, tmp_path):
+def test_input_without_readable_objects_is_reported_in_one_line(run, tmp_path):
     (tmp_path / "empty").mkdir()
     write(tmp_path, x_yaml=POD)
 
@@ -136,7 +136,7 @@ def test_a_version_that_has_the_fix_is_not_affected(run, tmp_path):
     assert [run("x.yaml", "--cluster-version", version)[0] for version in ("1.36", "v1.37.2")] == [1, 0]
 
 
-def test_before_1_34_the_next_upgrade_is_warned_of(run, tmp_path):
+def test_versions_before_1_34_get_a_warning_about_the_upgrade(run, tmp_path):
     write(tmp_path, a_yaml=HARMLESS, b_yaml=POD)
     code, out, _ = run(".", "--cluster-version", "1.33")
 
@@ -155,7 +155,7 @@ def test_before_1_34_the_next_upgrade_is_warned_of(run, tmp_path):
     ],
     ids=["runner-without-version", "patch", "template"],
 )
-def test_what_is_possible_today_is_no_more_than_possible_after_an_upgrade(run, tmp_path, text):
+def test_a_possible_finding_stays_possible_after_an_upgrade(run, tmp_path, text):
     write(tmp_path, x_yaml=text)
     note = json.loads(run("x.yaml", "--templates", "--json")[1])["findings"][0]["note"]
     code, out, _ = run("x.yaml", "--templates", "--cluster-version", "1.33")
@@ -164,8 +164,8 @@ def test_what_is_possible_today_is_no_more_than_possible_after_an_upgrade(run, t
     assert run("x.yaml", "--templates", "--cluster-version", "1.37")[0] == 0
 
 
-def test_a_scan_needs_no_package_of_the_extra_run(tmp_path):
-    """So it works after a plain install, and a commit hook starts at once."""
+def test_scan_imports_no_package_of_the_run_extra(tmp_path):
+    """This lets it work without extras, and keeps a commit hook fast."""
     write(tmp_path, x_yaml=HARMLESS)
     extra = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]["run"]
     names = {re.split(r"[=>]", requirement)[0].removeprefix("python-") for requirement in extra} - {
@@ -180,10 +180,10 @@ def test_a_scan_needs_no_package_of_the_extra_run(tmp_path):
     assert result.stdout.splitlines()[-1] == "0 set()"
 
 
-# --- forms of output --------------------------------------------------------------------------------------------------
+# --- output formats ---------------------------------------------------------------------------------------------------
 
 
-def test_forms(run, tmp_path):
+def test_output_formats(run, tmp_path):
     write(tmp_path, x_yaml=POD, y_yaml="a: [\n")
     out = {form: run(".", "-o", form)[1] for form in ("json", "yaml", "markdown", "sarif", "codequality")}
 
@@ -211,7 +211,7 @@ def test_forms(run, tmp_path):
     assert issue.keys() >= {"description", "check_name", "fingerprint"}
 
 
-def test_what_scripts_of_earlier_releases_read_is_still_there(run, tmp_path):
+def test_json_keeps_the_fields_of_earlier_releases(run, tmp_path):
     write(
         tmp_path,
         x_yaml=POD,
@@ -231,7 +231,7 @@ NASTY = "a|b <c> *d*\x1b[2J\n\ud83d"
 
 
 @pytest.mark.parametrize("form", [None, "json", "yaml", "markdown", "sarif", "codequality"])
-def test_names_stay_text_in_every_form(run, tmp_path, form):
+def test_names_are_escaped_in_every_format(run, tmp_path, form):
     value = {**yaml.safe_load(POD), "metadata": {"name": NASTY, "namespace": NASTY, "labels": {"helm.sh/chart": NASTY}}}
     folder = tmp_path / os.fsdecode(b"d\xfc\x1b[2J")
     folder.mkdir()
@@ -247,7 +247,7 @@ def test_names_stay_text_in_every_form(run, tmp_path, form):
         assert not re.search(r"(?<!\\)[<*]", row)
 
 
-def test_every_finding_has_a_fingerprint_of_its_own_that_outlives_a_shift(run, tmp_path):
+def test_fingerprints_are_unique_and_survive_moved_lines(run, tmp_path):
     def fingerprints(text):
         write(tmp_path, config_toml=text)
         return [issue["fingerprint"] for issue in json.loads(run("config.toml", "-o", "codequality")[1])]
@@ -258,7 +258,7 @@ def test_every_finding_has_a_fingerprint_of_its_own_that_outlives_a_shift(run, t
 
 
 def test_promql_scans_nothing(run):
-    # The plugin of kubectl adds --live.
+    # The kubectl plugin adds --live.
     for argv in (["--promql"], ["--live", "--promql"]):
         code, out, _ = run(*argv)
         assert code == 0
@@ -294,7 +294,7 @@ def test_helm_renders_and_its_output_is_scanned(run, tmp_path, monkeypatch):
     assert (tmp_path / "argv").read_text() == "template --values=values.yaml -- release ./chart\n"
 
 
-def test_templates_are_read_when_they_are_asked_for(run, tmp_path):
+def test_templates_are_read_only_on_request(run, tmp_path):
     text = "spec:\n  containers:\n  - name: a\n  resources: {{ toYaml .Values.x }}\n"
     write(tmp_path, t_yaml=text, helper_tpl=text)
 
@@ -320,7 +320,7 @@ VALUES = {"image": {"image": "gitlab-org/gitlab-runner", "tag": "alpine-v18.11.2
 
 
 class _Literal(yaml.SafeDumper):
-    """Writes texts of several lines as people do."""
+    """Write multi-line strings as block scalars."""
 
 
 _Literal.add_representer(
@@ -438,13 +438,15 @@ SPEC = {"resources": {}, "containers": [{"name": "app", "resources": {"requests"
 
 @pytest.fixture
 def cluster(run, tmp_path, monkeypatch):
-    """Answers of an API server by path, which a stand-in for kubectl gives in pages of two; then a scan in JSON."""
+    """Serve API responses by path from a fake kubectl, in pages of two, and scan with JSON output."""
     (tmp_path / "kubectl").write_text(KUBECTL.format(python=sys.executable, folder=tmp_path))
     (tmp_path / "kubectl").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
 
     def scan(answers, *argv, version="v1.36.3"):
-        lists = {path: {"items": response} if isinstance(response, list) else response for path, response in answers.items()}
+        lists = {
+            path: {"items": response} if isinstance(response, list) else response for path, response in answers.items()
+        }
         (tmp_path / "answers.json").write_text(json.dumps({"/version": {"gitVersion": version}, **lists}))
         code, out, err = run("--live", "-o", "json", *argv)
         return code, json.loads(out), err
@@ -492,7 +494,7 @@ def test_job_pods_and_configuration_of_a_runner_are_one_cause(cluster):
     assert any("lab cure --for runner" in fix for fix in cause["fixes"])
 
 
-def test_after_an_upgrade_only_pods_from_before_are_affected(cluster):
+def test_after_an_upgrade_only_existing_pods_are_affected(cluster):
     pods = [live("old", stored="BestEffort"), live("new", stored="Burstable")]
     code, data, _ = cluster({"/api/v1/pods": pods, "/apis/apps/v1/deployments": [live("web")]}, version="v1.37.2+k3s1")
 
@@ -508,15 +510,15 @@ def test_pods_that_only_need_a_restart_come_with_its_command(cluster, capsys):
     assert "      kubectl --context=prod rollout restart -n shop statefulset/web\n" in capsys.readouterr().out
 
 
-def test_after_the_cure_templates_are_fine_and_pods_from_before_are_to_be_recreated(cluster):
+def test_after_the_cure_templates_are_unaffected_and_existing_pods_must_be_recreated(cluster):
     answers = {"/apis/apps/v1/deployments": [live("web")], "/api/v1/pods": [live("old", stored="BestEffort")]}
     before, after = cluster(answers)[1], cluster({**answers, **CURED})[1]
 
     assert (before["affected"], after["affected"]) == (2, 1)
 
 
-def test_after_the_cure_a_runner_is_fine_too(cluster, capsys):
-    """The policy changes its job pods, and templates in a ConfigMap end as pods as well."""
+def test_after_the_cure_a_runner_is_unaffected(cluster, capsys):
+    """The policy also mutates its job pods, and pods created from templates in a ConfigMap."""
     data = {"config.toml": CONFIG, "t.yaml": "spec:\n  containers: []\n  resources: {{ toYaml .Values.x }}\n"}
     runner = live("runner", {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:alpine-v18.11.2"}]})
     answers = {
@@ -535,7 +537,7 @@ def test_after_the_cure_a_runner_is_fine_too(cluster, capsys):
 
 
 @pytest.mark.parametrize("version", ["1.33", "1.36", "1.37"])
-def test_exported_pods_get_the_same_answer_as_in_the_cluster(cluster, run, tmp_path, version):
+def test_exported_pods_get_the_same_result_as_live_pods(cluster, run, tmp_path, version):
     pods = [
         live(f"web-1-{n}", owner="ReplicaSet/web-1", stored=stored, labels={"pod-template-hash": "1"})
         for n, stored in enumerate(["BestEffort", "BestEffort", "Burstable"])
@@ -614,7 +616,7 @@ def test_running_out_of_memory_is_an_input_error(run, monkeypatch):
     assert (code, "out of memory" in err) == (2, True)
 
 
-def test_finished_pods_are_left_out(cluster):
+def test_finished_pods_are_skipped(cluster):
     pods = [live(phase, stored="BestEffort") for phase in ("Succeeded", "Failed", "Running")]
     for pod in pods:
         pod["status"]["phase"] = pod["metadata"]["name"]
@@ -623,7 +625,7 @@ def test_finished_pods_are_left_out(cluster):
     assert (data["pods"], data["affected"]) == (1, 1)
 
 
-def test_limit_ranges_count_for_templates(cluster):
+def test_limit_ranges_apply_to_templates(cluster):
     bare = {"resources": {}, "containers": [{"name": "a"}]}
     ranges = [{"metadata": {"namespace": "n"}, "spec": {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}}]
     jobs = {"/apis/batch/v1/jobs": [live("job", bare)]}
@@ -632,14 +634,14 @@ def test_limit_ranges_count_for_templates(cluster):
     assert cluster({**jobs, "/api/v1/limitranges": ranges})[0] == 1
 
 
-def test_what_may_not_be_listed_is_reported_and_the_rest_is_read(cluster):
+def test_forbidden_resources_are_reported_and_the_rest_is_scanned(cluster):
     code, data, err = cluster({"/apis/batch/v1/jobs": "no jobs", "/api/v1/pods": [live("p", stored="BestEffort")]})
 
     assert (code, data["affected"]) == (2, 1)
     assert "Error from server (Forbidden): no jobs" in err
 
 
-def test_flags_of_kubectl_lead_to_the_cluster(cluster, tmp_path):
+def test_kubectl_flags_select_the_cluster(cluster, tmp_path):
     cluster({}, "--context", "prod", "-n", "ci")
 
     calls = (tmp_path / "calls").read_text().splitlines()
@@ -657,8 +659,8 @@ def test_the_kubectl_plugin_scans_the_cluster(cluster, monkeypatch, capsys):
     assert "1 of 1 pod " in capsys.readouterr().out
 
 
-def test_empty_standard_input_is_no_all_clear(run, monkeypatch):
-    """As of `helm template … | lab scan -` when helm has failed."""
+def test_empty_standard_input_is_an_error(run, monkeypatch):
+    """This happens in `helm template … | lab scan -` when helm fails."""
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\n")))
 
     assert run("-")[0] == 2

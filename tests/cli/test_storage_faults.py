@@ -1,4 +1,4 @@
-"""A full or read-only disk ends a run with one sentence, and costs nothing afterwards."""
+"""A full or read-only disk ends a run with a one-line error, and does not affect later runs."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def test_a_read_only_results_folder_is_found_before_a_node_boots(experiment, nod
     )
 
 
-def test_a_disk_that_fills_up_is_one_sentence_and_the_next_run_works(experiment, node, monkeypatch, capfd):
+def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, node, monkeypatch, capfd):
     with monkeypatch.context() as patch:
         patch.setattr(shutil, "copyfile", fail_with(errno.ENOSPC))
         assert main(RUN) == 5

@@ -91,7 +91,7 @@ def test_a_wrong_unit_gets_a_warning_instead_of_advice(run, memory, is_mistake):
     assert ("Warning" in output, "To be" not in output) == (is_mistake, is_mistake)
 
 
-def test_an_invalid_quantity_is_located_and_costs_only_its_own_answer(run):
+def test_an_invalid_quantity_is_located_and_affects_only_its_own_pod(run):
     objects = pod({"limits": {"memory": "512MB"}}), pod({}), limit_range("Container", default={"cpu": 1})
     output = run(*objects, command="why", code=2)
     assert "limits.memory is not a Kubernetes quantity" in output

@@ -217,7 +217,7 @@ def test_resources_next_to_the_spec_are_rejected(why):
 
 
 @pytest.mark.parametrize("value", [1, "a", [1], [{"name": [], "type": {}}], {"limits": 1}, {"limits": {"cpu": []}}])
-def test_a_malformed_status_costs_at_most_its_own_answer(why, value):
+def test_a_malformed_status_affects_only_its_own_pod(why, value):
     statuses = [{key: value} for key in ("qosClass", "phase", "conditions", "containerStatuses", "resize")]
     statuses.append({"containerStatuses": [{"name": "c0", "resources": value}]})
     write("a.yaml", *(running(pod(LIMITS), **status) for status in statuses), running(pod(value)), pod(LIMITS))

@@ -16,7 +16,7 @@ def test_a_signal_during_startup_reaches_the_handler(fork):
             with interrupt_on_signal():
                 signal.pause()
         except Interrupted as error:
-            # A second signal must not cost the result.
+            # A second signal must not lose the result.
             signal.raise_signal(signal.SIGTERM)
             return str(error)
 

@@ -1,4 +1,4 @@
-"""Texts as people, Windows and spreadsheets save them."""
+"""Decoding text files saved by editors, Windows and spreadsheets."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ FORMS = ("utf-8", "utf-8-sig", "utf-16", "utf-32", "utf-16-le", "utf-16-be", "ut
 
 @pytest.mark.parametrize("newline", ["\n", "\r\n", "\r"])
 @pytest.mark.parametrize("encoding", FORMS)
-def test_one_text_in_every_form(tmp_path, encoding, newline):
+def test_every_encoding_and_line_ending_decodes_to_the_same_text(tmp_path, encoding, newline):
     file = tmp_path / "cases.toml"
     file.write_bytes(TEXT.replace("\n", newline).encode(encoding))
 
@@ -29,17 +29,17 @@ def test_one_text_in_every_form(tmp_path, encoding, newline):
 
 @settings(derandomize=True, deadline=None)
 @given(st.text(st.characters(exclude_characters="\0\r\ufeff", exclude_categories=["Cs"])), st.sampled_from(FORMS[:4]))
-def test_any_text_comes_back(text, encoding):
+def test_any_text_round_trips(text, encoding):
     assert decode_text(text.encode(encoding), "f") == text
 
 
-def test_marks_inside_of_joined_files_go():
+def test_byte_order_marks_in_concatenated_files_are_removed():
     part = "a: 1\n---\n".encode("utf-8-sig")
 
     assert decode_text(part * 2, "f") == "a: 1\n---\n" * 2
 
 
-def test_an_old_code_page_costs_only_its_own_letters():
+def test_a_legacy_code_page_affects_only_non_ascii_characters():
     assert decode_text("# Büro\na: 1\n".encode("cp1252"), "f") == "# B\ufffdro\na: 1\n"
 
 
@@ -59,7 +59,7 @@ def archive() -> bytes:
         (b"\x7fELF\0\0\0\0", "NUL"),
     ],
 )
-def test_what_is_no_text_is_refused_with_its_cause(data, cause):
+def test_binary_input_is_rejected_with_the_reason(data, cause):
     with pytest.raises(UsageError, match=rf"^web\.yaml: .*{cause}"):
         decode_text(data, "web.yaml")
 

@@ -1,4 +1,4 @@
-"""One order for all that calls itself a version of Kubernetes."""
+"""Parsing and ordering of Kubernetes versions."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ IN_ORDER = [
 ]  # fmt: skip
 
 
-def test_a_candidate_comes_before_its_release():
+def test_a_release_candidate_sorts_before_its_release():
     shuffled = random.Random(1).sample(IN_ORDER, len(IN_ORDER))
     assert [version.text for version in sorted(map(Version.parse, shuffled))] == IN_ORDER
 
 
-def test_parts():
+def test_version_components():
     version = Version.parse("v1.36.5-dirty")
     assert (version.minor, version.plain) == (36, "v1.36.5-dirty")
     assert Version.parse("v1.36.5+k3s1").plain == "v1.36.5"

@@ -1,4 +1,4 @@
-"""The program as a user starts it, on real local nodes: a whole run, and what a killed one leaves behind."""
+"""The CLI on real local nodes: a complete run, and the cleanup after a killed one."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ pytestmark = pytest.mark.e2e
 
 @pytest.fixture
 def start(cache, artifacts, tmp_path):
-    """What starts the program, with a results folder of the test's own."""
+    """Return a function that starts the CLI with a temporary results folder."""
     environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts)}
 
     def start(*args):
@@ -37,7 +37,7 @@ def start(cache, artifacts, tmp_path):
     return start
 
 
-def test_every_stage_of_a_version_goes_as_predicted(start, cache, tmp_path):
+def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
     out, _ = start("run", "--quick").communicate()
     attempts = Store(tmp_path).attempts(quick=True)
     assert {attempt.stage for attempt in attempts} == {stage.name for stage in select(None, EXPERIMENT)}, out
@@ -45,19 +45,19 @@ def test_every_stage_of_a_version_goes_as_predicted(start, cache, tmp_path):
     for attempt in attempts:
         assert not any(str(cache) in text for text in attempt.raw().values()), "results are published"
         for verdict in read(attempt, claims).verdicts:
-            # On a machine that is busy with something else CPU windows do not count, and a pod may start too late.
+            # On a busy machine, CPU windows are invalid and a pod may start too late.
             is_timed = attempt.stage not in ("class", "kernel", "quota")
             acceptable = ("HELD", "MISSED", *(["UNKNOWN"] if is_timed else []))
             assert verdict.outcome in acceptable, verdict
     assert start("gc", "--dry-run").communicate()[0] == "Nothing was left behind.\n"
 
 
-def test_a_killed_run_leaves_what_gc_removes_and_missing_finishes_it(start, cache, tmp_path):
+def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, tmp_path):
     args = ("run", "--stages", "class,kernel")
     store = Store(tmp_path)
     killed = start(*args)
     while not store.attempts(stage="class"):
-        assert killed.poll() is None, "it ended before its first stage did"
+        assert killed.poll() is None, "the run exited before its first stage finished"
         time.sleep(0.05)
     os.killpg(killed.pid, signal.SIGKILL)
     killed.communicate()

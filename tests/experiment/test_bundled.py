@@ -1,4 +1,4 @@
-"""The experiment that the lab brings along, in a folder that has none, and as an installed package."""
+"""The bundled experiment, in a folder without an experiment and as an installed package."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from tests.conftest import ROOT
 CLAIM = (ROOT / "CLAIM.md").read_text()
 
 
-def test_a_folder_that_is_no_experiment_borrows_the_articles(tmp_path, monkeypatch):
+def test_a_folder_without_an_experiment_uses_the_bundled_one(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     experiment = Experiment.find(None)
     assert experiment.is_fallback
@@ -43,7 +43,7 @@ def bundled(tmp_path, monkeypatch) -> Path:
     return (tmp_path / "CLAIM.md").resolve()
 
 
-def test_bundled_claims_count_without_git_until_they_are_edited(bundled):
+def test_bundled_claims_are_valid_without_git_until_they_are_edited(bundled):
     assert history.read(bundled).state == "clean"
     bundled.write_text(CLAIM.replace("0.10", "0.20"))
     assert history.read(bundled).state == "no-git"

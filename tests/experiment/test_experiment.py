@@ -1,4 +1,4 @@
-"""An experiment's pods: what is rendered is what was asked for, and stamps stay what they were."""
+"""Rendering an experiment's pods, and the stability of stamps."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_an_empty_block_is_the_only_difference(control, empty):
 @pytest.mark.parametrize("quick", [False, True], ids=["whole", "quick"])
 @pytest.mark.parametrize("stage", [stage for stage in STAGES if stage.name in STAMPS], ids=lambda stage: stage.name)
 def test_stamps_are_those_of_the_stored_results(stage, quick):
-    """A changed stamp makes every stored result stale: then measure again, in the same commit, and write it here."""
+    """A changed stamp makes every stored result stale: measure again in the same commit, and update it here."""
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
 
     assert stamp.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
@@ -84,14 +84,14 @@ def test_a_plain_manifest_is_enough(folder):
     assert images == {"lab.local/busybox:1"}
 
 
-def test_settings_of_the_kubelet_are_part_of_the_stamp_when_there_are_any(folder):
+def test_kubelet_settings_are_part_of_the_stamp_if_present(folder):
     (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
     stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, Options())
 
     assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
 
 
-def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
+def test_the_sources_of_a_node_program_are_part_of_every_stamp(folder):
     (folder / "manifests" / "cases.toml").write_text('[node]\nprogram = "driver"\n')
     (folder / "driver").mkdir()
     (folder / "driver" / "go.mod").write_text("module driver\n")
@@ -113,7 +113,7 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
         (3, "node.program: expected a string, got 3"),
     ],
 )
-def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, message):
+def test_an_invalid_node_program_is_rejected_with_the_reason(folder, name, message):
     (folder / "manifests" / "cases.toml").write_text(f"[node]\nprogram = {json.dumps(name)}\n")
     with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
@@ -128,13 +128,13 @@ def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, m
         ("[cases.a\n", "cases.toml"),
     ],
 )
-def test_a_spelling_mistake_is_not_taken_for_a_default(folder, text, message):
+def test_a_misspelt_setting_is_rejected(folder, text, message):
     (folder / "manifests" / "cases.toml").write_text(text)
     with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
 
 
-# --- what people write is taken right, or refused with the file and the reason ----------------------------------------
+# --- user input is parsed correctly, or rejected with the file and the reason -----------------------------------------
 
 POD_OF = """\
 apiVersion: v1
@@ -205,14 +205,14 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
     ],
     ids=lambda value: value.partition("\n")[0][:30],
 )
-def test_nothing_is_lost_in_silence(folder, name, text, reason):
+def test_unusable_input_is_never_dropped_silently(folder, name, text, reason):
     (folder / "manifests" / name).write_text(text)
     with pytest.raises(UsageError, match=re.escape(reason)) as caught:
         Experiment.load(folder)
     assert name.partition(".")[0] in str(caught.value)
 
 
-def test_a_file_is_read_twice_before_anything_else(tmp_path):
+def test_a_file_is_read_twice_before_the_rest_of_the_load(tmp_path):
     argv = build_command(Load(file_mib=5))
     assert argv[:2] == ["sh", "-c"]
     script = argv[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
@@ -234,7 +234,7 @@ def test_each_container_can_have_a_load(folder):
     assert spec["restartPolicy"] == "Always"
 
 
-def test_a_restart_policy_that_is_written_counts_for_a_container_that_may_be_killed(folder):
+def test_an_explicit_restart_policy_applies_to_a_container_that_may_be_killed(folder):
     (folder / "manifests" / "pods.yaml").write_text(
         "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {restartPolicy: Always, containers: [{name: b}]}}"
     )
@@ -255,7 +255,7 @@ def test_objects_are_applied_together_under_their_name(folder):
     assert replace(experiment, step_tables=[{"name": "a", "apply": "no-blocks"}]).select_objects("class") == ()
 
 
-def test_a_devices_claim_stays_when_the_experiment_has_it(folder):
+def test_a_resource_claim_is_kept_if_the_experiment_defines_it(folder):
     claim = "{name: gpu, resourceClaimTemplateName: one-gpu}"
     text = WEB.replace("  resources: {}\n", f"  resourceClaims: [{claim}]\n")
     text = text.replace("{limits: {memory: 1Gi, nvidia.com/gpu: 1}}", "{claims: [{name: gpu}]}")
@@ -295,8 +295,8 @@ SUPERSEDED = set(ROOT.glob("experiments/gitlab-job/results/*/*/0002/stamp.json")
 
 
 @pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
-def test_stored_results_have_todays_stamps(folder):
-    """Otherwise they would no longer stand in one table with new ones."""
+def test_stored_results_have_the_current_stamps(folder):
+    """Otherwise they could no longer share a table with new attempts."""
     experiment = Experiment.load(folder)
     for path in [path for path in STORED if path.parents[4] == folder and path not in SUPERSEDED]:
         stored = json.loads(path.read_text())

@@ -1,4 +1,4 @@
-"""What is refused with real images, and the warning without KVM."""
+"""Pods that are rejected with real images, and the warning without KVM."""
 
 import json
 import shutil
@@ -40,7 +40,7 @@ def write_experiment(folder, spec=None, cases="", files=None, real_images="true"
         (build_container(lifecycle={"preStop": {"httpGet": {"host": "localhost"}}}), "preStop.httpGet.host"),
     ],
 )
-def test_node_access_is_refused_only_with_real_images(tmp_path, spec, field):
+def test_node_access_is_rejected_only_with_real_images(tmp_path, spec, field):
     isolation.validate(write_experiment(tmp_path, spec, real_images="false"))
     with pytest.raises(UsageError, match=rf"Pod web \(.*web.yaml:1\) .*: remove {field}, or"):
         isolation.validate(write_experiment(tmp_path, spec))
@@ -58,7 +58,7 @@ def test_node_access_is_refused_only_with_real_images(tmp_path, spec, field):
         ),
     ],
 )
-def test_indirect_access_is_refused(tmp_path, cases, files, message):
+def test_indirect_access_is_rejected(tmp_path, cases, files, message):
     with pytest.raises(UsageError, match=message):
         isolation.validate(write_experiment(tmp_path, cases=cases, files=files))
 

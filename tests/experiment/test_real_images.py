@@ -31,7 +31,7 @@ def build_masker(**fields):
     return Masker([{"kind": "Secret", "metadata": {"name": "login"}, **fields}])
 
 
-def test_the_program_stays_and_its_needs_are_named(tmp_path):
+def test_the_command_is_kept_and_its_dependencies_are_reported(tmp_path):
     result = build(tmp_path, MANIFEST.read_text()).substitute("web-1")
     spec, expected = result.pod["spec"], result.original["spec"]["containers"][0]
     expected["envFrom"][2]["configMapRef"]["optional"] = True

@@ -79,7 +79,7 @@ def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
     assert [error for error in errors if not error.startswith(f"{file}: ")] == []
 
 
-def test_what_earlier_releases_accepted_still_loads(tmp_path):
+def test_files_accepted_by_earlier_releases_still_load(tmp_path):
     data = {
         "cases": {"web": {}},
         "presets": {"nightly": {"description": "every night", "versions": ["1.37"]}},

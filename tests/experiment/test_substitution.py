@@ -21,7 +21,7 @@ def apply(load=None, objects=None, **spec):
     return substitute(case, ["sleep"], objects or {}, False)
 
 
-def test_only_what_cannot_run_is_removed(tmp_path):
+def test_only_fields_that_cannot_run_are_removed(tmp_path):
     result = build_experiment(load_workloads(str(AWKWARD)), tmp_path).substitute("awkward-1")
     (container,) = result.pod["spec"]["containers"]
 

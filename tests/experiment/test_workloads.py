@@ -1,4 +1,4 @@
-"""Experiments take workloads, and name every file that they cannot use."""
+"""Experiments accept workloads, and report every file that they cannot use."""
 
 import json
 
@@ -63,7 +63,7 @@ def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, 
     ("kind", "key"), [("Deployment", "replicas"), ("Job", "parallelism"), ("CronJob", "parallelism")]
 )
 @pytest.mark.parametrize("count", [0, 1, 3])
-def test_another_number_of_pods_than_one_is_named(write, kind, key, count):
+def test_a_replica_count_other_than_one_is_reported(write, kind, key, count):
     text = build(kind, restartPolicy="Never").replace('"template"', f'"{key}": {count}, "template"')
     warnings = Experiment.load(write({"a.yaml": text})).warnings
     assert [f"has {key}: {count}, but" in warning for warning in warnings] == [True] * (count != 1)

@@ -58,7 +58,7 @@ def test_proxy_permission_alone_shows_the_weights_of_an_older_runtime():
     assert [gap.permission for gap in report.missing] == ["get nodes", None, "list pods in all namespaces"]
 
 
-def test_a_terminated_pod_is_answered_from_its_status():
+def test_a_terminated_pod_is_explained_from_its_status():
     ends = {
         key: {"terminated": {"reason": "OOMKilled", "finishedAt": time}}
         for key, time in (("state", "2"), ("lastState", "1"))

@@ -19,7 +19,7 @@ LOCAL = "lab.local/app:1"
 
 @pytest.fixture
 def fetch(tmp_path):
-    """Each call stands for a new run."""
+    """Each call simulates a new run."""
     return lambda name, archive=None: cache.ImageCache(tmp_path, print).fetch({Reference.parse(name): archive})[0]
 
 

@@ -25,7 +25,7 @@ def kubernetes(cache, artifacts, scripts):
 
 @pytest.fixture(scope="session")
 def node_with(cache, artifacts):
-    """A local node with files on it, for the length of a block."""
+    """Return a context manager that boots a local node with the given files."""
     provider = LocalProvider(cache, artifacts, NodeOptions(), print)
 
     @contextmanager

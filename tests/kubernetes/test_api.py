@@ -1,4 +1,4 @@
-"""The kept connection to an API server, against a small server on loopback."""
+"""The persistent connection to an API server, against a small server on loopback."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ REFUSAL = {"kind": "Status", "message": 'Pod "web" is invalid: spec: too small'}
 
 @pytest.fixture
 def server():
-    """Lists one object of each kind, and refuses pods. ``asked`` has what came in."""
+    """List one object of each kind and reject pods. ``requests`` records the requests."""
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
@@ -54,7 +54,7 @@ def api(server, tmp_path):
         yield api
 
 
-def test_lists_are_those_of_kubectl_over_one_connection(server, api):
+def test_lists_match_kubectl_and_share_one_connection(server, api):
     objects = api.list_objects("nodes,serviceaccounts", "-A")
 
     assert [item["kind"] for item in objects["items"]] == ["Node", "ServiceAccount"]
@@ -63,13 +63,13 @@ def test_lists_are_those_of_kubectl_over_one_connection(server, api):
     assert len({client for _, _, client in server.requests}) == 1
 
 
-def test_what_only_kubectl_can_do_is_left_to_it(server, api):
+def test_unsupported_requests_are_left_to_kubectl(server, api):
     assert api.list_objects("pod", "web", "-n", "lab") is None
     assert not api.apply("{kind: Namespace, metadata: {name: a}}\n---\n{kind: Gadget, metadata: {name: b}}")
     assert server.requests == []
 
 
-def test_a_refusal_is_in_the_words_of_the_server(api):
+def test_a_rejection_has_the_api_servers_message(api):
     assert api.apply("{kind: Namespace, metadata: {name: a}}")
     with pytest.raises(RejectedError, match="too small"):
         api.apply("{kind: Pod, metadata: {name: web, namespace: a}}")

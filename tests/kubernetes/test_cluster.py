@@ -23,7 +23,7 @@ def cell(version, *gates):
 
 
 def empty_block(name):
-    """A pod that asks for CPU in its container and has an empty block of its own."""
+    """A pod with a container CPU request and an empty pod-level block."""
     container = {
         "name": "main", "image": "lab.local/busybox:1", "imagePullPolicy": "Never", "command": ["sleep", "100000"],
         "resources": {"requests": {"cpu": "100m"}},
@@ -33,7 +33,7 @@ def empty_block(name):
 
 
 def classes(cluster, *names):
-    """Class and restarts of running pods."""
+    """Return the QoS class and restart count of running pods."""
 
     def probe():
         pods = [cluster.kubectl.get("pod", name, "-n", "lab") for name in names]
@@ -47,7 +47,7 @@ def classes(cluster, *names):
     }
 
 
-def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_path):
+def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_with, tmp_path):
     require_version(OLD)
     old, new = cell(OLD), cell(NEW)
     files = {**kubernetes.prepare(old, "local"), **kubernetes.prepare(new, "local")}
@@ -73,7 +73,7 @@ def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_p
         assert classes(cluster, "before", "between") == expected
 
         cluster = cluster.swap("kubelet", "", {"maxPods": 50})
-        assert cluster.environment.shown["kubelet"] == OLD, "new settings are no upgrade"
+        assert cluster.environment.shown["kubelet"] == OLD, "new settings must not change the version"
         cluster = cluster.swap("kubelet", NEW, {})
         assert cluster.environment.shown["kubelet"] == NEW
         config = json.loads(cluster.texts["configz.json"])["kubeletconfig"]
@@ -86,7 +86,7 @@ def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_p
         cluster.restore_kubelet()
         assert "housekeeping" not in node.host.run(command_line).stdout
 
-        # The stages' programs read the kubelet's figures with these credentials.
+        # The node scripts read the kubelet's statistics with these credentials.
         program = (
             "import sys; sys.path.insert(0, '/opt/lab/node-scripts'); from labnode import Summary; "
             f"print(Summary('{KUBELET_URL}', '{cluster.credentials_folder}').read())"
@@ -102,7 +102,7 @@ def test_an_upgrade_in_halves_leaves_the_pods_alive(kubernetes, node_with, tmp_p
         assert (tmp_path / "apiserver.log").exists()
 
 
-def test_two_cells_side_by_side_and_a_gate_for_one_component(kubernetes, node_with):
+def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, node_with):
     cells = [cell(NEW, f"{FIX}=false@apiserver"), cell(NEW, f"{FIX}=false@kubelet")]
     files = kubernetes.prepare(cells[0], "local")
 
@@ -115,13 +115,13 @@ def test_two_cells_side_by_side_and_a_gate_for_one_component(kubernetes, node_wi
         assert list(pool.map(gates, cells)) == [[False, True], [True, False]]
 
 
-def test_a_kubelet_that_refuses_its_settings_is_quoted(kubernetes, node_with):
+def test_invalid_kubelet_settings_are_reported_with_the_kubelets_error(kubernetes, node_with):
     base_cell = cell(NEW)
     with node_with(kubernetes.prepare(base_cell, "local")) as node, pytest.raises(NodeError, match="reserv"):
         kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
 
 
-def test_an_unknown_gate_is_refused_with_the_nearest_name(kubernetes):
+def test_an_unknown_feature_gate_is_rejected_with_the_closest_name(kubernetes):
     with pytest.raises(UsageError, match="did you mean PodLevelResources"):
         kubernetes.prepare(cell(NEW, "PodLevelResource=false"), "local")
     with pytest.raises(UsageError, match="--distro k3s"):

@@ -1,4 +1,4 @@
-"""What k3s cannot do is refused before there is a node. tests/e2e/test_k3s_machines.py has whole runs."""
+"""Options that k3s does not support are rejected before a node boots. tests/e2e/test_k3s_machines.py has full runs."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from lab.core.model import Cell, Gate, UsageError
 from lab.kubernetes import Kubernetes
 
 
-def test_a_gate_for_one_half_of_the_process_is_refused(tmp_path, scripts):
+def test_a_feature_gate_for_a_single_component_is_rejected(tmp_path, scripts):
     k3s = Kubernetes(cache=tmp_path, artifacts=None, node_scripts=scripts, progress=print)
     gate = Gate.parse("PodLevelResourcesFixKubeletQOSClass=false@kubelet")
     with pytest.raises(UsageError, match="one process"):

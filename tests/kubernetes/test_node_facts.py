@@ -1,4 +1,4 @@
-"""What real nodes say of themselves, and the same texts cut, empty or of a failed command."""
+"""Parsing the facts of real nodes, including truncated, empty and failed output."""
 
 from __future__ import annotations
 
@@ -44,14 +44,14 @@ def test_arm64_has_no_cpu_model():
         parse_node_facts(with_section("cpu-model", "(exit 1)"))
 
 
-def test_every_cut_is_noticed():
+def test_every_truncation_is_detected():
     for length in range(len(REAL) - 1):
         with pytest.raises(ParseError):
             split_sections(REAL[:length])
 
 
 @pytest.mark.parametrize("name", NEEDED)
-def test_a_section_that_is_empty_or_of_a_failed_command_is_named(name):
+def test_an_empty_or_failed_section_is_reported(name):
     for body in ("", "sh: 1: not found\n(exit 127)", f"{split_sections(REAL)[name]}\n(exit 1)"):
         with pytest.raises(ParseError, match=f"section {name}:"):
             parse_node_facts(with_section(name, body))
@@ -67,5 +67,5 @@ def test_a_section_that_is_empty_or_of_a_failed_command_is_named(name):
         ("kubelet", "Kubernetes v1.36.5+k3s1", "v1.36.5+k3s1"),
     ],
 )
-def test_versions_as_other_nodes_say_them(name, body, value):
+def test_version_formats_of_other_nodes(name, body, value):
     assert getattr(parse_node_facts(with_section(name, body)), name) == value

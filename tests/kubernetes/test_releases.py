@@ -1,4 +1,4 @@
-"""Versions, and where programs come from."""
+"""Resolving versions and obtaining binaries."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def releases(cache, artifacts=None):
     return Releases(cache=cache, artifacts=artifacts, progress=print)
 
 
-def test_versions_as_people_write_them():
+def test_version_spellings_are_resolved():
     assert find_version("1.36") == "v1.36.5"
     assert find_version("1.36.7") == "v1.36.7"
     assert find_version("v1.34", "k3s") == find_version("1.34.12", "k3s") == "v1.34.12+k3s1"
@@ -57,7 +57,7 @@ def test_versions_as_people_write_them():
         find_version("latest")
 
 
-def test_the_newest_release_of_a_minor_that_is_not_known_is_asked_for(mirror, monkeypatch):
+def test_the_newest_release_of_an_unknown_minor_version_is_looked_up(mirror, monkeypatch):
     folder, address = mirror
     with pytest.raises(UsageError, match=r"stable-1.38.txt cannot be reached.*known releases: v1"):
         find_version("1.38")
@@ -67,13 +67,13 @@ def test_the_newest_release_of_a_minor_that_is_not_known_is_asked_for(mirror, mo
     (folder / "stable-1.38.txt").write_text("v1.38.4\n")
     assert find_version("1.38") == "v1.38.4"
     assert find_version("v1.38", "k3s") == "v1.38.4+k3s1"
-    # A network that wants a log-in answers everything with its own page.
+    # A captive portal answers every request with its own page.
     (folder / "stable-1.38.txt").write_text("<html>Please log in")
     with pytest.raises(UsageError, match="returned '<html>Please log in'"):
         find_version("1.38")
 
 
-def test_a_packed_program_is_every_component_and_stays_in_the_cache(tmp_path):
+def test_a_packed_multicall_binary_provides_every_component_and_is_cached(tmp_path):
     artifacts = tmp_path / "artifacts"
     artifacts.mkdir()
     packed = artifacts / "hyperkube-v1.36.5-linux-amd64.xz"
@@ -85,7 +85,7 @@ def test_a_packed_program_is_every_component_and_stays_in_the_cache(tmp_path):
     assert releases(tmp_path).get(KUBERNETES, "v1.36.5") == first
 
 
-def test_what_cannot_be_had_says_why_for_each_source(tmp_path):
+def test_an_unavailable_binary_reports_the_reason_for_each_source(tmp_path):
     with pytest.raises(
         NodeError,
         match=r"(?s)v1.36.9 could not be downloaded or built.*known releases.*artifacts: no folder.*download: .*build:",
@@ -93,7 +93,7 @@ def test_what_cannot_be_had_says_why_for_each_source(tmp_path):
         releases(tmp_path).get(KUBERNETES, "v1.36.9")
 
 
-def test_a_download_must_hash_to_what_its_release_says(tmp_path, mirror, monkeypatch):
+def test_a_download_must_match_the_published_checksum(tmp_path, mirror, monkeypatch):
     folder, address = mirror
     monkeypatch.setenv("LAB_K3S_MIRROR", address)
     release = folder / "v1.36.5+k3s1"
@@ -106,7 +106,7 @@ def test_a_download_must_hash_to_what_its_release_says(tmp_path, mirror, monkeyp
     assert releases(tmp_path).get(k3s.RELEASE, "v1.36.5+k3s1").origin == "download"
 
 
-def test_every_product_is_taken_from_its_mirror(tmp_path, mirror, monkeypatch):
+def test_every_product_is_downloaded_from_its_mirror(tmp_path, mirror, monkeypatch):
     folder, address = mirror
     monkeypatch.setenv("LAB_KUBERNETES_MIRROR", address)
     monkeypatch.setenv("LAB_ETCD_MIRROR", f"{address}/")
@@ -129,7 +129,7 @@ def test_every_product_is_taken_from_its_mirror(tmp_path, mirror, monkeypatch):
     assert list(binary.sha256) == ["etcd"]
 
 
-def test_only_what_nothing_else_gives_is_announced_as_a_build(tmp_path, mirror, monkeypatch):
+def test_a_build_is_announced_only_if_no_other_source_has_the_binary(tmp_path, mirror, monkeypatch):
     folder, address = mirror
     version = "v1.38.1"
     name, seconds = releases(tmp_path).plan_build(KUBERNETES, version)
@@ -145,7 +145,7 @@ def test_only_what_nothing_else_gives_is_announced_as_a_build(tmp_path, mirror, 
     assert releases(tmp_path, tmp_path).plan_build(KUBERNETES, "v1.38.2") is None
 
 
-def test_a_build_says_how_far_it_is(tmp_path, monkeypatch):
+def test_a_build_reports_its_progress(tmp_path, monkeypatch):
     monkeypatch.setattr(build, "TICK_S", 0.05)
     messages = []
     script = f"for i in $(seq {build.PACKAGES // 2}); do echo package >&2; done; until [ -e seen ]; do sleep 0.1; done; echo done"
@@ -160,7 +160,7 @@ def test_a_build_says_how_far_it_is(tmp_path, monkeypatch):
     assert messages[-1] == "50 %"
 
 
-def test_half_a_download_is_not_in_the_way_of_a_build(tmp_path, monkeypatch):
+def test_a_partial_download_does_not_block_a_build(tmp_path, monkeypatch):
     def half(self, place, product, version):
         (place / "kubelet").write_text("program")
         raise NodeError("the network is gone")
@@ -170,7 +170,7 @@ def test_half_a_download_is_not_in_the_way_of_a_build(tmp_path, monkeypatch):
     assert releases(tmp_path).get(KUBERNETES, "v1.36.9")["kubelet"].read_text() == "built"
 
 
-def test_each_build_of_ones_own_is_a_version_of_its_own(tmp_path):
+def test_each_custom_build_has_a_distinct_version(tmp_path):
     folder = tmp_path / "_output" / "bin"
     folder.mkdir(parents=True)
     with pytest.raises(UsageError, match="make WHAT='cmd/kube-apiserver "):
@@ -187,7 +187,7 @@ def test_each_build_of_ones_own_is_a_version_of_its_own(tmp_path):
     assert releases(tmp_path).register_build(folder) != first
 
 
-def test_go_mod_of_the_one_program():
+def test_go_mod_of_the_multicall_binary():
     text = """\
 module k8s.io/kubernetes
 

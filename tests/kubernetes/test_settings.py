@@ -1,4 +1,4 @@
-"""Gates and settings: what is told, and what the components say that they took."""
+"""Feature gates and kubelet settings: the configured values, and those that the components report."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def cell(*gates, version="v1.37.1"):
     return Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
 
 
-def test_gates_that_depend_on_one_that_is_off_go_off_with_it():
+def test_disabling_a_feature_gate_disables_its_dependents():
     both = cell("PodLevelResources=false", "PodLevelResourceManagers=true@kubelet")
     assert resolve_gates(both, "apiserver") == {
         "PodLevelResources": False,
@@ -23,12 +23,12 @@ def test_gates_that_depend_on_one_that_is_off_go_off_with_it():
         "PodLevelResourcesFixKubeletQOSClass": False,
         "PodLevelResourcesFixDefaulting": False,
     }
-    assert resolve_gates(both, "kubelet")["PodLevelResourceManagers"] is True, "what the user named stays"
+    assert resolve_gates(both, "kubelet")["PodLevelResourceManagers"] is True, "an explicit feature gate is kept"
     assert list(resolve_gates(cell("PodLevelResources=false", version="v1.34.12"), "kubelet")) == ["PodLevelResources"]
     assert resolve_gates(cell("PodLevelResources=false@kubelet"), "apiserver") == {}
 
 
-def test_a_gate_that_did_not_take_is_an_error():
+def test_a_feature_gate_that_was_not_applied_is_an_error():
     metrics = 'kubernetes_feature_enabled{name="MemoryQoS",stage="ALPHA"} 0\n'
     check_gates_applied(cell("MemoryQoS=false"), "kubelet", metrics)
     with pytest.raises(NodeError, match="MemoryQoS=True, but its metrics report False"):
@@ -37,15 +37,19 @@ def test_a_gate_that_did_not_take_is_an_error():
         check_gates_applied(cell("Other=true"), "kubelet", metrics)
 
 
-def test_the_kubelet_must_have_taken_every_setting():
+def test_the_kubelet_must_report_every_setting():
     config = build_kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
     reported = {name: value for name, value in config.items() if name not in ("apiVersion", "kind")}
-    # As a kubelet writes it: durations in full, and what it was not told.
-    reported |= {"syncFrequency": "5m0s", "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"}, "port": 1}
+    # As a kubelet reports it: normalized durations, and additional defaults.
+    reported |= {
+        "syncFrequency": "5m0s",
+        "evictionHard": {"memory.available": "2Gi", "nodefs.available": "5%"},
+        "port": 1,
+    }
     check_config_applied("node", config, json.dumps({"kubeletconfig": reported}))
     reported["maxPods"] = 110
     with pytest.raises(NodeError, match="maxPods is 110, not 30"):
         check_config_applied("node", config, json.dumps({"kubeletconfig": reported}))
-    # It ignores a name that it does not know.
+    # The kubelet ignores unknown fields.
     with pytest.raises(NodeError, match="maxPod is None, not 1"):
         check_config_applied("node", {"maxPod": 1}, json.dumps({"kubeletconfig": reported}))

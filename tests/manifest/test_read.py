@@ -1,4 +1,4 @@
-"""What is read, in the forms in which people have it."""
+"""The manifest reader and its input formats."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_kyaml():
     assert KYAML.splitlines()[pod.line(("spec", "resources")) - 1].strip() == "resources: {},"
 
 
-def test_yaml_has_lines_and_keeps_what_people_wrote():
+def test_yaml_keeps_line_numbers_and_scalar_spelling():
     [pod] = items(f"# a comment\n---\n{POD}")
 
     assert pod.line(("spec", "resources")) == 8
@@ -84,7 +84,7 @@ def test_yaml_has_lines_and_keeps_what_people_wrote():
 
 @pytest.mark.parametrize("kind", ["List", "PodList"])
 @pytest.mark.parametrize("dump", [yaml.safe_dump, lambda value: json.dumps(value, indent=4)], ids=["yaml", "json"])
-def test_a_list_is_its_items(kind, dump):
+def test_a_list_is_expanded_to_its_items(kind, dump):
     pods = [yaml.safe_load(POD) for _ in range(2)]
     if kind == "PodList":
         pods = [{key: pod[key] for key in ("metadata", "spec")} for pod in pods]
@@ -96,20 +96,20 @@ def test_a_list_is_its_items(kind, dump):
     assert all("resources" in line and "{}" in line for line in lines)
 
 
-def test_json_texts_one_after_another():
+def test_concatenated_json_documents():
     parsed = items('{"a": 1}\n{"b": 2}\n\n{"c": 3}')
 
     assert [(item.value, item.line()) for item in parsed] == [({"a": 1}, 1), ({"b": 2}, 2), ({"c": 3}, 4)]
 
 
-def test_an_unreadable_document_costs_only_itself():
+def test_an_unreadable_document_does_not_affect_the_others():
     text = f"{POD}---\na: [\n---\n{POD}"
 
     assert len(items(text)) == 2
     assert [(problem.file, problem.line) for problem in problems(text)] == [("f", 12)]
 
 
-def test_json_before_what_cannot_be_read_stands():
+def test_json_documents_before_a_syntax_error_are_kept():
     text = '{"a": 1}\n{"b": }\n'
 
     assert [item.value for item in items(text)][:1] == [{"a": 1}]
@@ -122,13 +122,13 @@ def test_merge_keys_and_anchors():
     assert item.value["again"] == {"resources": {}, "a": 1}
 
 
-def test_a_merge_of_nothing_is_reported_at_its_line():
+def test_an_invalid_merge_key_is_reported_at_its_line():
     [problem] = problems("base: &b\nspec:\n  <<: *b\n")
 
     assert problem.line == 3
 
 
-def test_json_that_is_no_yaml_has_no_lines():
+def test_json_that_is_invalid_yaml_has_no_line_numbers():
     for text in ("\N{PARTY POPPER}", "k" * 1100):
         [item] = items(json.dumps({text: 1}))
         assert (item.value, item.line()) == ({text: 1}, None)
@@ -153,5 +153,5 @@ def test_helm_names_the_template():
 
 
 @pytest.mark.parametrize("text", ["", "---\n", "# nothing\n", "myhost\n", "- a\n", "[" * 5000, "\0"])
-def test_what_holds_no_object(text):
+def test_input_without_objects(text):
     assert items(text) == []

@@ -30,7 +30,7 @@ def test_every_pod_template_is_found():
     assert build_pod(by_title["CronJob backup"])["spec"]["containers"][0]["name"] == "backup"
 
 
-def test_a_cluster_is_asked_with_what_its_admission_looks_at():
+def test_the_pod_sent_to_a_cluster_keeps_the_fields_that_admission_reads():
     text = (
         "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}, spec: {template: "
         "{metadata: {labels: {app: web}}, spec: {containers: [{name: a}]}}}}"
@@ -43,7 +43,9 @@ def test_a_cluster_is_asked_with_what_its_admission_looks_at():
 PATCH = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: a}, spec: {template: {spec: {priorityClassName: b}}}}"
 
 
-MALFORMED = [f"{{apiVersion: v1, kind: Pod, spec: {{containers: {document}}}}}" for document in ("null", "[]", "[a]", "{a: b}")]
+MALFORMED = [
+    f"{{apiVersion: v1, kind: Pod, spec: {{containers: {document}}}}}" for document in ("null", "[]", "[a]", "{a: b}")
+]
 
 
 @pytest.mark.parametrize("text", [PATCH, *MALFORMED, "kind: Service\napiVersion: v1", "", "a: [", "{{ .Values }}"])
@@ -55,7 +57,7 @@ def test_a_manifest_without_pods_is_one_clear_error(text):
 ONE = "{{apiVersion: v1, kind: Pod, metadata: {{name: p}}, spec: {{containers: [{{name: a, resources: {}}}]}}}}"
 
 
-def test_a_pod_is_completed_by_the_limit_ranges_of_its_own_namespace():
+def test_a_pod_is_defaulted_by_the_limit_ranges_of_its_own_namespace():
     text = """
 apiVersion: v1
 kind: LimitRange
@@ -66,12 +68,14 @@ spec: {limits: [{type: Container, default: {cpu: 1, memory: 1Gi}}]}
 ---
 {apiVersion: v1, kind: Pod, metadata: {name: two, namespace: b}, spec: {containers: [{name: c}]}}
 """
-    classes = [why.explain_versions(workload, [37], 4 << 30)[0].reason.qos for workload in parse_workloads(text, "all.yaml")]
+    classes = [
+        why.explain_versions(workload, [37], 4 << 30)[0].reason.qos for workload in parse_workloads(text, "all.yaml")
+    ]
 
     assert classes == ["Guaranteed", "BestEffort"]
 
 
-def test_limit_ranges_of_several_namespaces_leave_a_pod_without_one_alone():
+def test_limit_ranges_of_several_namespaces_do_not_apply_to_a_pod_without_a_namespace():
     ranges = "{{apiVersion: v1, kind: LimitRange, metadata: {{namespace: {}}}, spec: {{limits: []}}}}\n---\n"
     (workload,) = parse_workloads(ranges.format("a") + ONE.format("{}"), "all.yaml")
     (none,) = parse_workloads(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
@@ -79,7 +83,7 @@ def test_limit_ranges_of_several_namespaces_leave_a_pod_without_one_alone():
     assert (len(workload.get_context("LimitRange")), len(none.get_context("LimitRange"))) == (1, 0)
 
 
-def test_more_cpus_than_a_node_can_have_are_refused_before_it_boots():
+def test_too_many_cpus_are_rejected_before_a_node_boots():
     pods = parse_workloads(ONE.format("{requests: {cpu: 8}}"), "pod.yaml")
 
     assert size_node(pods, most_cpus=8) == (8, 4096)
@@ -88,14 +92,14 @@ def test_more_cpus_than_a_node_can_have_are_refused_before_it_boots():
         size_node(pods * 2, most_cpus=8)
 
 
-def test_more_memory_than_a_node_here_can_seem_to_have_is_refused_before_it_boots():
+def test_too_much_memory_is_rejected_before_a_node_boots():
     pods = parse_workloads(ONE.format("{requests: {memory: 900Ti}}"), "pod.yaml")
 
     with pytest.raises(UsageError, match="GiB of memory"):
         size_node(pods, most_cpus=None)
 
 
-def test_500m_is_20_at_the_pod_and_59_at_its_container():
+def test_500m_gives_cpu_weight_20_for_the_pod_and_59_for_its_container():
     (pod,) = parse_workloads(ONE.format("{requests: {cpu: 500m}}"), "pod.yaml")
     (answer,) = why.explain_versions(pod, [36, 37], 4 << 30)
 
@@ -103,7 +107,7 @@ def test_500m_is_20_at_the_pod_and_59_at_its_container():
     assert "512 shares" in answer.formulas["", "cpu.weight"]
 
 
-def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
+def test_why_matches_a_real_node_for_pods_of_every_shape():
     folder = ROOT / "tests" / "captures_shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
     node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
@@ -119,7 +123,7 @@ def test_why_gives_what_a_real_node_held_for_pods_of_every_shape():
     assert {pod.title.removeprefix("Pod ") for pod in pods} == set(observed_pods) - {"critical"}
 
 
-def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
+def test_missing_or_duplicate_container_names_are_rejected():
     text = (
         "{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {template: "
         "{spec: {resources: {}, containers: [{image: x}, {name: a}, {name: a}]}}}}"
@@ -130,14 +134,14 @@ def test_a_workload_whose_containers_have_no_names_of_their_own_is_refused():
     assert answer.refused == ("container 1 has no name", "two containers have the name `a`")
 
 
-def test_versions_that_agree_are_one_answer_which_names_no_others():
+def test_versions_that_agree_are_merged_into_one_explanation():
     (pod,) = parse_workloads(ONE.format("{requests: {cpu: 1}}"), "pod.yaml")
 
     assert [answer.versions for answer in why.explain_versions(pod, [34, 35, 36, 37], 4 << 30)] == ["1.34 to 1.37"]
     assert [answer.versions for answer in why.explain_versions(pod, [34, 37], 4 << 30)] == ["1.34, 1.37"]
 
 
-def test_what_one_pod_lacks_costs_the_others_no_answer(tmp_path, capsys):
+def test_an_invalid_pod_does_not_affect_the_others(tmp_path, capsys):
     bad, valid = ONE.format("{requests: {cpu: lots}}"), ONE.format("{requests: {cpu: 1}}")
     (tmp_path / "pods.yaml").write_text(f"{bad}\n---\n{valid}")
 
@@ -154,7 +158,7 @@ def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
     assert "Rejected: container 1 has no name" in capsys.readouterr().out
 
 
-def test_in_a_folder_what_cannot_be_read_costs_only_itself(tmp_path, capsys):
+def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsys):
     for name, text in {
         "a.yaml": "{{ .Values.a }}\ncontainers: []",
         "b.yaml": "spec: {containers: [}",
@@ -190,14 +194,14 @@ echo '"status": {{"qosClass": "Burstable"}}}}'
 
 @pytest.fixture
 def cluster(tmp_path, monkeypatch):
-    """A kubectl that keeps what it is told to create, and adds a container as a webhook does."""
+    """A fake kubectl that records the object to create, and adds a container as a webhook does."""
     (tmp_path / "kubectl").write_text(KUBECTL.format(folder=tmp_path))
     (tmp_path / "kubectl").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     return tmp_path
 
 
-def test_a_live_cluster_is_asked_and_nothing_is_created_in_it(cluster, capsys):
+def test_a_live_cluster_is_queried_without_creating_anything(cluster, capsys):
     text = ONE.format("{}")
     (cluster / "pods.yaml").write_text(f"{text.replace('name: p', 'name: refused')}\n---\n{text}")
 
@@ -209,7 +213,7 @@ def test_a_live_cluster_is_asked_and_nothing_is_created_in_it(cluster, capsys):
     assert not (cluster / "created").exists()
 
 
-def test_without_a_cluster_try_live_says_so(cluster, monkeypatch, capsys):
+def test_try_live_reports_a_missing_cluster(cluster, monkeypatch, capsys):
     (cluster / "pod.yaml").write_text(ONE.format("{}"))
 
     assert main(["try", "--live", "--context", "none", str(cluster / "pod.yaml")]) == EXIT_NODE
@@ -240,7 +244,7 @@ def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
 
 
 @pytest.mark.e2e
-def test_why_gives_every_value_that_the_charts_pods_have_on_real_nodes(cache, artifacts):
+def test_why_matches_every_value_of_the_chart_pods_on_real_nodes(cache, artifacts):
     environment = {"LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
     argv = [sys.executable, "-m", "lab", "try", str(CHARTS), "--versions", "1.36,1.37"]
     result = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)

@@ -148,7 +148,9 @@ class Cloud:
         if part == "firewalls":
             tags = set(resource["tags"] if self.lists_firewalls_by_tag else ())
             firewalls = self._get_visible(part).values()
-            return paginate(part, [f for f in firewalls if resource["id"] in f["droplet_ids"] or tags & {*f["tags"]}], {})
+            return paginate(
+                part, [f for f in firewalls if resource["id"] in f["droplet_ids"] or tags & {*f["tags"]}], {}
+            )
         if method == "GET":
             return 200, {KINDS[collection]: resource}
         if part == "droplets":

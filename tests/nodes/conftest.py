@@ -1,4 +1,4 @@
-"""One node for many tests."""
+"""A node that many tests share."""
 
 from __future__ import annotations
 

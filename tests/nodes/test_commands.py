@@ -1,4 +1,4 @@
-"""`lab nodes`, `down` and `gc` with nodes of which only the folders are there."""
+"""`lab nodes`, `down` and `gc`, with nodes that exist only as folders."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from lab.nodes.local.provider import LocalProvider
 
 @pytest.fixture
 def nodes(tmp_path, monkeypatch):
-    """One in use, one that was kept, and one that a dead run left."""
+    """Three nodes: one in use, one kept, and one left by a dead run."""
     for name in TOKENS:
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("LAB_CACHE", str(tmp_path))
@@ -30,7 +30,7 @@ def nodes(tmp_path, monkeypatch):
         yield lambda: sorted(folder.name for folder in parent.iterdir())
 
 
-def test_gc_removes_what_nobody_uses_and_only_when_told_to(nodes, capsys):
+def test_gc_removes_only_leftover_nodes_and_a_dry_run_removes_none(nodes, capsys):
     assert main(["gc", "--dry-run"]) == EXIT_OK
     assert "Would remove: left." in capsys.readouterr().out
     assert nodes() == ["kept", "left", "used"]
@@ -41,7 +41,7 @@ def test_gc_removes_what_nobody_uses_and_only_when_told_to(nodes, capsys):
     assert "Nothing was left behind." in capsys.readouterr().out
 
 
-def test_what_will_not_go_is_exit_code_6(nodes, monkeypatch, capsys):
+def test_a_failed_deletion_exits_with_6(nodes, monkeypatch, capsys):
     def down(self, node_id):
         raise CleanupError(f"{node_id} will not go")
 
@@ -51,7 +51,7 @@ def test_what_will_not_go_is_exit_code_6(nodes, monkeypatch, capsys):
     assert nodes() == ["kept", "left", "used"]
 
 
-def test_a_node_in_use_goes_when_it_is_named(nodes, capsys):
+def test_a_node_in_use_is_deleted_when_it_is_named(nodes, capsys):
     assert main(["nodes", "--json"]) == EXIT_OK
     assert [entry["id"] for entry in json.loads(capsys.readouterr().out)] == ["kept", "left", "used"]
     assert main(["down", "kept", "used"]) == EXIT_OK

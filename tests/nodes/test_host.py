@@ -15,17 +15,17 @@ def sh(script, **options):
     return LocalHost().run(Command(argv=("sh", "-c", script), **options))
 
 
-def test_a_wait_gives_its_value():
+def test_a_wait_returns_its_value():
     answers = iter([(None, "starting"), (None, "starting"), ("up", "")])
     assert wait_until("it", lambda: next(answers), Deadline.after(60), interval_s=0) == "up"
 
 
-def test_a_wait_that_fails_tells_the_last_state():
+def test_a_timeout_reports_the_last_state():
     with pytest.raises(WaitTimeout, match="timed out waiting for the node; last state: NotReady"):
         wait_until("the node", lambda: (None, "NotReady"), Deadline.after(0.05), interval_s=0.01)
 
 
-def test_a_command_gives_both_streams_and_takes_input():
+def test_a_command_reads_stdin_and_returns_stdout_and_stderr():
     result = sh("cat; echo error >&2", stdin="text")
     assert (result.stdout, result.stderr, result.exit_status) == ("text", "error\n", 0)
 
@@ -35,12 +35,12 @@ def test_exit_status_is_that_of_a_shell(script, status):
     assert sh(script, check=False).exit_status == status
 
 
-def test_a_failed_command_says_what_it_said():
+def test_a_failed_command_reports_its_stderr():
     with pytest.raises(CommandError, match=r"(?s)exit 1: sh -c .*stderr: no space left"):
         sh("echo no space left >&2; exit 1")
 
 
-def test_at_its_deadline_a_command_ends_with_its_children():
+def test_a_timeout_kills_the_command_and_its_children():
     seconds = f"600.{os.getpid()}"
     with pytest.raises(WaitTimeout):
         sh(f"sleep {seconds} & wait", timeout_s=1)
@@ -52,5 +52,5 @@ def test_at_its_deadline_a_command_ends_with_its_children():
     wait_until("its end", probe, Deadline.after(20), interval_s=0.05)
 
 
-def test_ports_are_different():
+def test_allocated_ports_are_distinct():
     assert len(set(find_free_ports(50))) == 50

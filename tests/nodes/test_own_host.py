@@ -1,4 +1,4 @@
-"""One's own host: a local node plays it, reached as a user's machine is."""
+"""The provider for a user's own SSH host, simulated by a local node."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def home(tmp_path, monkeypatch):
 
 @pytest.fixture
 def host_provider(node, tmp_path):
-    """Its provider, with the host's key in the user's known hosts."""
+    """The provider of the host, with its key in the user's known_hosts."""
     (tmp_path / ".ssh").mkdir()
     shutil.copy(node.host.address.known_hosts, tmp_path / ".ssh" / "known_hosts")
     place = node.host.address
@@ -44,7 +44,7 @@ def install(host):
     put_texts(host, dict.fromkeys(texts, ("", 0o600)))
 
 
-def test_what_was_installed_is_removed(host_provider, node, capsys):
+def test_installed_files_are_removed(host_provider, node, capsys):
     with open_node(host_provider) as ssh_node:
         assert ssh_node.facts["vcpus"] == "2"
         assert ssh_node.facts["memory_mib"] == "1024"
@@ -55,11 +55,11 @@ def test_what_was_installed_is_removed(host_provider, node, capsys):
     assert host_provider.list_nodes() == []
 
 
-def test_a_host_with_kubernetes_is_refused_until_the_labs_own_is_collected(host_provider, node):
+def test_a_host_with_kubernetes_is_rejected_until_the_labs_installation_is_removed(host_provider, node):
     with open_node(host_provider, keep=True) as ssh_node:
         install(ssh_node.host)
     with pytest.raises(NodeError, match=r"Kubernetes is already installed .*/etc/rancher"), open_node(host_provider):
-        pytest.fail("it was not refused")
+        pytest.fail("the host must be rejected")
     assert [(record.id, record.is_left_over) for record in host_provider.list_nodes()] == [(ssh_node.id, True)]
     host_provider.delete_node(ssh_node.id)
     with open_node(host_provider):
@@ -96,7 +96,7 @@ def test_the_architecture_comes_from_the_host(tmp_path, monkeypatch, system, res
     assert result in str(OwnHostProvider(tmp_path, None, HostOptions(host="vm"), print).checks())
 
 
-def test_an_address_that_is_none():
+def test_an_invalid_address_is_rejected():
     with pytest.raises(UsageError, match="expected"):
         OwnHostProvider(Path("/nowhere"), None, HostOptions(), print).require_ready()
 
@@ -108,7 +108,7 @@ def test_an_unknown_name_is_a_usage_error(tmp_path, monkeypatch):
     monkeypatch.setattr(socket, "create_connection", unknown)
     provider = OwnHostProvider(tmp_path, None, HostOptions(host="me@lab"), print)
     with pytest.raises(UsageError, match="cannot resolve lab"), open_node(provider):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
 
 
 def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeypatch):

@@ -21,12 +21,12 @@ def test_exit_status_is_that_of_a_shell(node, script, status):
     assert sh(node, script, check=False).exit_status == status
 
 
-def test_a_failed_command_says_what_it_said(node):
+def test_a_failed_command_reports_its_stderr(node):
     with pytest.raises(CommandError, match=r"(?s)exit 1.*stderr: no space left"):
         sh(node, "echo no space left >&2; exit 1")
 
 
-def test_streams_of_megabytes_in_all_directions_at_once(node):
+def test_large_stdin_stdout_and_stderr_do_not_deadlock(node):
     text = "0123456789abcde\n" * 200_000
     result = sh(node, "tee /dev/stderr", stdin=text, timeout_s=120)
     assert result.stdout == result.stderr == text
@@ -36,12 +36,12 @@ def test_a_command_may_leave_its_input_unread(node):
     assert sh(node, "echo done", stdin="x" * 5_000_000).stdout == "done\n"
 
 
-def test_words_arrive_as_they_are(node):
+def test_arguments_are_passed_verbatim(node):
     argument = "two  words; $HOME 'quoted' \"too\"\n*"
     assert node.host.run(Command(argv=("printf", "%s", argument))).stdout == argument
 
 
-def test_at_its_deadline_a_command_ends_and_the_next_one_works(node):
+def test_a_timeout_ends_the_command_and_the_next_one_works(node):
     started = time.monotonic()
     with pytest.raises(WaitTimeout):
         sh(node, "sleep 60", timeout_s=1)
@@ -49,7 +49,7 @@ def test_at_its_deadline_a_command_ends_and_the_next_one_works(node):
     assert sh(node, "echo well").stdout == "well\n"
 
 
-def test_only_what_may_be_repeated_runs_again_after_a_lost_connection(node):
+def test_only_repeatable_commands_are_retried_after_a_lost_connection(node):
     # The first run ends its own connection.
     script = "echo run >>/tmp/runs; [ $(wc -l </tmp/runs) -gt 1 ] || { pkill -9 sshd-session; sleep 9; }"
     sh(node, "rm -f /tmp/runs")
@@ -60,7 +60,7 @@ def test_only_what_may_be_repeated_runs_again_after_a_lost_connection(node):
     assert sh(node, "cat /tmp/runs").stdout == "run\nrun\n"
 
 
-def test_files_arrive_whole_and_are_sent_once(node, tmp_path):
+def test_files_are_uploaded_intact_and_only_once(node, tmp_path):
     source = tmp_path / "program"
     source.write_bytes(b"#!/bin/sh\necho one\n" + bytes(3_000_000))
     node.host.put({"/opt/new folder/program": source}, mode=0o755)
@@ -73,12 +73,12 @@ def test_files_arrive_whole_and_are_sent_once(node, tmp_path):
     assert node.host.run(Command(argv=("/opt/new folder/program",))).stdout == "two\n"
 
 
-def test_texts_have_their_modes(node):
+def test_text_files_are_written_with_their_modes(node):
     put_texts(node.host, {"/etc/lab/secret": ("key\n", 0o600), "/etc/lab/open": ("ü\n", 0o644)})
     assert sh(node, "cd /etc/lab; cat secret open; stat -c %a secret open").stdout == "key\nü\n600\n644\n"
 
 
-def test_another_host_key_is_refused_before_anything_is_sent(node, tmp_path):
+def test_a_different_host_key_is_rejected_before_anything_is_sent(node, tmp_path):
     known_hosts = tmp_path / "known_hosts"
     known_hosts.write_text(f"{node.host.address.known_as} {KeyPair.make().public}\n")
     with pytest.raises(NodeError, match="host key mismatch"):

@@ -1,4 +1,4 @@
-"""Command lines that earlier releases documented: each is taken, or one sentence says what to type."""
+"""Command lines that earlier releases documented are accepted, or rejected with their replacement."""
 
 from __future__ import annotations
 
@@ -97,23 +97,25 @@ lab run --versions v1.36.3 --stages cpu --node ID
 
 @pytest.fixture
 def received_args(monkeypatch):
-    """Every command is read as typed, and does nothing: the words that it was given."""
+    """Replace every command with a stub. Return the dictionary that receives the parsed arguments."""
     arguments = {}
     for place in [entry for commands in COMMANDS.values() for entry in commands.values()]:
         module, _, name = place.partition(":")
         command = getattr(import_module(f"lab.cli.{module}"), name)
-        monkeypatch.setattr(f"lab.cli.{module}.{name}", functools.wraps(command)(lambda **kwargs: arguments.update(kwargs)))
+        monkeypatch.setattr(
+            f"lab.cli.{module}.{name}", functools.wraps(command)(lambda **kwargs: arguments.update(kwargs))
+        )
     return arguments
 
 
 @pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines()])
-def test_what_was_documented_is_taken(received_args, capfd, line):
+def test_documented_command_lines_are_accepted(received_args, capfd, line):
     assert main(shlex.split(line)[1:]) == EXIT_OK, capfd.readouterr().err
     assert received_args or line.endswith(("nodes", "doctor"))
 
 
 @pytest.mark.parametrize("line", GONE.splitlines())
-def test_what_is_gone_is_refused_with_what_to_type(capfd, monkeypatch, line):
+def test_removed_options_are_rejected_with_their_replacement(capfd, monkeypatch, line):
     monkeypatch.chdir(ROOT)
     assert main(shlex.split(line)[1:]) == EXIT_USAGE
     out, err = capfd.readouterr()
@@ -121,12 +123,12 @@ def test_what_is_gone_is_refused_with_what_to_type(capfd, monkeypatch, line):
     assert "No such" not in err
 
 
-def test_what_follows_a_node_is_for_the_command_there(received_args):
+def test_arguments_after_the_node_belong_to_the_remote_command(received_args):
     main(["ssh", "ID", "df", "-h"])
     assert received_args["command"] == ["df", "-h"]
 
 
-def test_earlier_words_mean_what_they_meant(received_args):
+def test_earlier_options_keep_their_meaning(received_args):
     for line, name, value in [
         ("run --provider qemu --versions v1.36.3", "provider", "local"),
         ("run --provider=ssh --host me@203.0.113.7", "provider", "host"),

@@ -1,8 +1,8 @@
-"""What earlier releases stored opens again: an experiment folder of each, with the same verdicts and values.
+"""The experiment folder of each earlier release still loads, with the same verdicts and values.
 
-``views.json`` is what the release itself made of its attempts, in the names that claims use. ``verdicts.json`` has its
-verdicts, if the attempts do not. The folders stay unmigrated. Those named ``-plain`` are written as users write
-them: plain manifests with labels and variables, unusual names and comparisons.
+``views.json`` has the values that the release itself parsed from its attempts, under the names that claims use.
+``verdicts.json`` has its verdicts, if the attempts do not. The folders stay unmigrated. Those named ``-plain`` are
+written as users write them: plain manifests with labels and variables, unusual names and comparisons.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def readings(folder: Path) -> dict[str, Reading]:
 
 
 def lost(before: Any, now: Any, place: str) -> Iterator[str]:
-    """What was there and is no longer, or is something else. Names may be added."""
+    """Return the values that were removed or changed. New names are allowed."""
     if isinstance(before, dict) and isinstance(now, dict):
         for key, value in before.items():
             yield from lost(value, now.get(key, "absent"), f"{place}/{key}")
@@ -63,8 +63,8 @@ def test_every_attempt_has_the_same_verdicts_and_values(folder, migrated):
         assert list(lost(views[place], json.loads(json.dumps(reading.view)), place)) == []
 
 
-def test_the_experiment_opens(folder, capfd):
-    """With its own pods, claims and records of runs."""
+def test_the_experiment_loads(folder, capfd):
+    """Each folder has its own pods, claims and run records."""
     assert main(["summary", str(folder)]) == 0, capfd.readouterr()
     assert main(["plan", str(folder), "--versions", "v1.37.1", "--provider", "local"]) == 0, capfd.readouterr()
 

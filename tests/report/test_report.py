@@ -1,6 +1,6 @@
-"""What people read of stored results: nothing mixed, nothing said that was not measured, every number with its line.
+"""Reports: only comparable attempts share a table, only measured values are stated, and numbers link to their source.
 
-The attempts are made of real raw texts (``tests/captures``).
+The attempts are built from real raw output (``tests/captures``).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class
 
 
 def attempt(version: str, stage: str, *, claims_text: str | None = None, **changes) -> Reading:
-    """An attempt with the raw texts of a capture."""
+    """Return an attempt with the raw output of a capture."""
     folder = CAPTURES / version / stage
     raw = {path.name: path.read_text() for path in folder.iterdir()}
     known = claims() if claims_text is None else parse_claims(claims_text)
@@ -87,10 +87,10 @@ def with_outcome(reading: Reading, claim: str, outcome: Outcome, reason: str = "
 BEFORE, AFTER = "v1.34.12", "v1.37.1"
 
 
-# --- what stands in one table -----------------------------------------------------------------------------------------
+# --- comparable attempts ----------------------------------------------------------------------------------------------
 
 
-def test_results_of_different_inputs_are_refused_and_the_input_is_named():
+def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
     changed = Stamp(inputs={**attempt(AFTER, "class").stamp.inputs, "manifest/be": "0" * 64})
     newer = attempt(AFTER, "class", stamp=changed, started="2026-12-18T10:00:00+00:00")
     with pytest.raises(ResultsError, match=r"v1.34.12 class attempt 1 differs from .*v1.37.1.* in manifest/be"):
@@ -108,7 +108,7 @@ def test_results_of_different_inputs_are_refused_and_the_input_is_named():
     ],
     ids=["stage", "cell", "inputs", "environment", "environment not read"],
 )
-def test_nobody_can_build_a_table_of_what_does_not_belong_together(other):
+def test_incomparable_attempts_cannot_share_a_table(other):
     with pytest.raises(ResultsError):
         Comparison(attempts=(attempt(BEFORE, "class"), other))
 
@@ -121,7 +121,7 @@ def test_the_first_table_shows_the_environment_with_most_versions_and_then_the_n
     assert [group.facts["provider"] for group in select([newer, local[0]]).groups] == ["digitalocean", "local"]
 
 
-def test_what_does_not_count_is_in_no_table_but_accounted_for():
+def test_excluded_attempts_are_listed_but_in_no_table():
     quick = attempt(BEFORE, "class", quick=True, number=3)
     early = attempt(BEFORE, "class", countable=False, uncountable_reasons=("no claim yet",), number=4)
     old = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.FALSIFIED)
@@ -133,10 +133,10 @@ def test_what_does_not_count_is_in_no_table_but_accounted_for():
     assert any("class-empty-block was FALSIFIED, now HELD" in line for line in lines)
 
 
-# --- what is said -----------------------------------------------------------------------------------------------------
+# --- titles and effects -----------------------------------------------------------------------------------------------
 
 
-def test_the_title_speaks_of_the_versions_that_showed_it():
+def test_the_title_names_the_versions_with_evidence():
     assert "On Kubernetes 1.34 an empty" in build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class")).title()
     assert "On Kubernetes" not in build_finding(attempt(AFTER, "class")).title()
 
@@ -154,7 +154,7 @@ def test_no_headline_without_its_evidence(outcome):
 @pytest.mark.parametrize(
     ("minor_versions", "text"), [([34, 35, 36], "1.34 to 1.36"), ([34, 35], "1.34 and 1.35"), ([37], "1.37")]
 )
-def test_versions_in_words(minor_versions, text):
+def test_version_ranges_are_formatted(minor_versions, text):
     assert format_versions([Cell(distro="upstream", version=f"v1.{minor}.0") for minor in minor_versions]) == text
 
 
@@ -167,7 +167,7 @@ def test_effects_are_good_bad_or_not_measured_and_never_guessed():
     }
 
 
-def test_without_effects_the_first_screen_is_what_the_stages_saw():
+def test_without_effects_the_overview_shows_the_observations():
     text = "```yaml\nid: one\nstage: class\ntitle: One\nwhen: 'True'\npredict: agree\nfalsify: not agree\n```"
     finding = build_finding(attempt(BEFORE, "class", claims_text=text), text=text)
     first, *_ = summary.render([finding], select([])).split("<details>")
@@ -184,17 +184,17 @@ def test_without_effects_the_first_screen_is_what_the_stages_saw():
         ("words", "effect"),
     ],
 )
-def test_a_wrong_effect_is_refused_with_its_line(effect, message):
+def test_an_invalid_effect_is_rejected_with_its_line(effect, message):
     text = "```yaml\nid: one\nstage: class\ntitle: One\nwhen: 'True'\npredict: agree\nfalsify: not agree\n"
     with pytest.raises(UsageError, match=rf"line \d+: .*{message}"):
         parse_claims(f"{text}effect: {effect}\n```")
 
 
-# --- the page ---------------------------------------------------------------------------------------------------------
+# --- the HTML report --------------------------------------------------------------------------------------------------
 
 
 class Links(HTMLParser):
-    """Anchors with their text, and what links to them."""
+    """Collect anchors with their text, and the links to them."""
 
     def __init__(self, text: str) -> None:
         super().__init__()
@@ -224,7 +224,7 @@ class Links(HTMLParser):
 @pytest.mark.parametrize(
     ("version", "stage"), [(BEFORE, "class"), (BEFORE, "kernel"), (AFTER, "quota"), (AFTER, "eviction")]
 )
-def test_every_number_on_the_page_leads_to_its_raw_line(version, stage):
+def test_every_number_on_the_page_links_to_its_raw_line(version, stage):
     reading = attempt(version, stage)
     read = Links(page.render([build_finding(reading)], select([reading])))
     assert not read.tags & {"script", "link", "iframe", "img"}
@@ -237,12 +237,12 @@ def test_every_number_on_the_page_leads_to_its_raw_line(version, stage):
         assert line[:1000] in read.lines[target[1:]]
 
 
-def test_words_of_a_node_are_text_on_the_page():
+def test_node_output_is_escaped_in_html():
     reading = with_outcome(attempt(BEFORE, "class"), "class-empty-block", Outcome.UNKNOWN, "<script>alert(1)</script>")
     assert "<script" not in page.render([build_finding(reading)], select([reading]), notes="<script>alert(2)</script>")
 
 
-# --- differences and other forms --------------------------------------------------------------------------------------
+# --- diffs and exports ------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -258,7 +258,7 @@ def test_words_of_a_node_are_text_on_the_page():
         ([0], [1], "changed"),
     ],
 )
-def test_what_counts_as_changed(a, b, expected):
+def test_change_detection(a, b, expected):
     assert (
         diff.classify_change(a, b, ("cpu", "web", "CPU"))
         == diff.classify_change(a, b, ("kernel", "web", "oom_score"))
@@ -266,7 +266,7 @@ def test_what_counts_as_changed(a, b, expected):
     )
 
 
-def test_a_diff_says_first_whether_it_matters():
+def test_a_diff_starts_with_a_summary_of_effects():
     findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
     text = diff.render(diff.compare(*sides), LABELS)
@@ -276,7 +276,7 @@ def test_a_diff_says_first_whether_it_matters():
         diff.load_side("1.33", Path("results"), lambda folder: findings)
 
 
-def test_published_numbers_are_of_things_that_the_stages_measure():
+def test_published_numbers_refer_to_measured_quantities():
     published = diff.load_published(ROOT / "results" / "published.toml")
     measured = {
         (stage, value.pod, value.quantity)
@@ -292,15 +292,15 @@ def test_published_numbers_are_of_things_that_the_stages_measure():
     assert {key for cell in published.cells for key in cell.points} <= measured
 
 
-def test_published_numbers_written_as_text_are_numbers(tmp_path):
-    """As spreadsheets write them."""
+def test_published_numbers_written_as_strings_are_parsed(tmp_path):
+    """Spreadsheets write numbers as strings."""
     text = (ROOT / "results" / "published.toml").read_text()
     (tmp_path / "published.toml").write_text(re.sub(r"= (\d+(?:\.\d+)?)\b", r'= "\1"', text))
 
     assert diff.load_published(tmp_path / "published.toml") == diff.load_published(ROOT / "results" / "published.toml")
 
 
-def test_what_was_not_measured_is_empty_in_the_table_of_values():
+def test_unmeasured_values_are_empty_in_the_table_of_values():
     reading = attempt(BEFORE, "class")
     pods = reading.observation.pods
     unlisted = {**pods, "be": dataclasses.replace(pods["be"], listed=None)}
@@ -311,7 +311,7 @@ def test_what_was_not_measured_is_empty_in_the_table_of_values():
     assert values["emp-burstable", "class"] == "BestEffort"
 
 
-def test_junit_fails_for_what_is_falsified_and_never_passes_what_is_unknown():
+def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
     reading = attempt(BEFORE, "class")
     for claim, outcome in (
         ("class-empty-block", "FALSIFIED"),
@@ -327,7 +327,7 @@ def test_junit_fails_for_what_is_falsified_and_never_passes_what_is_unknown():
     assert kinds["class-fixed"] == kinds["kernel-formulas"] == "skipped"
 
 
-def test_cells_with_changed_gates_have_a_table_of_their_own():
+def test_cells_with_changed_feature_gates_have_their_own_table():
     gated = Cell(distro="upstream", version=AFTER, gates=(Gate.parse("PodLevelResourcesFixKubeletQOSClass=false"),))
     readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated)]
     text = summary.render([build_finding(*readings)], select(readings))
@@ -335,14 +335,14 @@ def test_cells_with_changed_gates_have_a_table_of_their_own():
     assert "FixKubelet" in text.partition("with feature gate overrides")[2].partition("</details>")[0]
 
 
-def test_a_quick_run_shows_what_each_stage_saw():
+def test_a_quick_run_shows_the_observations_of_each_stage():
     [(header, rows)], _ = terminal.build_stage_tables(build_finding(attempt("v1.37.1", "class")), "class")
 
     assert header == ["Pod", "status.qosClass\nv1.37.1"]
     assert ["no requests", "BestEffort"] in rows
 
 
-def test_a_label_with_a_bar_keeps_its_column():
+def test_a_label_with_a_pipe_character_keeps_its_column():
     assert summary.table(["requests | limits"], [["a"]]).splitlines()[0] == "| requests \\| limits   |"
 
 
@@ -360,7 +360,7 @@ headline: A pod that asks for nothing is BestEffort
 
 
 @pytest.mark.parametrize("outcome", [Outcome.UNKNOWN, Outcome.FALSIFIED])
-def test_what_failed_on_one_version_is_not_hidden_by_another(outcome):
+def test_a_failure_on_one_version_is_not_hidden_by_another(outcome):
     both = [attempt(version, "class", claims_text=ONE_CLAIM) for version in (BEFORE, AFTER)]
     assert build_finding(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
 
@@ -369,9 +369,11 @@ def test_what_failed_on_one_version_is_not_hidden_by_another(outcome):
     assert f"1 {outcome.value.lower()}" in finding.count()
 
 
-def test_failed_claims_and_what_to_do_stand_on_the_first_screen():
+def test_the_overview_shows_failed_claims_and_advice():
     failed = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.FALSIFIED)
-    text = summary.render([build_finding(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n")
+    text = summary.render(
+        [build_finding(failed)], select([failed]), "## What to do\n\nUpgrade.\n\n## More\n\nDetails.\n"
+    )
     first, _, folded = text.partition("<details>")
 
     assert "falsified: `class-controls`" in first
@@ -380,7 +382,7 @@ def test_failed_claims_and_what_to_do_stand_on_the_first_screen():
     assert "Upgrade." not in folded
 
 
-def test_repetitions_are_told_apart_in_the_table_of_values():
+def test_repetitions_are_distinguished_in_the_table_of_values():
     reading = attempt(BEFORE, "eviction")
     [once] = reading.observation.repetitions
     twice = dataclasses.replace(reading.observation, repetitions=(once, dataclasses.replace(once, repetition=2)))
@@ -389,9 +391,12 @@ def test_repetitions_are_told_apart_in_the_table_of_values():
     assert set(rows[rows.quantity == "first reclaim after"].repetition) == {1, 2}
 
 
-def test_seconds_are_compared_with_the_number_of_nodes_side_by_side(tmp_path):
+def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
-    sides = [diff.load_side("1.34", tmp_path, lambda _, reading=reading: [build_finding(reading)]) for reading in (alone, shared)]
+    sides = [
+        diff.load_side("1.34", tmp_path, lambda _, reading=reading: [build_finding(reading)])
+        for reading in (alone, shared)
+    ]
 
     assert diff.compare(*sides).inputs() == ["eviction: nodes in parallel (1 / 2)"]
 
@@ -412,7 +417,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
 
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
-def test_names_stay_text_in_markdown_and_html(name):
+def test_names_are_escaped_in_markdown_and_html(name):
     reading = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.UNKNOWN, name)
     text = summary.render([dataclasses.replace(build_finding(reading), labels={"be": name})], select([reading]))
     assert not Links(MarkdownIt().enable("table").render(text)).tags & {"a", "b", "img"}
@@ -424,7 +429,7 @@ def test_names_stay_text_in_markdown_and_html(name):
 @pytest.mark.parametrize(
     ("name", "written"), [("=1+1", "'=1+1"), ("-1+1", "'-1+1"), (" @a", "' @a"), ("\t=a\x1b", "'\\t=a\\x1b")]
 )
-def test_names_stay_text_in_csv_and_numbers_stay_numbers(name, written):
+def test_csv_escapes_names_but_not_numbers(name, written):
     reading = attempt(AFTER, "kernel")
     pods = {**reading.observation.pods, name: reading.observation.pods["be"]}
     reading = dataclasses.replace(reading, observation=dataclasses.replace(reading.observation, pods=pods))
@@ -462,7 +467,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
 @pytest.mark.parametrize(
     "text", ["<img src=x> </details> <!--", "![a](b) [a](b)", "```", "# a", "> a", "[a]: b", "1. a", "\x1b[31m\ufffe"]
 )
-def test_headlines_and_effect_labels_stay_text(text):
+def test_headlines_and_effect_labels_are_escaped(text):
     quoted = json.dumps(text + (" `code` *stress*" if "`" not in text else ""))
     claim = ONE_CLAIM.replace(
         "A pod that asks for nothing is BestEffort", f"{quoted}\neffect: {{label: {quoted}, show: minor}}"

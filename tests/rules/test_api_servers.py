@@ -1,6 +1,6 @@
-"""The classifier against real API servers: each class that one stores, and each answer of a quota for BestEffort pods.
+"""The classifier against real API servers: the stored QoS class, and the response of a BestEffort-scoped quota.
 
-A share runs with every `make test`, all versions and gates with `make e2e`.
+`make test` runs a subset, and `make e2e` all versions and feature gates.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ QUOTA = {
 
 @dataclass(frozen=True)
 class Server:
-    """An API server, asked as its administrator. ``pods``: how many it is to be sent."""
+    """An API server with administrator credentials. ``pods`` is the number of pods to send."""
 
     cell: Cell
     gates: Mapping[str, bool]
@@ -85,7 +85,7 @@ class Server:
         return qos.select_behaviour(self.cell.minor, self.gates)
 
     def post(self, path: str, body: dict[str, Any]) -> tuple[int, dict[str, Any]]:
-        """Status and answer: again while it speaks of the server itself, as when etcd was too slow."""
+        """Return the status and body. Retry on server errors, such as an etcd timeout."""
         deadline = Deadline.after(PATIENCE_S)
         while True:
             answer = self.session.post(self.url + path, json=body, timeout=PATIENCE_S)
@@ -95,7 +95,7 @@ class Server:
 
     def make(self, path: str, body: dict[str, Any]) -> None:
         status, answer = self.post(path, body)
-        # What was made although the server could not say so is there at the next try.
+        # A request that failed may still have created the object, which the retry then finds.
         assert status in (201, 409), answer
 
     def make_namespace(self, name: str) -> None:
@@ -116,7 +116,7 @@ class Server:
 
 
 def manifest(spec: dict[str, Any]) -> dict[str, Any]:
-    # Nothing will run, so no token is asked for.
+    # No pod runs, so no service account token is needed.
     return {
         "apiVersion": "v1",
         "kind": "Pod",
@@ -126,7 +126,7 @@ def manifest(spec: dict[str, Any]) -> dict[str, Any]:
 
 
 def make_namespaces(server: Server) -> None:
-    """For every LimitRange a namespace without and one with the quota; ready for pods."""
+    """Create two namespaces for every LimitRange, without and with the quota, and wait until they accept pods."""
     for name, items in LIMIT_RANGES.items():
         for namespace in (name, f"{name}-quota"):
             server.make_namespace(namespace)
@@ -160,7 +160,10 @@ def server(request, cache, artifacts, tmp_path_factory):
         config = yaml.safe_load((plane_folder / "admin.kubeconfig").read_text())
         with requests.Session() as session:
             session.trust_env = False
-            session.verify, session.cert = f"{plane_folder}/ca.crt", (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key")
+            session.verify, session.cert = (
+                f"{plane_folder}/ca.crt",
+                (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key"),
+            )
             url = config["clusters"][0]["cluster"]["server"]
             api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
             make_namespaces(api_server)
@@ -198,7 +201,7 @@ def compare(server: Server, drawn: DrawnPod, counted: Counter[tuple[str, str]]) 
     counted["class", expected] += 1
 
 
-def test_class_and_quota_answer_are_the_api_servers(server):
+def test_class_and_quota_response_match_the_api_server(server):
     counted: Counter[tuple[str, str]] = Counter()
     phases = [hypothesis.Phase.generate, hypothesis.Phase.shrink]
 
@@ -255,7 +258,7 @@ def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_acc
 
 
 def by_hand(label: str) -> dict[str, str]:
-    """Classes that were worked out by hand for a behaviour, by shape; empty if there are none."""
+    """Return the hand-computed classes of a behaviour by shape, or nothing if there are none."""
     columns = [behaviour.label for behaviour in pod_shapes.BEHAVIOURS]
     return {name: row[columns.index(label)] for name, row in pod_shapes.BY_HAND.items()} if label in columns else {}
 
@@ -285,7 +288,7 @@ def test_every_documented_shape_has_the_class_of_its_column(server):
             assert shape.name.startswith(MAY_BE_REFUSED), f"{shape.name}: {answer}"
             continue
         classes[shape.name] = answer["status"]["qosClass"]
-        # One behaviour has no column; the classifier speaks for it.
+        # One behaviour has no column, so the classifier supplies its expected classes.
         by_classifier = qos.classify(shape.spec, server.behaviour, shape.limit_ranges)
         expected[shape.name] = column[shape.name] if column else by_classifier
     assert classes == expected
@@ -302,7 +305,7 @@ def test_posted_class_is_kept_up_to_1_36(server, posted):
     assert server.dry_run("none-quota", pod)[0] == (403 if expected == "BestEffort" else 201)
 
 
-def test_what_is_miswritten_is_judged_as_by_the_api_server(server):
+def test_malformed_specs_are_judged_as_by_the_api_server(server):
     names = [["a"], ["a", "b"], [""], ["a", "a"], ["A"], ["a_b"], ["-a"], ["a-"], ["5"], [5], ["x" * 63], ["x" * 64]]
     fields: list[dict[str, Any]] = [
         {"resources": {"limits": {"cpu": 1, "ephemeral-storage": 1, "a.example/b": 1}}},

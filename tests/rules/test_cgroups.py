@@ -54,7 +54,7 @@ def test_shares_are_clamped_at_both_ends():
 
 
 @pytest.mark.parametrize("formula", [compute_linear_weight, compute_log_quadratic_weight])
-def test_weight_ends(formula):
+def test_weight_bounds(formula):
     assert [formula(shares) for shares in (1, 2, 262144, 10**7)] == [1, 1, 10000, 10000]
 
 
@@ -165,7 +165,7 @@ def test_oom_score_adj(qos, request_bytes, adjust):
         ("Guaranteed", f"kubepods.slice/kubepods-pod{UID_}.slice"),
         ("Burstable", f"kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{UID_}.slice"),
         ("BestEffort", f"kubepods.slice/kubepods-besteffort.slice/kubepods-besteffort-pod{UID_}.slice"),
-        # kind gives the kubelet a root of its own.
+        # kind gives the kubelet its own cgroup root.
         ("Guaranteed", f"kubelet.slice/kubelet-kubepods.slice/kubelet-kubepods-pod{UID_}.slice"),
         ("BestEffort", "kubelet.slice/kubelet-kubepods.slice/kubelet-kubepods-besteffort.slice/"
                        f"kubelet-kubepods-besteffort-pod{UID_}.slice"),
@@ -222,12 +222,12 @@ def test_article_shares_without_and_with_the_empty_block():
     assert empty["burstable"]["neighbour"] == pytest.approx(2 - 2 / 44)
 
 
-def test_what_a_slice_does_not_want_goes_to_its_siblings():
+def test_unused_cpu_of_a_slice_goes_to_its_siblings():
     shares = compute_fair_share(4, {"small": (100, {"idle": (1, 0.5)}), "large": (1, {"busy": (1, 4)})})
     assert shares == {"small": {"idle": 0.5}, "large": {"busy": 3.5}}
 
 
-def test_what_a_pod_does_not_want_goes_to_its_siblings():
+def test_unused_cpu_of_a_pod_goes_to_its_siblings():
     shares = compute_fair_share(3, {"one": (7, {"a": (10, 0.25), "b": (5, 9), "c": (5, 1)})})
     assert shares == {"one": {"a": 0.25, "b": 1.75, "c": 1.0}}
 
@@ -256,7 +256,8 @@ def test_share_is_work_conserving_and_fair(cpus, tree):
     for name, (_, pods) in tree.items():
         assert set(shares[name]) == set(pods)
         per_weight = [
-            (shares[name][pod] / weight, shares[name][pod] >= pod_demand - 1e-9) for pod, (weight, pod_demand) in pods.items()
+            (shares[name][pod] / weight, shares[name][pod] >= pod_demand - 1e-9)
+            for pod, (weight, pod_demand) in pods.items()
         ]
         unsatisfied_rates = [rate for rate, satisfied in per_weight if not satisfied]
         for rate, _ in per_weight:

@@ -1,4 +1,4 @@
-"""What the kubelet writes for a pod, by example; real kubelets are asked in tests/stages/test_pod_numbers.py."""
+"""The kubelet's cgroup settings by example. tests/stages/test_pod_numbers.py compares them with a real kubelet."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ CAPPED = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m
 
 
 @pytest.mark.parametrize(("minor", "limits"), [(36, ("40000 100000", str(256 << 20))), (37, ("max 100000", "max"))])
-def test_a_sidecar_before_it_stands_in_for_an_init_container_without_limits_up_to_1_36(minor, limits):
+def test_an_earlier_sidecar_supplies_the_limits_of_an_init_container_up_to_1_36(minor, limits):
     pod = read_pod(
         {
             "initContainers": [{"name": "proxy", "restartPolicy": "Always", "resources": CAPPED}, {"name": "setup"}],
@@ -23,7 +23,7 @@ def test_a_sidecar_before_it_stands_in_for_an_init_container_without_limits_up_t
     assert (numbers.cpu_max, numbers.memory_max) == limits
 
 
-def test_what_the_pod_requests_above_its_containers_is_shared_with_init_containers():
+def test_pod_level_requests_above_the_containers_are_shared_with_init_containers():
     pod = read_pod(
         {
             "resources": {"requests": {"memory": "448Mi"}},
@@ -35,7 +35,7 @@ def test_what_the_pod_requests_above_its_containers_is_shared_with_init_containe
     assert compute_oom_request(pod, pod.containers[0], sidecar=False) == (64 << 20, (448 - 128 << 20) // 3)
 
 
-def test_the_eviction_ranking_takes_the_pod_level_request_alone():
+def test_the_eviction_ranking_uses_only_the_pod_level_request():
     containers = [{"name": "a", "resources": {"requests": {"memory": "64Mi"}}}]
     by_pod = read_pod({"resources": {"requests": {"memory": "256Mi"}}, "containers": containers})
     without_memory = read_pod({"resources": {"requests": {"cpu": "1"}}, "containers": containers})

@@ -121,13 +121,13 @@ def test_every_empty_shape_shadows_before_the_fix_only(block):
     assert classify(pod(GUARD, block=block), BEFORE) == "Guaranteed"
 
 
-def test_null_block_is_no_block():
+def test_a_null_block_counts_as_absent():
     assert classify(pod(GUARD, block=None), SHADOWS) == "Guaranteed"
     assert classify(pod(BURST, block=None), FIXED) == "Burstable"
 
 
 @pytest.mark.parametrize("block", [{"requests": {"cpu": "0"}}, resources("0/0", "0/0"), {"requests": {"memory": 0}}])
-def test_zero_quantities_at_pod_level_count_as_set_but_as_nothing(block):
+def test_zero_quantities_set_the_pod_level_block_but_do_not_count_for_the_class(block):
     assert read_pod(pod({}, block=block)).filled_block is not None
     assert classify(pod({}, block=block), SHADOWS) == "BestEffort"
     assert classify(pod({}, block=block), FIXED) == "BestEffort"
@@ -224,7 +224,7 @@ def test_no_containers():
     assert classify({"containers": [{"name": "c"}]}, BEFORE) == "BestEffort"
 
 
-def test_requests_alone_are_completed_since_1_37():
+def test_a_block_with_only_requests_is_defaulted_since_1_37():
     # defaultPodLevelLimits, pkg/api/pod/util.go: every container has the limit.
     spec = pod(resources(None, "1/1Gi"), resources(None, "1/1Gi"), block=resources("2/2Gi"))
     assert [classify(spec, behaviour) for behaviour in (BEFORE, SHADOWS, EARLY)] == [
@@ -233,7 +233,7 @@ def test_requests_alone_are_completed_since_1_37():
     assert [classify(spec, behaviour) for behaviour in (FIXED, FIX_OFF)] == ["Guaranteed", "Guaranteed"]
 
 
-def test_a_zero_request_alone_is_completed_since_1_37():
+def test_a_block_with_only_a_zero_request_is_defaulted_since_1_37():
     # defaultPodLevelRequests: memory from the container. Up to 1.36 defaultPodRequests needs a limit to begin.
     spec = pod({"requests": {"memory": "64Mi"}}, block={"requests": {"cpu": "0"}})
     assert [classify(spec, behaviour) for behaviour in (SHADOWS, FIXED)] == ["BestEffort", "Burstable"]
@@ -243,20 +243,20 @@ def test_a_zero_request_alone_is_completed_since_1_37():
 
 
 def test_container_below_its_own_limit_in_sum_only():
-    # An API server refuses it. Up to 1.36 the rule compares sums, since 1.37 container by container.
+    # An API server rejects it. Up to 1.36 the rule compares sums, since 1.37 container by container.
     spec = pod(resources("2/1Gi", "1/1Gi"), resources("1/1Gi", "2/1Gi"))
     assert classify(spec, SHADOWS) == "Guaranteed"
     assert classify(spec, FIXED) == "Burstable"
 
 
-def test_limit_range_completes_the_containers_but_not_an_empty_block():
+def test_limit_range_defaults_the_containers_but_not_an_empty_block():
     limit_ranges = [{"spec": {"limits": [{"type": "Container", "default": {"cpu": "1", "memory": "1Gi"}}]}}]
     assert {classify(pod({}), behaviour, limit_ranges) for behaviour in Behaviour} == {"Guaranteed"}
     classes = [classify(pod({}, block={}), behaviour, limit_ranges) for behaviour in (BEFORE, SHADOWS, FIXED, FIX_OFF)]
     assert classes == ["Guaranteed", "BestEffort", "Guaranteed", "BestEffort"]
 
 
-def test_limit_range_reaches_the_block_since_1_37_only():
+def test_limit_range_affects_the_block_only_since_1_37():
     limit_ranges = [{"spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1"}}]}}]
     spec = pod({}, block=resources(None, "2/2Gi"))
     classes = [classify(spec, behaviour, limit_ranges) for behaviour in (SHADOWS, EARLY, FIXED)]
@@ -276,6 +276,6 @@ def test_limit_range_reaches_the_block_since_1_37_only():
         {"containers": [], "resources": {"limits": {"cpu": "lots"}}},
     ],
 )
-def test_specs_of_another_form_are_refused(spec):
+def test_malformed_specs_are_rejected(spec):
     with pytest.raises(ParseError):
         classify(spec, SHADOWS)

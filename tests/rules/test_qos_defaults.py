@@ -36,7 +36,7 @@ def container_range(**keys):
 
 
 @pytest.mark.parametrize("pod_level", list(PodLevelDefaults))
-def test_limits_become_missing_requests_of_every_kind_of_container(pod_level):
+def test_missing_requests_default_to_limits_in_every_kind_of_container(pod_level):
     own = {"limits": {"cpu": "1", "memory": "1Gi", "example.com/gpu": "1"}, "requests": {"cpu": "0"}}
     expected = req({"cpu": 0, "memory": GI, "example.com/gpu": 1}, {"cpu": 1, "memory": GI, "example.com/gpu": 1})
     defaulted = apply_defaults(pod(own, init=[{"resources": own}]), pod_level)
@@ -60,7 +60,7 @@ def test_empty_block_stays_empty(block, pod_level):
 
 
 @pytest.mark.parametrize("pod_level", list(PodLevelDefaults))
-def test_no_block_stays_no_block(pod_level):
+def test_an_absent_block_stays_absent(pod_level):
     assert apply_defaults(pod({"limits": {"cpu": "1"}}), pod_level).block is None
     assert apply_defaults(pod({"limits": {"cpu": "1"}}, resources=None), pod_level).block is None
 
@@ -71,14 +71,14 @@ def test_block_dropped():
 
 
 @pytest.mark.parametrize("pod_level", EARLY_AND_LATE)
-def test_requests_are_the_containers_then_the_limits(pod_level):
+def test_requests_default_to_the_containers_requests_then_to_the_limits(pod_level):
     spec = pod({"requests": {"cpu": "500m"}}, resources={"limits": {"cpu": "1", "memory": "1Gi"}})
     block = apply_defaults(spec, pod_level).block
     assert block == req({"cpu": Fraction(1, 2), "memory": GI}, {"cpu": 1, "memory": GI})
 
 
 @pytest.mark.parametrize("pod_level", EARLY_AND_LATE)
-def test_requests_that_are_there_are_kept(pod_level):
+def test_explicit_requests_are_kept(pod_level):
     spec = pod(
         {"requests": {"cpu": "500m", "nvidia.com/gpu": "1", "ephemeral-storage": "1Gi"}},
         resources={"requests": {"cpu": "0"}, "limits": {"cpu": "1", "memory": "1Gi"}},
@@ -109,7 +109,7 @@ def test_requests_are_the_peak_of_containers_sidecars_and_init_containers(pod_le
     assert block.requests == {"cpu": Fraction(155, 100)}
 
 
-def test_requests_alone_up_to_1_36_and_since():
+def test_a_block_with_only_requests_before_and_since_1_37():
     spec = pod({"requests": {"cpu": "100m", "memory": "64Mi"}}, resources={"requests": {"cpu": "1"}})
     assert apply_defaults(spec, AT_DECODING).block == req({"cpu": 1})
     assert apply_defaults(spec, AT_CREATE).block == req({"cpu": 1, "memory": 64 * 2**20})
@@ -130,7 +130,7 @@ def test_limits_since_1_37_are_at_least_the_request():
 
 
 def test_limits_since_1_37_beside_another_limit():
-    # Per resource: the memory limit that is there does not stop the one for cpu.
+    # Per resource: an explicit memory limit does not prevent the default for cpu.
     spec = pod(
         {"limits": {"cpu": "1", "memory": "1Gi"}}, resources={"requests": {"cpu": "1"}, "limits": {"memory": "2Gi"}}
     )
@@ -143,7 +143,7 @@ def test_huge_pages_get_limit_and_request_from_the_containers(pod_level):
     block = apply_defaults(pod(container, container, resources={"requests": {"cpu": "2"}}), pod_level).block
     assert block is not None
     assert block.limits["hugepages-2Mi"] == block.requests["hugepages-2Mi"] == 4 * 2**20
-    # That limit lets requests be completed up to 1.36 too; limits for cpu and memory come since 1.37 only.
+    # That limit enables request defaulting up to 1.36 too. Limits for cpu and memory are defaulted since 1.37.
     assert block.requests["memory"] == 2 * GI
     assert ("cpu" in block.limits) == (pod_level is AT_CREATE)
 
@@ -176,7 +176,7 @@ def test_limit_range_is_before_or_after_the_block():
     assert apply_defaults(spec, AT_CREATE, limit_ranges).block == req({"cpu": 1}, {"cpu": 2})
 
 
-def test_limit_range_completes_every_kind_of_container_but_what_is_there():
+def test_limit_range_defaults_every_kind_of_container_and_keeps_explicit_values():
     limit_ranges = [container_range(default={"cpu": "2", "memory": "2Gi"}, defaultRequest={"cpu": "1"})]
     init = [{}, {"resources": None, "restartPolicy": "Always"}]
     defaulted = apply_defaults(pod({"limits": {"cpu": "500m"}}, init=init), DROPPED, limit_ranges)
@@ -201,11 +201,11 @@ def test_limit_range_completes_every_kind_of_container_but_what_is_there():
         ({"maxLimitRequestRatio": {"cpu": "2"}}, req()),
     ],
 )
-def test_what_a_limit_range_gives(item, expected):
+def test_limit_range_defaults(item, expected):
     assert read_limit_range_defaults(container_range(**item)) == expected
 
 
-def test_limits_of_type_pod_give_nothing():
+def test_limits_of_type_pod_set_no_defaults():
     assert read_limit_range_defaults(limit_range({"type": "Pod", "max": {"cpu": "2"}, "min": {"cpu": "1"}})) == req()
 
 
@@ -215,7 +215,7 @@ def test_first_limit_range_wins():
     assert own == req({"cpu": 1, "memory": GI}, {"cpu": 1, "memory": GI})
 
 
-def test_reading():
+def test_resources_are_parsed():
     init = [{"resources": {}}, {"restartPolicy": "Always"}, {"restartPolicy": "Never"}]
     parsed = read_pod(pod({"requests": {"cpu": None, "memory": " 1Ki "}}, init=init, ephemeralContainers=[{}]))
     assert parsed.containers == (req({"memory": 1024}),)
@@ -234,6 +234,6 @@ def test_reading():
         {"spec": {"limits": [{"type": "Container", "max": {"cpu": "much"}}]}},
     ],
 )
-def test_limit_ranges_of_another_form_are_refused(bad):
+def test_malformed_limit_ranges_are_rejected(bad):
     with pytest.raises(ParseError):
         apply_defaults(pod({}), DROPPED, [bad])

@@ -1,4 +1,4 @@
-"""What holds for every generated pod; the same pods go to real API servers in test_api_servers.py."""
+"""Properties of every generated pod. test_api_servers.py sends the same pods to real API servers."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def every_class(spec, limit_ranges=()):
 
 
 @given(pods(NO_BLOCK), st.sampled_from(list(EMPTY_BLOCKS.values())))
-def test_empty_block_changes_no_class_where_it_is_no_block(drawn, block):
+def test_empty_block_changes_no_class_where_it_is_ignored(drawn, block):
     with_block = {**drawn.spec, "resources": block}
     for behaviour in LENIENT:
         assert classify(with_block, behaviour, ranges_of(drawn)) == classify(drawn.spec, behaviour, ranges_of(drawn))
@@ -74,7 +74,7 @@ def test_order_of_containers_never_matters(drawn, random):
 
 
 def respelled(value):
-    """The same pod with every amount spelled in one plain way."""
+    """Return the same pod with every quantity in one plain notation."""
     if isinstance(value, list):
         return [respelled(item) for item in value]
     if not isinstance(value, dict):
@@ -90,12 +90,12 @@ def respelled(value):
 
 
 @given(pods())
-def test_spelling_of_amounts_never_matters(drawn):
+def test_spelling_of_quantities_never_matters(drawn):
     assert every_class(respelled(drawn.spec), ranges_of(drawn)) == every_class(drawn.spec, ranges_of(drawn))
 
 
 @given(pods())
-def test_resources_that_make_no_class_never_matter_to_containers_alone(drawn):
+def test_non_qos_resources_never_matter_without_a_pod_level_block(drawn):
     spec = {key: value for key, value in drawn.spec.items() if key != "resources"}
     own = dict(spec["containers"][0].get("resources") or {})
     own["limits"] = {**(own.get("limits") or {}), "example.com/gadget": "1", "ephemeral-storage": "1Gi"}
@@ -104,12 +104,12 @@ def test_resources_that_make_no_class_never_matter_to_containers_alone(drawn):
 
 
 @given(pods())
-def test_classes_are_the_three(drawn):
+def test_every_pod_has_one_of_the_three_classes(drawn):
     assert set(every_class(drawn.spec, ranges_of(drawn))) <= CLASSES
 
 
 def written(defaulted):
-    """Defaulted resources as a spec that a server would give back."""
+    """Return the defaulted resources as the spec that an API server would return."""
 
     def texts(own):
         return {
@@ -130,13 +130,13 @@ def written(defaulted):
 
 @given(pods(), st.sampled_from(list(PodLevelDefaults)))
 def test_defaulting_twice_changes_nothing(drawn, pod_level):
-    # A pod that was read back and is created anew on the same version.
+    # A pod that was read back and is recreated on the same version.
     once = apply_defaults(drawn.spec, pod_level, ranges_of(drawn))
     twice = apply_defaults(written(once), pod_level, ranges_of(drawn))
     assert twice == once
 
 
-def test_generated_pods_cover_every_shape_and_class_and_tell_all_behaviours_apart():
+def test_generated_pods_cover_every_shape_and_class_and_distinguish_all_behaviours():
     counted: Counter[object] = Counter()
 
     @hypothesis.settings(max_examples=300, database=None)

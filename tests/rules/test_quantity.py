@@ -74,7 +74,7 @@ def test_memory_in_bytes(text, size):
 
 @pytest.mark.parametrize("suffix", ["", "Ki", "Ei", "n", "E", "e-9"])
 @given(digits=st.text("0123456789", min_size=1, max_size=40), places=st.text("0123456789", max_size=80))
-def test_places_are_rounded_up_to_nano_and_else_exact(suffix, digits, places):
+def test_decimal_places_are_exact_up_to_nano_and_then_rounded_up(suffix, digits, places):
     scale = {"": 1, "Ki": 2**10, "Ei": 2**60, "n": Fraction(1, 10**9), "E": 10**18, "e-9": Fraction(1, 10**9)}[suffix]
     exact = Fraction(f"{digits}.{places or 0}") * scale
     if suffix.endswith("i"):
@@ -107,7 +107,7 @@ BAD_VALUES = [True, False, None, [], {}, float("nan"), float("inf")]
 
 
 @pytest.mark.parametrize("text", [*BAD_TEXTS, *BAD_VALUES])
-def test_bad_text_is_refused_and_quoted(text):
+def test_an_invalid_quantity_is_rejected_and_quoted(text):
     with pytest.raises(ParseError) as caught:
         parse_quantity(text)
     assert repr(str(text)) in str(caught.value)

@@ -75,7 +75,7 @@ def test_five_pods_separate_the_models_that_apply(pods):
 
 
 @pytest.mark.parametrize("pods", [ON_1_36, ON_1_37])
-def test_a_pod_of_lower_priority_brings_in_the_fourth_model(pods):
+def test_a_lower_priority_pod_adds_the_fourth_model(pods):
     six = [*pods, LOW]
     assert list(select_applicable_models(six)) == list(MODELS)
     check_sizes(six, TOLERANCE)
@@ -121,7 +121,7 @@ def test_an_order_of_other_pods_is_not_judged(order):
         is_consistent(order, rank_as_kubelet(ON_1_36))
 
 
-def test_an_order_with_a_pod_twice_is_refused():
+def test_an_order_with_a_duplicate_pod_is_rejected():
     with pytest.raises(UsageError, match="twice"):
         is_consistent([*OBSERVED, "be"], rank_as_kubelet(ON_1_36))
 
@@ -131,19 +131,19 @@ def test_separable_needs_the_same_pods():
         are_separable(groups("a|b"), groups("a|c"))
 
 
-def test_sizes_that_cannot_tell_two_models_apart_name_them():
+def test_models_that_the_sizes_cannot_distinguish_are_named():
     pods = [pod("be", "BestEffort", 0, 300), pod("bu", "Burstable", 256, 200), pod("gu", "Guaranteed", 256, 100)]
     with pytest.raises(UsageError, match="class_tiers and kubelet_source"):
         check_sizes(pods, TOLERANCE)
 
 
-def test_priority_that_agrees_with_size_cannot_be_told_apart():
+def test_priority_that_agrees_with_size_is_indistinguishable():
     pods = [dataclasses.replace(p, priority=-1 if p.name == "be" else 0) for p in ON_1_36]
     with pytest.raises(UsageError, match="kubelet_source and priority_first"):
         check_sizes(pods, TOLERANCE)
 
 
-def test_pods_nearer_than_the_tolerance_are_named():
+def test_pods_closer_than_the_tolerance_are_named():
     near = [*ON_1_36[:3], pod("emp", "BestEffort", 256, 150), ON_1_36[4]]
     with pytest.raises(UsageError, match="gua-ctl and emp differ by 4 MiB"):
         check_sizes(near, TOLERANCE)
@@ -156,13 +156,13 @@ def test_gap_of_exactly_the_tolerance_is_enough():
         check_sizes(ON_1_36, 50 * MIB + 1)
 
 
-def test_pod_too_near_to_its_request_is_named():
+def test_pod_too_close_to_its_request_is_named():
     near = [pod("ctl", "Burstable", 256, 250), ON_1_36[0], ON_1_36[2]]
     with pytest.raises(UsageError, match="pod ctl uses 6 MiB"):
         check_sizes(near, TOLERANCE)
 
 
-def test_equal_distance_is_refused_without_any_tolerance():
+def test_equal_distance_is_rejected_without_any_tolerance():
     with pytest.raises(UsageError, match="a and b"):
         check_sizes([pod("a", "Burstable", 10, 5), pod("b", "Guaranteed", 20, 15)], 0)
 
@@ -173,7 +173,7 @@ def test_too_few_or_unnamed_pods(pods):
         check_sizes(pods, TOLERANCE)
 
 
-def test_unknown_class_is_refused():
+def test_unknown_class_is_rejected():
     with pytest.raises(UsageError, match="besteffort"):
         rank_by_class([pod("a", "besteffort", 0, 1)])
 

@@ -1,4 +1,4 @@
-"""Why a pod has its class, and what leads to the next one."""
+"""The reason for a pod's QoS class, and the advice for reaching the next class."""
 
 from __future__ import annotations
 
@@ -45,15 +45,15 @@ FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m"
         ),
     ],
 )
-def test_the_reason_names_who_and_what_decides(spec, behaviour, parts, written):
+def test_the_reason_names_the_deciding_container_and_resource(spec, behaviour, parts, written):
     explanation = explain_class(spec, behaviour)
 
     assert all(part in "; ".join(explanation.because) for part in parts), explanation.because
     assert explanation.changes[0].whole == written
 
 
-def test_what_is_to_be_written_keeps_what_the_pod_has():
-    """It is pasted over the old block."""
+def test_the_suggested_block_keeps_existing_values():
+    """The suggested block replaces the old one."""
     existing = {"limits": {"cpu": "1", "memory": "1Gi"}, "requests": {"cpu": "0.5"}, "claims": [{"name": "gpu"}]}
     [change] = explain_class({"containers": [{"name": "web", "resources": existing}]}, FIXED).changes
 
@@ -61,7 +61,7 @@ def test_what_is_to_be_written_keeps_what_the_pod_has():
 
 
 @given(pods(SHAPES))
-def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
+def test_the_advice_for_a_valid_pod_raises_its_class(drawn):
     ranges = [limit_range(LIMIT_RANGES[drawn.ranges])]
     for behaviour in Behaviour:
         explanation = explain_class(drawn.spec, behaviour, ranges)
@@ -70,4 +70,6 @@ def test_there_is_a_way_up_for_every_pod_that_a_server_takes(drawn):
         pod = apply_defaults(drawn.spec, behaviour.defaults, ranges)
         if explanation.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
             after = classify(apply_changes(drawn.spec, explanation.changes), behaviour, ranges)
-            assert CLASSES.index(explanation.higher) == CLASSES.index(after) > CLASSES.index(explanation.qos), explanation
+            assert CLASSES.index(explanation.higher) == CLASSES.index(after) > CLASSES.index(explanation.qos), (
+                explanation
+            )

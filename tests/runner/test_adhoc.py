@@ -55,7 +55,7 @@ def test_quotas_and_pod_security_apply_only_in_the_home_namespace(tmp_path):
     assert (quota["kind"], len(experiment.cases["lab.objects"].objects)) == ("ResourceQuota", 1)
 
 
-def test_a_chosen_size_is_exact_or_refused_with_all_reasons():
+def test_a_chosen_size_is_exact_or_rejected_with_all_reasons():
     pods = parse_workloads(
         "{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, resources: {limits: {cpu: 4}}}]}}", "pod.yaml"
     )

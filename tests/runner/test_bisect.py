@@ -1,4 +1,4 @@
-"""The release that changed an answer, by halves."""
+"""Bisecting releases to find the one that changed a verdict."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_the_change_is_found_in_few_steps(changed):
     assert len(probed) == len(set(probed)) <= count_steps(len(RELEASES)) == 6
 
 
-def test_what_cannot_be_judged_is_passed_over_and_named():
+def test_releases_without_a_verdict_are_skipped_and_reported():
     outcomes = (
         dict.fromkeys(RELEASES[:5], OLD) | dict.fromkeys(RELEASES[5:9], UNKNOWN) | dict.fromkeys(RELEASES[9:], NEW)
     )
@@ -35,13 +35,13 @@ def test_what_cannot_be_judged_is_passed_over_and_named():
     assert (change.before, change.after, change.between) == (RELEASES[4], RELEASES[9], tuple(RELEASES[5:9]))
 
 
-def test_no_change_and_no_verdict_at_an_end():
+def test_bounds_with_equal_or_missing_verdicts():
     assert search(RELEASES, lambda release: NEW) is None
     with pytest.raises(UsageError, match=r"UNKNOWN on v1\.35\.0"):
         search(RELEASES, lambda release: UNKNOWN)
 
 
-def test_the_releases_of_a_folder_of_artifacts(tmp_path):
+def test_releases_are_listed_from_an_artifacts_folder(tmp_path):
     for name in ("hyperkube-v1.34.4-linux-amd64.xz", "hyperkube-v1.35.4-linux-amd64", "v1.36.5", "etcd-v3.6.16.xz"):
         (tmp_path / name).touch()
     assert list_releases("v1.34.4", "v1.37.1", tmp_path)[0] == ["v1.34.4", "v1.35.4", "v1.36.5", "v1.37.1"]

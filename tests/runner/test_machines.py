@@ -1,4 +1,4 @@
-"""Results of other machines count as local ones."""
+"""Results from other machines are treated like local ones."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.captures_helper import claims
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
 
 
-def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide_whether_it_counts(tmp_path):
+def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_current_claims(tmp_path):
     def measured(root, uncountable):
         attempt = Store(root).begin(
             cell=CELL, stage="class", stamp=Stamp(inputs={"a": 1}), environment=Environment(), run_id="there",
@@ -34,7 +34,7 @@ def test_an_attempt_from_elsewhere_is_the_next_one_here_and_todays_claims_decide
     assert (added.number, added.run_id, added.started, added.countable) == (2, "run", remote.started, True)
     assert added.raw() == {"pods.json": "{}"}
     import_results(tmp_path / "there", local, file)
-    assert len(local.attempts()) == 2, "it is here already"
+    assert len(local.attempts()) == 2, "a repeated import adds no attempt"
 
     edited = replace(file, claims=tuple(replace(claim, predict="True") for claim in claims()))
     for name, other in {"edited": edited, "dirty": replace(file, state="dirty")}.items():

@@ -1,4 +1,4 @@
-"""What has to be built before the first node: said, side by side, and not left running when it is stopped."""
+"""Builds before the first node: they are announced, run in parallel, and stop when the run stops."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def wait_for(file: Path) -> None:
 
 
 class FakeBuilder:
-    """Kubernetes and provider in one: each half of the build ends only when the other has begun."""
+    """A fake installer and provider. Each of the two builds finishes only after the other has started."""
 
     name = "local"
     is_local = True
@@ -46,20 +46,22 @@ class FakeBuilder:
             signal.pause()
 
 
-def test_both_halves_are_built_side_by_side(tmp_path):
+def test_kubernetes_and_the_node_are_built_in_parallel(tmp_path):
     messages = []
-    build_missing([CELL], FakeBuilder(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), FakeBuilder(tmp_path), messages.append)
+    build_missing(
+        [CELL], FakeBuilder(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), FakeBuilder(tmp_path), messages.append
+    )
     assert len(messages) == 1
     assert "Linux, Kubernetes v1.38.0; about" in messages[0]
 
 
-def test_what_fails_ends_the_other_half(tmp_path):
+def test_a_failed_build_stops_the_other(tmp_path):
     with pytest.raises(NodeError, match="no Go module"):
         build_missing([CELL], FakeBuilder(tmp_path, fails=True), FakeBuilder(tmp_path, fails=True), print)
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "node").read_text()), 0)
 
 
-def test_nothing_is_said_where_nothing_is_missing(tmp_path):
+def test_nothing_is_printed_if_nothing_needs_building(tmp_path):
     build_missing([CELL], FakeBuilder(tmp_path, ()), FakeBuilder(tmp_path, ()), lambda text: pytest.fail(text))
     assert list(tmp_path.iterdir()) == []

@@ -1,4 +1,4 @@
-"""The lifecycle without a node: a provider that notes what happens to its nodes, and a Kubernetes of captured texts."""
+"""The run lifecycle without a node: a fake provider that records events, and an installer that replays captures."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterd
 
 
 class Notes:
-    """What happened, in order, whichever process it happened in."""
+    """An ordered event log that all processes share."""
 
     def __init__(self, path: Path) -> None:
         self.path = path
@@ -120,7 +120,7 @@ OWN = ("pods.json", "cgroups.jsonl")
 
 
 def replaying(name, first=lambda: None, **changes):
-    """A stage that does ``first`` and then saves what was captured."""
+    """Return a stage that calls ``first`` and then saves the captured output."""
 
     def collect(ctx):
         first()
@@ -139,7 +139,7 @@ def raising(error):
 
 @pytest.fixture(autouse=True)
 def usual_signals():
-    """Under nohup and as a background job some are ignored, and children inherit that."""
+    """Restore the signal handlers: nohup and background jobs ignore some signals, and children inherit that."""
     usual = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: signal.SIG_DFL, signal.SIGTERM: signal.SIG_DFL}
     before = {number: signal.signal(number, handler) for number, handler in usual.items()}
     yield
@@ -174,7 +174,7 @@ def outcomes(lab):
     }
 
 
-def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
+def test_a_failed_stage_is_unknown_and_the_next_stage_runs(lab, notes):
     stages = replaying("class", raising(NodeError("no pod came up"))), replaying("kernel")
 
     assert lifecycle.run(plan(*stages, keep="failed"), lab) == EXIT_OK
@@ -193,7 +193,7 @@ def test_a_stage_that_fails_is_unknown_and_the_next_goes_on(lab, notes):
     ],
     ids=["lost", "fault", "SIGTERM", "SIGHUP"],
 )
-def test_a_node_is_gone_on_every_way_out_and_half_an_attempt_is_none(lab, notes, failure, code):
+def test_every_exit_path_deletes_the_node_and_discards_partial_attempts(lab, notes, failure, code):
     assert lifecycle.run(plan(replaying("class", failure), replaying("kernel")), lab) == code
     assert notes.read() == ["made", "gone"]
     assert lab.store.attempts() == []
@@ -232,7 +232,7 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
     assert "the kubelet logged ***\n" in lab.store.attempts()[0].raw().values()
 
 
-def test_a_signal_in_the_middle_of_a_removal_does_not_stop_it(lab, notes):
+def test_a_signal_does_not_interrupt_node_deletion(lab, notes):
     lab.provider.removing = lambda: os.kill(os.getpid(), signal.SIGINT)
 
     assert lifecycle.run(plan(replaying("class")), lab) == EXIT_OK
@@ -266,7 +266,7 @@ def test_a_killed_cell_is_reported(lab, capfd):
     assert "lab gc" in capfd.readouterr().out
 
 
-def test_missing_measures_what_no_result_answers(lab, notes):
+def test_missing_measures_only_stages_without_results(lab, notes):
     works, fails = replaying("class"), replaying("kernel", raising(NodeError("once")))
     again = [replaying(name, lambda name=name: notes.add(name)) for name in ("class", "kernel")]
 
@@ -279,7 +279,7 @@ def test_missing_measures_what_no_result_answers(lab, notes):
     assert measured == [["made", "gone"], ["made", "kernel", "gone"], [], ["made", "class", "gone"]]
 
 
-def test_missing_measures_again_what_another_kind_of_node_answered(lab, notes):
+def test_missing_repeats_attempts_from_another_kind_of_node(lab, notes):
     work = plan(replaying("class"), only_missing=True)
     lifecycle.run(work, lab)
     lab.provider.engine_name = "kvm"
@@ -287,26 +287,28 @@ def test_missing_measures_again_what_another_kind_of_node_answered(lab, notes):
     assert notes.read() == ["made", "gone"] * 2
 
 
-def test_what_a_distribution_runs_in_place_of_a_program_is_in_the_stamp(lab):
+def test_a_distributions_script_is_only_in_its_own_stamp(lab):
     changed = replace(lab, scripts={**SCRIPTS, "k3s_facts.sh": "another program"})
     k3s = replace(OLD, distro="k3s")
-    stamps = [[runner.compute_stamp(by_name["class"], cell, Options()) for runner in (lab, changed)] for cell in (OLD, k3s)]
+    stamps = [
+        [runner.compute_stamp(by_name["class"], cell, Options()) for runner in (lab, changed)] for cell in (OLD, k3s)
+    ]
 
     assert [old.difference(new) for old, new in stamps] == [[], ["script/k3s_facts.sh"]]
 
 
-def test_a_quick_run_never_counts(lab):
+def test_a_quick_run_is_never_valid(lab):
     lifecycle.run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
     assert lab.store.attempts() == []
     assert [attempt.countable for attempt in lab.store.attempts(quick=True)] == [False]
 
 
-def test_results_do_not_count_when_nobody_can_date_their_claims(lab):
+def test_results_are_invalid_if_their_claims_cannot_be_dated(lab):
     lifecycle.run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
     assert [attempt.countable for attempt in lab.store.attempts()] == [False]
 
 
-def test_cells_share_the_machine_but_for_quiet_stages(lab, notes):
+def test_cells_run_in_parallel_except_in_quiet_stages(lab, notes):
     def together():
         notes.add("shared")
         notes.wait_for("shared", 2)

@@ -1,4 +1,4 @@
-"""What tests of the scan share."""
+"""Shared helpers of the scan tests."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ def find(spec, *, stored=None, **metadata):
 
 
 def test_only_a_burstable_pod_is_advised_to_set_values_at_pod_level():
-    """A Guaranteed one would lose its exclusive CPUs; requests alone over containers with limits are affected again."""
+    """A Guaranteed pod would lose its exclusive CPUs. A block with only requests over limited containers is affected."""
     assert any("set real" in text for text in find(SMALL).fixes)
     assert not any("set real" in text for text in find(WHOLE).fixes)
     assert any("exclusive CPUs" in text for text in find(WHOLE).no_help)
@@ -42,7 +42,7 @@ def test_a_static_pod_is_fixed_in_its_file():
 
 @settings(max_examples=200, deadline=None)
 @given(pods(SHAPES))
-def test_every_affected_pod_gets_a_fix_that_does_not_cost_what_it_lost(drawn):
+def test_every_affected_pod_gets_a_fix_that_keeps_its_exclusive_cpus(drawn):
     if drawn.spec.get("resources") is None:
         return
     finding = find(drawn.spec)

@@ -46,7 +46,7 @@ CUSTOM = {
 }
 
 
-# --- where pod specs are ----------------------------------------------------------------------------------------------
+# --- locating pod specs -----------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(("kind", "api_version"), BUILT_IN)
@@ -105,7 +105,7 @@ def test_an_object_inside_another_keeps_its_name():
         {"kind": ["Pod"], "spec": {"kind": {"a": 1}, "template": {"kind": [1], "spec": {"containers": 1}}}},
     ],
 )  # fmt: skip
-def test_what_is_no_pod_spec_gives_nothing(value):
+def test_objects_without_a_pod_spec_give_no_finding(value):
     assert findings(value) == []
 
 
@@ -117,7 +117,7 @@ def test_a_pod_in_a_pod_list_has_its_kind_from_the_list():
     assert (finding.kind, finding.stored, finding.stored_wrong) == ("Pod", "BestEffort", True)
 
 
-# --- what is affected -------------------------------------------------------------------------------------------------
+# --- affected pods ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("block", [{}, {"requests": {}}, {"limits": {}}, {"requests": {}, "limits": {}}, {"claims": []},
@@ -135,7 +135,7 @@ def test_no_block_and_null_give_no_finding():
     assert findings(pod({**SPEC, "resources": None})) == []
 
 
-def test_an_empty_block_over_nothing_is_not_affected_and_says_what_would_change_it():
+def test_an_empty_block_without_container_resources_is_unaffected_and_has_a_note():
     [finding] = findings(pod({"resources": {}, "containers": [{"name": "a", "resources": {}}]}))
 
     assert finding.affected is False
@@ -154,7 +154,7 @@ def test_an_empty_block_over_nothing_is_not_affected_and_says_what_would_change_
         ({"claims": []}, RESOURCES, EMPTY_BLOCK, True),
     ],
 )  # fmt: skip
-def test_a_block_that_api_servers_refuse_is_reported_as_such(block, containers, reason, affected):
+def test_a_block_that_api_servers_reject_is_reported_as_invalid(block, containers, reason, affected):
     [finding] = findings(pod({"resources": block, "containers": [{"name": "a", "resources": containers}]}))
 
     assert (finding.reason, finding.affected, finding.effects) == (reason, affected, ())
@@ -163,14 +163,14 @@ def test_a_block_that_api_servers_refuse_is_reported_as_such(block, containers, 
     assert not any("upgrade" in text for text in finding.fixes)
 
 
-def test_real_values_are_without_effect():
+def test_a_block_with_values_is_not_affected():
     block = {"requests": {"cpu": "1", "memory": "1Gi"}, "limits": {"cpu": "2", "memory": "1Gi"}}
     [finding] = findings(pod({**SPEC, "resources": block}))
 
     assert (finding.affected, finding.reason) == (False, NO_EFFECT)
 
 
-def test_a_block_that_1_37_completes():
+def test_a_block_that_1_37_defaults():
     both = {"cpu": "1", "memory": "1Gi"}
     spec = {"resources": {"requests": both}, "containers": [{"name": "a", "resources": {"limits": both}}]}
     [finding] = findings(pod(spec))
@@ -182,7 +182,7 @@ def test_a_block_that_1_37_completes():
     assert not any("manager" in text for text in finding.effects)
 
 
-def test_a_partial_object_is_possible():
+def test_a_partial_object_is_possibly_affected():
     [finding] = findings(workload("Deployment", "apps/v1", {"resources": {}}))
 
     assert finding.affected is None
@@ -198,28 +198,28 @@ def test_a_limit_range_makes_a_template_affected_and_leaves_a_live_pod_as_it_is(
     assert (template.affected, live.affected) == (True, False)
 
 
-def test_where_another_version_runs_only_a_pod_with_a_wrong_stored_class_is_affected():
+def test_on_other_versions_only_a_pod_with_a_wrong_stored_class_is_affected():
     affected = {minor: findings(pod(SPEC), minor=minor)[0].affected for minor in (33, 34, 36, 37, 38)}
     assert affected == {33: False, 34: True, 36: True, 37: False, 38: False}
     live = [findings(pod(SPEC, status={"qosClass": stored}), minor=37, live=True)[0] for stored in CLASSES]
     assert [(finding.affected, finding.reason) for finding in live] == [(True, STORED_CLASS), (False, EMPTY_BLOCK)]
 
 
-def test_an_upgrade_ahead_is_told_apart_from_one_behind():
+def test_a_future_upgrade_is_distinguished_from_a_past_one():
     after = {minor: findings(pod(SPEC), minor=minor)[0].after_upgrade for minor in (33, 35, 37)}
 
     assert after == {33: True, 35: False, 37: False}
     assert findings(pod(SPEC), minor=33)[0].fixes
 
 
-def test_with_the_admission_policy_only_pods_from_before_are_affected():
+def test_with_the_admission_policy_only_existing_pods_are_affected():
     def find(value):
         return findings(value, minor=36, live=True, cured=True)[0]
 
     old, new = (find(pod(SPEC, status={"qosClass": stored})) for stored in CLASSES)
     assert (old.affected, old.reason, new.affected) == (True, STORED_CLASS, False)
     assert find(workload("Deployment", "apps/v1", SPEC)).affected is False
-    # It leaves values at pod level as they are, which 1.37 completes.
+    # The policy leaves pod-level values unchanged, and 1.37 defaults the missing ones.
     both = {"cpu": "1", "memory": "1Gi"}
     spec = {"resources": {"requests": both}, "containers": [{"name": "a", "resources": {"limits": both}}]}
     assert find(workload("Deployment", "apps/v1", spec)).affected is True
@@ -237,7 +237,7 @@ CLASSES = ("BestEffort", "Burstable")
 BARE = {"containers": SPEC["containers"]}
 
 
-def test_a_live_pod_without_a_block_is_compared_with_what_is_stored():
+def test_a_live_pod_without_a_block_is_compared_with_its_stored_class():
     [finding] = findings(pod(BARE, status={"qosClass": "BestEffort"}), live=True)
 
     assert (finding.affected, finding.reason, finding.stored_wrong) == (True, STORED_CLASS, True)
@@ -272,7 +272,7 @@ def test_a_posted_class_can_hide_the_block():
     assert "would give BestEffort" in finding.note
 
 
-def test_a_status_without_a_class_or_of_a_right_one_is_no_finding():
+def test_a_status_with_a_missing_or_correct_class_gives_no_finding():
     assert findings(pod(BARE, status={"phase": "Running"})) == []
     assert findings(pod(BARE, status={"qosClass": "Burstable"})) == []
 
@@ -293,7 +293,7 @@ def test_a_spec_that_no_version_accepts_is_an_error(spec):
 # --- producers --------------------------------------------------------------------------------------------------------
 
 
-def test_job_pods_of_gitlab_runner_are_known_with_the_version():
+def test_gitlab_runner_job_pods_are_recognised_with_their_version():
     build = {**SPEC["containers"][0], "env": [{"name": "CI_RUNNER_VERSION", "value": "18.11.2"}]}
     value = pod({**SPEC, "containers": [build, {"name": "helper", "image": "gitlab-runner-helper:x86_64-v17.0.0"}]})
     value["metadata"]["annotations"] = {"job.runner.gitlab.com/id": "7"}
@@ -321,7 +321,7 @@ def test_producers_by_label(labels, source, producer):
     assert str(findings(value, source=source)[0].producer) == producer
 
 
-def test_no_mark_no_producer():
+def test_a_pod_without_known_labels_has_no_producer():
     assert findings(pod(SPEC))[0].producer is None
 
 

@@ -15,7 +15,7 @@ PRESSURE = "node.kubernetes.io/memory-pressure"
 
 
 def describe_effects(spec, kind="Pod", **more):
-    """Effects of the one finding of an object, by the word before the colon."""
+    """Return the effects of an object's only finding, keyed by the word before the colon."""
     body = {"spec": spec, **more} if kind == "Pod" else {"spec": {"template": {"spec": spec}}, **more}
     version = {"Pod": "v1", "Rollout": "argoproj.io/v1alpha1"}.get(kind, "apps/v1")
     value = {"apiVersion": version, "kind": kind, "metadata": {"name": "p", **more.pop("metadata", {})}, **body}
@@ -59,7 +59,9 @@ def test_sidecars_and_init_containers_count():
 
 
 def test_a_pod_that_requests_no_cpu_loses_no_weight():
-    text = describe_effects({"resources": {}, "containers": [{"name": "a", "resources": {"requests": {"memory": "64Mi"}}}]})
+    text = describe_effects(
+        {"resources": {}, "containers": [{"name": "a", "resources": {"requests": {"memory": "64Mi"}}}]}
+    )
 
     assert "weight" not in text
     assert "slice" in text
@@ -75,7 +77,7 @@ def test_values_at_pod_level_count():
     assert not {"CPU manager", "memory manager"} & text.keys()
 
 
-def test_a_completed_block_changes_the_limits():
+def test_a_defaulted_block_changes_the_limits():
     spec = {
         "resources": {"requests": {"cpu": 2, "memory": "1Gi"}},
         "containers": [{"name": "a", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}],
@@ -100,7 +102,7 @@ TREATED = {"OOM score", "memory pressure", "preemption", "swap"}
     ("spec", "left"),
     [
         ({}, TREATED),
-        # No class of one's own, and no default one, is critical, whatever its value.
+        # Custom and default PriorityClasses are never critical, whatever their value.
         ({"priorityClassName": "my-highest"}, TREATED), ({"priority": 1_000_000_000}, TREATED),
         ({"priorityClassName": "system-cluster-critical"}, {"OOM score", "preemption"}),
         ({"priorityClassName": "system-node-critical"}, set()),
@@ -109,7 +111,7 @@ TREATED = {"OOM score", "memory pressure", "preemption", "swap"}
         ({"priority": True, "priorityClassName": ["system-node-critical"]}, TREATED),
     ],
 )  # fmt: skip
-def test_what_critical_pods_are_spared(spec, left):
+def test_critical_pods_are_exempt_from_some_effects(spec, left):
     assert TREATED & describe_effects(burstable(**spec)).keys() == left
 
 
@@ -119,7 +121,7 @@ def test_a_cluster_critical_pod_makes_room_for_a_node_critical_one():
     assert "system-node-critical" in text["preemption"]
 
 
-def test_the_pod_of_a_static_pod_is_critical():
+def test_a_mirror_pod_is_critical():
     metadata = {"annotations": {"kubernetes.io/config.mirror": "x"}}
 
     assert TREATED & describe_effects(burstable(), metadata=metadata).keys() == {"OOM score"}
@@ -136,7 +138,7 @@ def test_the_pod_of_a_static_pod_is_critical():
         ({"key": PRESSURE, "operator": "Gt", "value": "1"}, False), ("text", False),
     ],
 )  # fmt: skip
-def test_who_tolerates_memory_pressure_is_not_rejected(toleration, tolerated):
+def test_a_pod_that_tolerates_memory_pressure_is_not_rejected(toleration, tolerated):
     assert ("memory pressure" not in describe_effects(burstable(tolerations=[toleration]))) is tolerated
 
 
@@ -173,11 +175,13 @@ def test_the_static_policy_looks_at_each_container(cpus, whole):
     ],
 )  # fmt: skip
 def test_swap_is_for_containers_below_their_memory_limit(resources, swaps):
-    assert ("swap" in describe_effects({"resources": {}, "containers": [{"name": "a", "resources": resources}]})) is swaps
+    assert (
+        "swap" in describe_effects({"resources": {}, "containers": [{"name": "a", "resources": resources}]})
+    ) is swaps
 
 
 @pytest.mark.parametrize("wrong", [BURSTABLE, BEST_EFFORT, "nonsense"])
-def test_a_class_that_is_none_loses_nothing(wrong):
+def test_an_invalid_class_has_no_effects(wrong):
     assert bool(list_effects(burstable(), wrong, GUARANTEED)) == (wrong in CLASSES)
 
 
@@ -198,6 +202,8 @@ def test_standing_survives_any_spec():
     ],
 )
 def test_the_size_of_a_memory_volume(source, container, size):
-    effects = describe_effects({"resources": {}, "containers": [container], "volumes": [{"name": "shm", "emptyDir": source}]})
+    effects = describe_effects(
+        {"resources": {}, "containers": [container], "volumes": [{"name": "shm", "emptyDir": source}]}
+    )
 
     assert effects.get("memory volume") == (size and f"emptyDir shm is sized to {size} instead of 1024 MiB")

@@ -1,4 +1,4 @@
-"""Files as people have them, each with its answer: what is read, and what is said about the rest."""
+"""Real-world input files: their findings, and the problems reported for unreadable ones."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def scan(text, file="f.yaml", **options):
 
 
 def answers(text, file="f.yaml"):
-    """Affected (None for possibly) and line of everything that is found; nothing may stay unread."""
+    """Return each finding's status (None for possibly affected) and line. All input must be readable."""
     report = scan(text, file)
     assert report.problems == []
     return [(diagnosis.affected, diagnosis.line) for diagnosis in report.diagnoses]
@@ -55,7 +55,7 @@ def config_map(text):
     return f"apiVersion: v1\nkind: ConfigMap\nmetadata: {{name: x}}\ndata:\n  file: |\n{indented(text)}"
 
 
-# --- everything that ends in a pod ------------------------------------------------------------------------------------
+# --- inputs that produce pods -----------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -135,7 +135,7 @@ def config_map(text):
     }.items(),
     ids=lambda value: value if isinstance(value, str) else "",
 )  # fmt: skip
-def test_what_is_found(text, expected):
+def test_affected_inputs_are_found(text, expected):
     assert answers(expected[0]) == [expected[1]], text
 
 
@@ -163,30 +163,30 @@ def test_what_is_found(text, expected):
         "resources of a container",
     ],
 )
-def test_what_is_fine(text):
+def test_unaffected_inputs_give_no_finding(text):
     report = scan(text)
 
     assert (report.problems, report.hits, report.exit_code) == ([], [], 0)
 
 
 @pytest.mark.parametrize("file", ["runner.conf", "config.toml.bak", "config.TOML", "<stdin>", "runner.yaml"])
-def test_a_runner_is_known_by_its_content(file):
+def test_a_runner_is_recognised_by_its_content(file):
     assert answers(RUNNER, file) == [(None, 3)]
 
 
-def test_names_in_a_runners_configuration_may_be_large():
-    """GitLab Runner reads them so."""
+def test_runner_configuration_keys_are_case_insensitive():
+    """GitLab Runner also ignores their case."""
     text = RUNNER.replace("[runners", "[Runners").replace("cpu_request", "CPU_Request")
 
     assert answers(text, "config.toml") == answers(RUNNER, "config.toml")
 
 
 @pytest.mark.parametrize("heading", ["[runners]", "[[runner]]", "[[Runners]]", "[[runners]].", "［［runners］］"])
-def test_a_misspelt_runner_is_no_all_clear(heading):
+def test_a_misspelt_runner_configuration_is_reported(heading):
     assert scan(RUNNER.replace("[[runners]]", heading), "config.toml").is_incomplete
 
 
-def test_other_toml_may_speak_of_runners_and_kubernetes():
+def test_unrelated_toml_may_mention_runners_and_kubernetes():
     text = '[core]\nexecutor = "KubernetesExecutor"\n[runners]\ntest = "pytest"\n'
 
     assert scan(text, "airflow.toml").exit_code == 0
@@ -204,7 +204,7 @@ def test_other_toml_may_speak_of_runners_and_kubernetes():
         ("  [runners.k", "{% if privileged %}\n  [runners.k"),
     ],
 )
-def test_a_runner_in_values_with_actions(old, new):
+def test_a_runner_in_values_with_template_actions(old, new):
     text = RUNNER.replace(old, new)
 
     assert text != RUNNER
@@ -223,7 +223,7 @@ def test_a_runner_in_values_with_actions(old, new):
         ("4.1.0", None),
     ],
 )
-def test_the_version_of_the_chart_tells_that_of_the_runner(folder, chart, affected):
+def test_the_chart_version_determines_the_runner_version(folder, chart, affected):
     config = RUNNER.replace("helper_image", "image").replace("gitlab-runner-helper", "alpine")
     flux = "kind: HelmRelease\napiVersion: helm.toolkit.fluxcd.io/v2\nspec:\n  chart:\n    spec:\n"
     flux += f"      chart: gitlab-runner\n      version: '{chart}'\n  values:\n    runners:\n      config: |\n"
@@ -237,7 +237,7 @@ def test_the_version_of_the_chart_tells_that_of_the_runner(folder, chart, affect
     assert [diagnosis.affected for diagnosis in scan_paths(".").diagnoses] == [affected] * 2
 
 
-def test_the_chart_next_to_values_tells_the_version(folder):
+def test_the_chart_next_to_a_values_file_determines_the_version(folder):
     config = RUNNER.replace("helper_image", "image").replace("gitlab-runner-helper", "alpine")
     (folder / "Chart.yaml").write_text(
         "name: gitlab-runner\nversion: 0.1.0\ndependencies:\n- {name: gitlab-runner, version: 0.94.2}\n"
@@ -247,7 +247,7 @@ def test_the_chart_next_to_values_tells_the_version(folder):
     assert [diagnosis.producer.detail for diagnosis in scan_paths("values.yaml").diagnoses] == ["19.5.2"]
 
 
-def test_texts_in_terraform_are_read(folder):
+def test_strings_in_terraform_are_scanned(folder):
     values = f"runners:\n  config: |\n{indented(RUNNER)}"
     (folder / "main.tf").write_text(
         f'resource "helm_release" "a" {{\n  values = [<<-EOT\n{indented(values)}  EOT\n  ]\n'
@@ -264,7 +264,7 @@ def test_texts_in_terraform_are_read(folder):
     assert (report.problems, report.files) == ([], 2)
 
 
-def test_a_namespace_keeps_what_names_none():
+def test_the_namespace_filter_keeps_objects_without_a_namespace():
     scanner = Scan("team", False, None)
     scanner.add_text(
         "\n---\n".join([POD, POD.replace("web", "a, namespace: team"), POD.replace("web", "b, namespace: x")]), "f"
@@ -273,7 +273,7 @@ def test_a_namespace_keeps_what_names_none():
     assert [diagnosis.name for diagnosis in scanner.finish().hits] == ["web", "a"]
 
 
-# --- what cannot be read ----------------------------------------------------------------------------------------------
+# --- unreadable input -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -295,7 +295,7 @@ def test_a_namespace_keeps_what_names_none():
         "containers without a dash",
     ],
 )  # fmt: skip
-def test_a_problem_names_place_and_cause(text, line, cause):
+def test_a_problem_has_its_location_and_cause(text, line, cause):
     [problem] = scan(text).problems
 
     assert line in (None, problem.line)
@@ -313,7 +313,7 @@ def scan_paths(*paths):
     return Scan(None, False, None, paths).finish()
 
 
-def test_foreign_files_do_not_spoil_a_folder(folder):
+def test_unrelated_files_do_not_fail_a_folder_scan(folder):
     (folder / "tsconfig.json").write_text('{\n  // strict\n  "compilerOptions": {"strict": true},\n}\n')
     (folder / "broken.json").write_text('{"a": ')
     (folder / ".#web.yaml").symlink_to("somebody@somewhere.1234")
@@ -324,7 +324,7 @@ def test_foreign_files_do_not_spoil_a_folder(folder):
     assert report.exit_code == 1
 
 
-def test_what_may_hold_a_pod_is_missed(folder):
+def test_unreadable_files_that_may_contain_a_pod_are_reported(folder):
     (folder / "b.yaml").write_text("kind: [\ncontainers: x\n")
 
     assert scan_paths(".").exit_code == 2
@@ -338,14 +338,14 @@ def test_a_file_given_twice_counts_once(folder):
 
 
 @pytest.mark.parametrize("name", ["WEB.YAML", "web.Yml", os.fsdecode(b"B\xfcro.yaml")])
-def test_names_of_files(folder, name):
+def test_file_names(folder, name):
     (folder / "web.yaml").rename(folder / name)
     [diagnosis] = scan_paths(".").diagnoses
 
     assert diagnosis.file.encode()
 
 
-def test_templates_of_a_chart_are_read_as_they_are(folder):
+def test_chart_templates_are_scanned_unrendered(folder):
     text = "name: {{ .Release.Name }}\nspec:\n  resources: {} # none yet\n  containers:\n  - name: a\n"
     for chart in ("chart", "other"):
         (folder / chart / "templates").mkdir(parents=True)
@@ -359,7 +359,7 @@ def test_templates_of_a_chart_are_read_as_they_are(folder):
     assert [problem.file for problem in scan_paths("other").problems] == ["other/templates/web.yaml"]
 
 
-# --- one object, one answer, in whatever form -------------------------------------------------------------------------
+# --- the same result in every serialization ---------------------------------------------------------------------------
 
 AMOUNTS = st.dictionaries(st.sampled_from(["cpu", "memory"]), st.sampled_from(["1", "100m", "0", 2, "64Mi"]))
 RESOURCES = st.fixed_dictionaries({}, optional={"requests": AMOUNTS, "limits": AMOUNTS})
@@ -399,7 +399,7 @@ FORMS = {
 
 @settings(derandomize=True, deadline=None, max_examples=40)
 @given(TEMPLATES)
-def test_every_form_of_an_object_gives_its_answer(template):
+def test_every_serialization_of_an_object_gives_the_same_result(template):
     value = {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -410,7 +410,9 @@ def test_every_form_of_an_object_gives_its_answer(template):
     def summarize(text):
         report = scan(text)
         assert report.problems == []
-        return report.specs, [(diagnosis.affected, diagnosis.reason, dict(diagnosis.classes)) for diagnosis in report.diagnoses]
+        return report.specs, [
+            (diagnosis.affected, diagnosis.reason, dict(diagnosis.classes)) for diagnosis in report.diagnoses
+        ]
 
     expected = summarize(dump(value))
     assert expected[0] == 1

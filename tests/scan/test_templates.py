@@ -98,7 +98,7 @@ def test_unsafe_forms_are_possible_findings_at_their_line(name, order):
 
 @pytest.mark.parametrize("order", ["before", "after"])
 @pytest.mark.parametrize("name", SAFE)
-def test_safe_forms_and_containers_are_not(name, order):
+def test_safe_forms_and_containers_give_no_finding(name, order):
     text = HEAD + (SAFE[name] + CONTAINERS if order == "before" else CONTAINERS + SAFE[name])
 
     assert list(diagnose_template(Text(text), "t.yaml")) == []

@@ -1,4 +1,4 @@
-"""The programs of a node, as far as they can run here."""
+"""Fixtures that run the node scripts on this machine."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from tests.stages.node_programs import cgroup_mount, imported
 
 @pytest.fixture
 def scripts(monkeypatch):
-    """The programs of node-scripts/, imported."""
+    """The imported modules of node-scripts/."""
     with imported(monkeypatch) as programs:
         yield programs
 
 
 @pytest.fixture
 def tree(scripts, tmp_path, monkeypatch):
-    """What makes a cgroup where those programs look for them: see :func:`cgroup_mount`."""
+    """A function that creates a cgroup where the scripts look for it: see :func:`cgroup_mount`."""
     return cgroup_mount(scripts, tmp_path, monkeypatch)
 
 

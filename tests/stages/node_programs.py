@@ -1,4 +1,4 @@
-"""The programs that run on a node, as modules, and a cgroup mount of temporary folders for them to look at."""
+"""The node scripts as modules, and a fake cgroup mount in a temporary folder."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ BURSTABLE = f"kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod{ESC
 
 @contextmanager
 def imported(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimpleNamespace]:
-    """All programs, freshly imported as ``python3 FILE`` finds them: from their own folder."""
+    """Import all scripts afresh from their own folder, as ``python3 FILE`` does."""
     monkeypatch.syspath_prepend(str(SCRIPTS))
     for name in NAMES:
         monkeypatch.delitem(sys.modules, name, raising=False)
@@ -35,9 +35,9 @@ def imported(monkeypatch: pytest.MonkeyPatch) -> Iterator[SimpleNamespace]:
 
 
 def cgroup_mount(scripts: SimpleNamespace, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Callable[..., str]:
-    """Let all programs take ``folder`` for the cgroup mount; returns what makes a cgroup in it.
+    """Make all scripts use ``folder`` as the cgroup mount. Return a function that creates a cgroup in it.
 
-    ``make(path, cpu_max="max 100000")`` writes the file ``cpu.max`` and gives the folder.
+    ``make(path, cpu_max="max 100000")`` writes the file ``cpu.max`` and returns the folder.
     """
     for module in vars(scripts).values():
         if hasattr(module, "CGROUPS"):
@@ -54,7 +54,7 @@ def cgroup_mount(scripts: SimpleNamespace, folder: Path, monkeypatch: pytest.Mon
 
 
 class Clock:
-    """Time that passes by sleeping alone; stands in for the module ``time``."""
+    """A fake ``time`` module whose clock advances only on sleep."""
 
     def __init__(self) -> None:
         self.now = 50.0

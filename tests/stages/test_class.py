@@ -1,4 +1,4 @@
-"""Stage class on real captures: what is read, what is concluded, and which damage to the texts is noticed."""
+"""The class stage on real captures: parsed values, verdicts, and detection of corrupted output."""
 
 from __future__ import annotations
 
@@ -207,19 +207,19 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
-def test_mutant_is_noticed(version, mutant):
+def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_the_gates_is_noticed(version):
+def test_mutant_of_the_feature_gates_is_detected(version):
     raw = load(version, STAGE)
     edit_text(raw, "gates-apiserver.txt", '"PodLevelResources",stage="BETA"} 1', '"PodLevelResources",stage="BETA"} 0')
 
     assert set(outcomes(STAGE, version, raw).values()) <= {"FALSIFIED", "UNKNOWN"}
 
 
-def test_a_mutant_that_cannot_be_read_says_why():
+def test_an_unparsable_mutant_reports_the_reason():
     raw = load("v1.34.12", STAGE)
     cut("cgroups.jsonl")(raw)
     judgement = judged(STAGE, "v1.34.12", raw)

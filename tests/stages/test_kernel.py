@@ -1,4 +1,4 @@
-"""Stage kernel on real captures: every number read, the formulas beside it, and which damage is noticed."""
+"""The kernel stage on real captures: parsed values, the formulas, and detection of corrupted output."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ ALL = (*TWINS, LIMITS, FORMULAS)
 
 
 def test_numbers_of_a_capture():
-    """Read with `systemd-cgls` and `cat` by hand they are the same."""
+    """The expected values were read by hand with `systemd-cgls` and `cat`."""
     pods = judged(STAGE, "v1.34.12", load("v1.34.12", STAGE)).view["pods"]
     half, fifth = "50000 100000", "20000 100000"
     expected = {
@@ -78,7 +78,7 @@ def test_no_number_of_a_capture_is_unexplained(version):
     assert not [note for note in kernel.notes(observation, {}) if note.startswith("not explained")]
 
 
-def test_other_files_are_read_as_text_or_by_the_names_in_them():
+def test_other_cgroup_files_are_read_as_text_or_by_key():
     raw = load("v1.37.1", STAGE)
     path = judged(STAGE, "v1.37.1", raw).view["pods"]["be"]["path"]
     lines = ["cpuset.cpus.effective:1-2", "cpu.max:max 100000", "cpu.stat:nr_periods 200", "cpu.stat:nr_throttled 92"]
@@ -89,8 +89,8 @@ def test_other_files_are_read_as_text_or_by_the_names_in_them():
     assert pod["cpu_stat"] == {"nr_periods": 200, "nr_throttled": 92}
 
 
-def test_a_quota_that_the_kernel_doubled_on_a_starved_node_is_read_as_the_kubelet_wrote_it():
-    """Seen on a node of four virtual CPUs on two busy ones: 50000 200000 where 25000 100000 had been written."""
+def test_a_cpu_quota_doubled_by_the_kernel_is_read_as_the_kubelet_wrote_it():
+    """Observed with four vCPUs on two busy cores: cpu.max was 50000 200000 after 25000 100000 was written."""
     raw = load("v1.34.12", STAGE)
     for level in ("pod", "container"):
         set_file("ctl-burstable", level, "cpu.max", "100000 200000")(raw)
@@ -98,7 +98,7 @@ def test_a_quota_that_the_kernel_doubled_on_a_starved_node_is_read_as_the_kubele
     assert outcomes(STAGE, "v1.34.12", raw) == outcomes(STAGE, "v1.34.12", load("v1.34.12", STAGE))
 
 
-def test_a_quota_stays_where_the_experiment_has_set_the_period():
+def test_a_cpu_quota_is_unchanged_if_the_experiment_sets_the_period():
     raw = load("v1.34.12", STAGE)
     set_file("ctl-burstable", "pod", "cpu.max", "100000 200000")(raw)
     raw["configz.json"] = '{"kubeletconfig":{"cpuCFSQuotaPeriod":"200ms"}}'
@@ -106,7 +106,7 @@ def test_a_quota_stays_where_the_experiment_has_set_the_period():
     assert observation_of(STAGE, "v1.34.12", raw).pods["ctl-burstable"].files.cpu_max == "100000 200000"
 
 
-def test_tables_and_notes_show_read_values_and_what_no_formula_explains():
+def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     raw = load("v1.34.12", STAGE)
     set_file("ctl-burstable", "pod", "cpu.weight", "17")(raw)
     set_file("be", "pod", "memory.max", None)(raw)
@@ -126,7 +126,7 @@ def test_tables_and_notes_show_read_values_and_what_no_formula_explains():
 
 
 def own_container(record: Record) -> bool:
-    """Whether a level is not the sandbox's, whose container has no swap limit of its own."""
+    """Return whether a record is not the sandbox's, whose container has no swap limit of its own."""
     return record.get("level") == "container" and record["files"]["memory.swap.max"] == "0"
 
 
@@ -145,7 +145,7 @@ def set_file(name: str, level: str, file: str, value: str | None):
 
 
 def exchange_formulas(raw: Raw) -> None:
-    """The log-quadratic number in the pod's level and the linear one in its container's."""
+    """Put the log-quadratic weight in the pod's cgroup and the linear one in its container's."""
     weights: dict[str, str] = {}
     edit_records(
         raw,
@@ -187,7 +187,7 @@ def drop_processes(name: str):
 
 
 def second_process(name: str, adjust: str):
-    """One more process of the pod's own container, with another value."""
+    """Add a process with a different value to the pod's main container."""
 
     def change(raw: Raw) -> None:
         lines = []
@@ -210,7 +210,7 @@ def exchange(first: str, second: str, *names: str):
 
 
 def other_container(raw: Raw) -> None:
-    """The API server names another container of the pod be than the one whose cgroup was read."""
+    """Make the API server report a container of the pod `be` other than the one whose cgroup was read."""
 
     def edit(data: Record) -> None:
         for item in data["items"]:
@@ -259,7 +259,7 @@ MUTANTS = [
            verdicts=unknown(*TWINS, FORMULAS)),
     Mutant(name="container limit not read", change=set_file("ctl-guaranteed", "container", "memory.max", None),
            verdicts=unknown(LIMITS, FORMULAS)),
-    Mutant(name="weight that is no number", change=set_file("be", "pod", "cpu.weight", "many"),
+    Mutant(name="non-numeric weight", change=set_file("be", "pod", "cpu.weight", "many"),
            verdicts=unknown(*ALL)),
     Mutant(name="container level missing", change=drop_level("emp-guaranteed", "container"),
            verdicts=unknown(LIMITS, FORMULAS)),
@@ -277,7 +277,7 @@ MUTANTS = [
            verdicts=unknown("kernel-empty-block", LIMITS, FORMULAS), only_where="kernel-empty-block"),
     Mutant(name="older runc", change=replaced("node-facts.txt", "runc version 1.3.6", "runc version 1.3.1"),
            verdicts=falsified(FORMULAS)),
-    Mutant(name="runc that says no version", change=replaced("node-facts.txt", "runc version", "runc"),
+    Mutant(name="runc without a version", change=replaced("node-facts.txt", "runc version", "runc"),
            verdicts=unknown(*ALL)),
     Mutant(name="runc that failed", change=replaced("node-facts.txt", "libseccomp: 2.6.1", "(exit 1)"),
            verdicts=unknown(*ALL)),
@@ -296,7 +296,7 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
-def test_mutant_is_noticed(version, mutant):
+def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
@@ -316,7 +316,7 @@ def test_mutant_of_any_compared_value_falsifies_the_formulas_or_leaves_them_unkn
 
 
 @pytest.mark.parametrize("text", ["", "77", "50000 0", "50000 100000 7"])
-def test_mutant_of_cpu_max_that_has_another_form_is_still_shown(text):
+def test_mutant_with_a_malformed_cpu_max_is_still_shown(text):
     raw = load("v1.34.12", STAGE)
     set_file("be", "pod", "cpu.max", text)(raw)
 

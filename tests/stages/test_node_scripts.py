@@ -1,4 +1,4 @@
-"""The programs that run on a node, as far as they can run here: what they share, the image, cgroups and signals."""
+"""The node scripts on this machine: the shared library, the image, cgroups and signals."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ from lab.stages import STAGES
 from tests.stages.node_programs import BURSTABLE, ESCAPED, NAMES, NO_PROCESS, SCRIPTS, UID
 
 
-def test_every_program_that_a_stage_names_is_there():
+def test_every_script_that_a_stage_names_exists():
     for stage in STAGES:
         for name in stage.scripts:
             assert (SCRIPTS / name).is_file(), f"{stage.name} names {name}"
 
 
-def test_the_programs_use_the_standard_library_and_each_other_alone():
+def test_the_scripts_import_only_the_standard_library_and_each_other():
     for path in SCRIPTS.glob("*.py"):
         lines = [line.split() for line in path.read_text().splitlines() if line.startswith(("import ", "from "))]
         imported = {tokens[1].split(".")[0] for tokens in lines}
@@ -62,7 +62,7 @@ def test_keyed_reads_a_flat_keyed_file(scripts, text, key, value):
     assert scripts.labnode.keyed(text, key) == value
 
 
-def test_pairs_splits_at_the_first_equals_sign_alone(scripts):
+def test_pairs_splits_only_at_the_first_equals_sign(scripts):
     assert scripts.labnode.pairs(["a=1", "url=https://x/?y=z", "empty="]) == {
         "a": "1",
         "url": "https://x/?y=z",
@@ -72,7 +72,7 @@ def test_pairs_splits_at_the_first_equals_sign_alone(scripts):
         scripts.labnode.pairs(["no-value"])
 
 
-def test_read_gives_the_text_without_its_last_newline(scripts, tmp_path):
+def test_read_strips_the_trailing_newline(scripts, tmp_path):
     file = tmp_path / "cpu.max"
     file.write_text("max 100000\n")
 
@@ -81,7 +81,7 @@ def test_read_gives_the_text_without_its_last_newline(scripts, tmp_path):
     assert scripts.labnode.read(str(file)) == "\ufffd"
 
 
-def test_read_of_what_is_not_there_is_none_and_not_empty(scripts, tmp_path):
+def test_read_returns_none_for_a_missing_file(scripts, tmp_path):
     (tmp_path / "file").write_text("")
 
     assert scripts.labnode.read(str(tmp_path / "absent")) is None
@@ -91,7 +91,9 @@ def test_read_of_what_is_not_there_is_none_and_not_empty(scripts, tmp_path):
 
 
 @pytest.mark.parametrize(("number", "is_removed"), [(19, True), (95, True), (5, False), (13, False)])
-def test_read_takes_a_cgroup_that_is_being_removed_for_gone_and_no_other_error(scripts, monkeypatch, number, is_removed):
+def test_read_treats_a_cgroup_being_removed_as_missing_and_raises_other_errors(
+    scripts, monkeypatch, number, is_removed
+):
     def fail(path: str, errors: str) -> None:
         raise OSError(number, os.strerror(number))
 
@@ -138,12 +140,12 @@ def test_containers_and_processes_of_a_pod(scripts, tree):
     assert scripts.labnode.processes(f"{pod}-gone") == []
 
 
-def test_meminfo_of_this_machine_and_of_a_key_that_is_not_there(scripts):
+def test_meminfo_of_this_machine_and_of_a_missing_key(scripts):
     assert scripts.labnode.meminfo_kib("MemTotal") > 0
     assert scripts.labnode.meminfo_kib("Mem") is None
 
 
-def test_pod_memory_of_a_pod_and_of_one_that_is_gone(scripts, tree):
+def test_pod_memory_of_an_existing_and_a_deleted_pod(scripts, tree):
     cgroup = tree("a", memory_current="4096", memory_stat="anon 1\ninactive_file 512")
     bare = tree("b", memory_current="8192")
 
@@ -155,7 +157,7 @@ def test_pod_memory_of_a_pod_and_of_one_that_is_gone(scripts, tree):
 
 
 def summary(**pods: dict[str, Any] | None) -> dict[str, Any]:
-    """The kubelet's answer in the form of its API (k8s.io/kubelet/pkg/apis/stats/v1alpha1, Summary)."""
+    """Return a kubelet Summary API response (k8s.io/kubelet/pkg/apis/stats/v1alpha1)."""
     entries = [
         {"podRef": {"name": name, "namespace": "lab"}, **({} if memory is None else {"memory": memory})}
         for name, memory in pods.items()
@@ -197,13 +199,13 @@ class Connection:
 
 
 def reader(scripts: SimpleNamespace, connection: Connection) -> Any:
-    """A summary reader whose connection is there already (its certificates are the node's)."""
+    """Return a summary reader with an open connection, since its certificates exist only on a node."""
     instance = object.__new__(scripts.labnode.Summary)
     instance._connection = connection
     return instance
 
 
-def test_the_summary_reader_gives_an_error_text_and_no_figures(scripts):
+def test_the_summary_reader_returns_an_error_instead_of_statistics(scripts):
     kept = reader(scripts, Connection((503, b"busy"), (200, json.dumps(summary(a={"workingSetBytes": 5})).encode())))
 
     assert kept.read() == {"error": "status 503"}
@@ -242,7 +244,7 @@ def file_of(content: bytes, name: str) -> bytes:
         return file.read()
 
 
-def test_the_image_depends_on_the_program_alone(scripts):
+def test_the_image_depends_only_on_the_program(scripts):
     first, second = scripts.oci_image.archive(BUSYBOX), scripts.oci_image.archive(bytes(BUSYBOX))
 
     assert first == second
@@ -277,7 +279,7 @@ def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts, scrip
     assert blob(layer) == scripts.oci_image.layer(BUSYBOX)
 
 
-def test_the_layer_holds_the_program_and_a_link_for_every_word_that_a_pod_runs(scripts):
+def test_the_layer_contains_the_program_and_a_link_for_every_command_that_a_pod_runs(scripts):
     content = scripts.oci_image.layer(BUSYBOX)
     entries = members(content)
 
@@ -301,9 +303,7 @@ FILES = {
 }
 
 
-def test_pod_cgroups_reads_every_level_and_process_in_the_form_that_the_parser_takes(
-    scripts, tree, capsys, monkeypatch
-):
+def test_pod_cgroups_reads_every_level_and_process_in_the_parsers_format(scripts, tree, capsys, monkeypatch):
     own = os.getpid()
     tree("kubepods.slice", **{**FILES, "cpu_weight": "79"})
     tree("kubepods.slice/kubepods-burstable.slice", **FILES)
@@ -326,7 +326,9 @@ def test_pod_cgroups_reads_every_level_and_process_in_the_form_that_the_parser_t
     assert files[0] == {name.replace("_", "."): value for name, value in FILES.items()}
     assert files[1] == {**dict.fromkeys(files[0]), "cpu.weight": "17"}
     assert files[2]["cpu.weight"] == "79"
-    assert [(record["pod"], record["uid"]) for record in filter_by_kind(records, "absent")] == [("gone", "11111111-0000")]
+    assert [(record["pod"], record["uid"]) for record in filter_by_kind(records, "absent")] == [
+        ("gone", "11111111-0000")
+    ]
     alive, ended = filter_by_kind(records, "process")
     assert (alive["pid"], alive["comm"]) == (own, Path(f"/proc/{own}/comm").read_text().strip())
     assert -1000 <= int(alive["oom_score_adj"]) <= 1000
@@ -345,13 +347,13 @@ def test_a_pod_is_stopped_and_continued(scripts, tree, child):
     assert os.WIFCONTINUED(os.waitpid(child.pid, os.WCONTINUED)[1])
 
 
-def test_a_pod_that_is_not_there_gets_no_signal(scripts, tree):
+def test_a_missing_pod_gets_no_signal(scripts, tree):
     tree("kubepods.slice")
 
     assert scripts.pod_signal.send(UID, "STOP") == 0
 
 
-def test_another_signal_than_the_two_is_refused(scripts, tree, child):
+def test_an_unsupported_signal_is_rejected(scripts, tree, child):
     tree(f"{BURSTABLE}/cri-containerd-a.scope", cgroup_procs=child.pid)
 
     with pytest.raises(KeyError):
@@ -360,7 +362,7 @@ def test_another_signal_than_the_two_is_refused(scripts, tree, child):
 
 
 @pytest.mark.parametrize(("pids", "code"), [([], 1), ([NO_PROCESS], 1)])
-def test_a_pod_without_a_process_is_an_error_of_the_program(scripts, tree, capsys, monkeypatch, pids, code):
+def test_a_pod_without_a_process_is_an_error(scripts, tree, capsys, monkeypatch, pids, code):
     tree(BURSTABLE, cgroup_procs="\n".join(map(str, pids)))
     monkeypatch.setattr(sys, "argv", ["pod_signal.py", "CONT", UID])
 

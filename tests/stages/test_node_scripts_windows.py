@@ -1,4 +1,4 @@
-"""The node's programs that sample a window, press on memory and wait for working sets, with a clock that tests move."""
+"""The node scripts that sample a CPU window, create memory pressure and wait for working sets, on a fake clock."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 # --- cpu_window -------------------------------------------------------------------------------------------------------
 
 
-def test_running_counts_the_processes_that_run_or_want_to(scripts, child):
+def test_running_counts_running_and_runnable_processes(scripts, child):
     os.kill(child.pid, signal.SIGSTOP)
     os.waitpid(child.pid, os.WUNTRACED)
 
@@ -30,13 +30,13 @@ def test_running_counts_the_processes_that_run_or_want_to(scripts, child):
     ("stat", "count"),
     [("7 (sh) R 1", 1), ("7 (sh) S 1", 0), ("7 (a) R b) S 1", 0), ("7 (a b) R 1", 1), (None, 0)],
 )
-def test_running_reads_the_state_behind_the_name_whatever_the_name_is(scripts, monkeypatch, stat, count):
+def test_running_parses_the_state_after_any_process_name(scripts, monkeypatch, stat, count):
     monkeypatch.setattr(scripts.cpu_window, "read", lambda path: stat)
 
     assert scripts.cpu_window.running([7]) == count
 
 
-def test_folders_are_those_that_are_there_and_the_containers_own(scripts, tree):
+def test_folders_lists_existing_cgroups_and_the_containers_own(scripts, tree):
     target, neighbour = tree(BURSTABLE), tree("kubepods.slice/kubepods-podbb.slice")
     container = tree(f"{BURSTABLE}/cri-containerd-id2.scope")
     tree(f"{BURSTABLE}/cri-containerd-id1.scope")
@@ -103,7 +103,7 @@ def test_the_neighbour_is_stopped_even_when_sampling_fails(scripts, tree, capsys
     assert sent == [("bb", "CONT"), ("bb", "STOP")]
 
 
-def test_a_window_without_its_pods_says_so(scripts, tree, capsys, monkeypatch):
+def test_a_window_reports_missing_pods(scripts, tree, capsys, monkeypatch):
     tree(BURSTABLE)
     code, sent, _ = window_main(scripts, monkeypatch, f"target={UID}", "neighbour=not-there")
 
@@ -114,7 +114,7 @@ def test_a_window_without_its_pods_says_so(scripts, tree, capsys, monkeypatch):
 # --- hog --------------------------------------------------------------------------------------------------------------
 
 
-def test_the_hog_holds_its_target_in_whole_blocks_and_counts_how_often_it_was_below_its_floor(scripts, monkeypatch):
+def test_the_hog_holds_its_target_in_whole_blocks_and_counts_samples_below_its_floor(scripts, monkeypatch):
     monkeypatch.setattr(scripts.hog, "BLOCK_MIB", 2)
     hog = scripts.hog.Hog(target_mib=1000, floor_mib=500)
     sizes = []
@@ -128,7 +128,7 @@ def test_the_hog_holds_its_target_in_whole_blocks_and_counts_how_often_it_was_be
 
 
 def press(scripts: SimpleNamespace, monkeypatch: Any, places: dict[str, str], at: dict[float, str], **limits: float):
-    """Press with a clock; ``at`` removes a pod's cgroup when the time has come. Returns the answer and the seconds."""
+    """Run the hog on a fake clock; ``at`` schedules the removal of pod cgroups. Return the result and the seconds."""
     clock = Clock()
     start = clock.now
 
@@ -145,7 +145,7 @@ def press(scripts: SimpleNamespace, monkeypatch: Any, places: dict[str, str], at
     return answer, round(clock.now - start, 1)
 
 
-def test_the_hog_presses_on_for_a_while_after_the_last_pod_went(scripts, tree, monkeypatch):
+def test_the_hog_keeps_the_pressure_for_a_while_after_the_last_eviction(scripts, tree, monkeypatch):
     places = {"a": tree("a"), "b": tree("b")}
     at = {3.0: places["a"], 5.0: places["b"]}
 
@@ -158,20 +158,24 @@ def test_the_hog_gives_up_at_its_deadline(scripts, tree, monkeypatch):
     assert press(scripts, monkeypatch, places, {}, deadline_s=4.0, hold_s=2.0) == (False, 4.1)
 
 
-def test_pods_that_went_just_before_the_deadline_count_as_gone(scripts, tree, monkeypatch):
+def test_pods_evicted_just_before_the_deadline_count_as_evicted(scripts, tree, monkeypatch):
     places = {"a": tree("a")}
 
     assert press(scripts, monkeypatch, places, {3.5: places["a"]}, deadline_s=4.0, hold_s=2.0) == (True, 4.1)
 
 
-def test_the_hog_does_not_press_when_a_pod_has_no_cgroup(scripts, tree, capsys, monkeypatch):
+def test_the_hog_does_not_allocate_when_a_pod_has_no_cgroup(scripts, tree, capsys, monkeypatch):
     options = ["url=u", "folder=f", "target_mib=1", "floor_mib=1", "deadline_s=1", "hold_s=1"]
     monkeypatch.setattr(sys, "argv", ["hog.py", *options, f"evict-a={UID}"])
 
     assert scripts.hog.main() == 1
 
     records = parse_records(capsys.readouterr().out, "hog", 3)
-    assert (records[0]["missing"], records[-1]["ok"], records[-1]["reason"]) == (["evict-a"], False, "no cgroup of evict-a")
+    assert (records[0]["missing"], records[-1]["ok"], records[-1]["reason"]) == (
+        ["evict-a"],
+        False,
+        "no cgroup of evict-a",
+    )
 
 
 # --- working_set ------------------------------------------------------------------------------------------------------
@@ -185,7 +189,7 @@ ERROR = {"error": "status 500"}
 
 
 def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[dict[str, Any]], *args: str):
-    """Run the program over the answers given, one a second; the exit code, the polls taken and the last record."""
+    """Run the script on one response per second. Return the exit code, the number of polls and the last record."""
     clock, left = Clock(), list(answers)
 
     class FakeSummary:
@@ -220,7 +224,7 @@ def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[
     ],
     ids=["at once", "same figure for long", "at the tolerance", "below", "above again", "error", "none", "not there"],
 )
-def test_the_right_size_must_be_seen_at_two_times_without_another_between(scripts, monkeypatch, capsys, answers, polls):
+def test_the_expected_size_must_appear_in_two_consecutive_samples(scripts, monkeypatch, capsys, answers, polls):
     code, polls_made, end = wait(scripts, monkeypatch, capsys, answers)
 
     assert (code, polls_made, end["ok"], end["off"]) == (0, polls, True, [])
@@ -236,7 +240,7 @@ def test_every_pod_must_hold_its_size(scripts, monkeypatch, capsys):
     assert (code, polls_made) == (0, 3)
 
 
-def test_the_deadline_names_the_pods_that_are_off(scripts, monkeypatch, capsys):
+def test_a_timeout_names_the_pods_with_the_wrong_size(scripts, monkeypatch, capsys):
     answers = [build_summary(100, "1")] + [build_summary(20, "2")] * 20
     code, polls_made, end = wait(scripts, monkeypatch, capsys, answers)
 

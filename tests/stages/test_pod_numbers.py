@@ -1,4 +1,4 @@
-"""What the kubelet makes of pods of every shape, against a real one (v1.36.5)."""
+"""The computed cgroup settings of pods of every shape, compared with a real kubelet (v1.36.5)."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ SNAPSHOT = parse_snapshot(RAW)
 PODS = kernel.view(SNAPSHOT)["pods"]
 
 
-def test_every_number_is_what_the_formulas_give():
+def test_every_number_matches_the_formulas():
     assert kernel.view(SNAPSHOT)["mismatches"] == []
     assert not [note for note in kernel.notes(SNAPSHOT, {}) if "not explained" in note]
 
@@ -25,11 +25,11 @@ def test_every_number_is_what_the_formulas_give():
 @pytest.mark.parametrize(
     ("name", "weight", "cpu_max", "memory_mib"),
     [
-        # A request of zero is a request: the limit does not stand in for it.
+        # An explicit zero request is not defaulted to the limit.
         ("zero-request", 1, "100000 100000", 64),
-        # 100m + 20m + sidecar 50m, but the init container asks for 300m; limits 700m; 128 + 32 + 64 MiB.
+        # 100m + 20m + sidecar 50m, but the init container requests 300m; limits 700m; 128 + 32 + 64 MiB.
         ("with-sidecar", 12, "70000 100000", 224),
-        # The pod asks for 400m; one container has no limit, so the pod has none.
+        # The pod requests 400m; one container has no limit, so the pod has none.
         ("pod-requests-only", 16, "max 100000", None),
         # Memory is the pod's, CPU the containers': 300m, 800m.
         ("pod-memory-only", 12, "80000 100000", 500),
@@ -43,7 +43,7 @@ def test_numbers_of_the_pod(name, weight, cpu_max, memory_mib):
     assert pod["memory_max"] == ("max" if memory_mib is None else str(memory_mib << 20))
 
 
-def test_every_container_is_read_also_one_that_has_ended():
+def test_every_container_is_read_including_terminated_ones():
     containers = PODS["with-sidecar"]["containers"]
 
     assert {name: (part["kind"], part["cpu_weight"]) for name, part in containers.items()} == {

@@ -1,4 +1,4 @@
-"""Stage quota on real captures: every answer, what it means, and which damage is noticed."""
+"""The quota stage on real captures: parsed responses, verdicts, and detection of corrupted output."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_every_claim_for_the_version_held(version):
     assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
-def test_answers_of_a_capture():
+def test_responses_of_a_capture():
     observation = observation_of(STAGE, "v1.34.12", load("v1.34.12", STAGE))
 
     assert {key[0]: text for key, text in read_tables(quota, observation).items()} == {
@@ -52,7 +52,7 @@ def test_answers_of_a_capture():
     }
 
 
-def test_the_table_shows_answers_that_differ_and_that_are_absent():
+def test_the_table_shows_differing_and_missing_responses():
     raw = load("v1.34.12", STAGE)
     copy_answer("ctl-burstable", "be", "create")(raw)
     without("answer-emp-burstable-dry_run.json", "answer-emp-burstable-create.json")(raw)
@@ -77,7 +77,7 @@ def test_the_table_shows_answers_that_differ_and_that_are_absent():
         ),
     ],
 )  # fmt: skip
-def test_only_this_quotas_refusal_is_a_refusal(answer, meaning, message):
+def test_only_a_rejection_by_this_quota_counts(answer, meaning, message):
     assert quota.parse_answer(answer) == quota.Response(meaning=meaning, message=message)
 
 
@@ -106,7 +106,7 @@ def exchange_answers(first_pod: str, second_pod: str):
 
 
 def exchange_everywhere(first: str, second: str):
-    """Answers and stored pods: as if the manifests had been mixed up."""
+    """Swap both the responses and the stored pods, as if the manifests had been mixed up."""
 
     def change(raw: Raw) -> None:
         exchange_answers(first, second)(raw)
@@ -214,12 +214,12 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
-def test_mutant_is_noticed(version, mutant):
+def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_refused_by_a_quota_whose_name_begins_alike(version):
+def test_mutant_rejected_by_a_quota_with_the_same_name_prefix(version):
     raw = load(version, STAGE)
     refuse_by("no-besteffort-elsewhere")(raw)
 
@@ -227,7 +227,7 @@ def test_mutant_refused_by_a_quota_whose_name_begins_alike(version):
 
 
 @pytest.mark.parametrize("status", [124, 137, 255])
-def test_mutant_of_a_kubectl_that_was_ended_with_the_text_of_a_refusal(status):
+def test_mutant_of_a_killed_kubectl_that_printed_a_rejection(status):
     raw = load("v1.34.12", STAGE)
     set_answer("be", exit=status)(raw)
 

@@ -1,4 +1,4 @@
-"""What stages hand on to summary, page, diff and export: every number with its line, and a picture."""
+"""The values that stages pass to the summary, HTML report, diff and export, with their source lines."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CAPTURES = [
 
 
 @pytest.mark.parametrize(("stage", "version"), CAPTURES)
-def test_every_source_is_a_line_that_speaks_of_the_value(stage, version):
+def test_every_source_line_mentions_its_value(stage, version):
     raw = load(version, stage.name)
     values = stage.values(observation_of(stage.name, version, raw))
     with_source = [value for value in values if value.source]

@@ -26,7 +26,7 @@ FIREWALL_ID = "00000000-0000-4000-8000-000000000103"
 
 
 class Machine:
-    """Stands in for the droplet's SSH; ``cloud_init`` is the exit status of its first boot."""
+    """A fake SSH connection to the droplet. ``cloud_init`` is the exit status of its first boot."""
 
     cloud_init = 0
     answers = True
@@ -75,7 +75,7 @@ def is_empty(cloud):
     return not any(cloud.resources.values())
 
 
-def test_a_droplet_is_closed_before_it_exists_and_gone_afterwards(tmp_path, cloud):
+def test_a_droplet_is_firewalled_before_creation_and_deleted_afterwards(tmp_path, cloud):
     provider = make(tmp_path)
     provider.require_ready()
     assert str(provider.hourly_price()) == "0.03571"
@@ -127,7 +127,7 @@ def test_a_droplet_without_its_firewall_is_not_used(tmp_path, cloud, monkeypatch
     if "neither" in state:
         cloud.on_droplet_created = lambda created, _: created.update(tags=[])
     with pytest.raises(WaitTimeout, match=f"the firewall of .*{state}"), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
@@ -136,16 +136,16 @@ def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp
     cloud.lag = 0
     provider = make(tmp_path, size="g-2vcpu-8gb")
     with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), open_node(provider):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
-    assert ("GET", "droplets", {}) not in cloud.calls, "cleanup searched for a droplet that was refused"
+    assert ("GET", "droplets", {}) not in cloud.calls, "cleanup searched for a droplet whose creation was rejected"
 
 
 @pytest.mark.parametrize("is_restricted", [True, False])
 def test_only_a_restricted_size_gets_advice_about_the_size(tmp_path, cloud, is_restricted):
     cloud.errors = {} if is_restricted else {("POST", "droplets"): [422]}
     with pytest.raises(ProviderRefusal) as caught, open_node(make(tmp_path, size="g-2vcpu-8gb")):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert ("--size s-4vcpu-8gb" in str(caught.value)) == is_restricted
 
 
@@ -173,20 +173,20 @@ def test_the_droplet_name_is_a_valid_host_name(tmp_path, cloud):
 
 
 @pytest.mark.parametrize("fault", ["cloud-init", "user-data"])
-def test_a_droplet_that_failed_to_start_does_not_stay(tmp_path, cloud, monkeypatch, fault):
+def test_a_droplet_that_failed_to_start_is_deleted(tmp_path, cloud, monkeypatch, fault):
     if fault == "cloud-init":
         monkeypatch.setattr(Machine, "cloud_init", 1)
     else:
         monkeypatch.setattr(droplet, "user_data", lambda *_: 1 / 0)
     with pytest.raises((NodeError, ZeroDivisionError)), open_node(make(tmp_path), keep=True):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
-def test_when_ssh_does_not_answer_the_firewall_is_suspected(tmp_path, cloud, monkeypatch):
+def test_an_ssh_timeout_points_to_the_firewall(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(Machine, "answers", False)
     with pytest.raises(NodeError, match=r"allows only 198\.51\.100\.4/32.*--allow-from"), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
@@ -203,20 +203,20 @@ def test_when_ssh_does_not_answer_the_firewall_is_suspected(tmp_path, cloud, mon
     ],
     ids=str,
 )
-def test_what_was_made_without_an_answer_is_found_and_removed(tmp_path, cloud, settings):
-    # Ctrl-C is ignored in what a shell starts in the background.
+def test_a_resource_whose_creation_response_was_lost_is_found_and_deleted(tmp_path, cloud, settings):
+    # A shell's background jobs ignore SIGINT.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     vars(cloud).update(settings)
     with pytest.raises((NodeError, KeyboardInterrupt)), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
-def test_after_an_error_of_the_server_a_droplet_is_not_waited_for_for_ever(tmp_path, cloud, monkeypatch):
+def test_the_wait_for_a_droplet_after_a_server_error_is_bounded(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(resources, "LAG_S", 0.1)
     cloud.errors = {("POST", "droplets"): [500]}
     with pytest.raises(NodeError, match="as planned"), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
@@ -230,7 +230,7 @@ def test_after_an_error_of_the_server_a_droplet_is_not_waited_for_for_ever(tmp_p
     ],
     ids=str,
 )
-def test_a_droplet_is_asked_to_go_until_it_is_gone(tmp_path, cloud, settings):
+def test_deletion_is_retried_until_the_droplet_is_gone(tmp_path, cloud, settings):
     vars(cloud).update(settings)
     with open_node(make(tmp_path)) as node:
         assert node.id in next(iter(cloud.resources["droplets"].values()))["name"]
@@ -238,7 +238,7 @@ def test_a_droplet_is_asked_to_go_until_it_is_gone(tmp_path, cloud, settings):
     assert not any(cloud.errors.values())
 
 
-def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypatch):
+def test_a_failed_deletion_is_reported_and_down_completes_it(tmp_path, cloud, monkeypatch):
     monkeypatch.setattr(resources, "DELETE_S", 0)
     cloud.errors = {("DELETE", "droplets/104"): [422]}
     provider = make(tmp_path)
@@ -254,25 +254,25 @@ def test_what_would_not_go_is_named_and_goes_with_down(tmp_path, cloud, monkeypa
 
 
 @pytest.mark.parametrize("scope", ["tag:create", "firewall:create", "ssh_key:create", "droplet:create"])
-def test_a_token_that_may_not_make_something_leaves_nothing(tmp_path, cloud, scope):
+def test_a_token_without_a_create_scope_leaves_no_resources(tmp_path, cloud, scope):
     cloud.missing_scopes = {scope}
     with pytest.raises(NodeError, match=r"POST .*not authorized"), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
 
 
-def test_no_droplet_is_made_with_a_token_that_could_not_remove_it(tmp_path, cloud):
+def test_no_droplet_is_created_with_a_token_that_cannot_delete_it(tmp_path, cloud):
     cloud.missing_scopes = {"droplet:delete"}
     with pytest.raises(NodeError, match=r"DELETE droplets: .*not authorized"), open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     assert is_empty(cloud)
     assert ("POST", "droplets") not in [call[:2] for call in cloud.calls]
 
 
-def test_what_a_token_may_not_remove_is_named_after_what_went_wrong_first(tmp_path, cloud):
+def test_a_cleanup_error_is_reported_after_the_original_error(tmp_path, cloud):
     cloud.missing_scopes = {"droplet:create", "firewall:delete", "tag:delete"}
     with pytest.raises(CleanupError) as caught, open_node(make(tmp_path)):
-        pytest.fail("there is no node")
+        pytest.fail("the node must not start")
     first, second = str(caught.value).splitlines()
     assert "POST droplets" in first
     assert f"firewall {FIREWALL_ID}" in second
@@ -280,7 +280,7 @@ def test_what_a_token_may_not_remove_is_named_after_what_went_wrong_first(tmp_pa
     assert "money" not in second
 
 
-def test_garbage_is_what_has_expired_and_is_ours(tmp_path, cloud):
+def test_only_expired_resources_of_the_lab_are_garbage(tmp_path, cloud):
     cloud.answer("POST", "tags", {}, {"name": "production"})
     others = {"name": "web", "tags": ["production"], "size": "s-2vcpu-4gb"}
     cloud.answer("POST", "droplets", {}, others)
@@ -292,13 +292,16 @@ def test_garbage_is_what_has_expired_and_is_ours(tmp_path, cloud):
     provider = make(tmp_path / "b")
     assert {record.id: record.is_left_over for record in provider.list_nodes()} == {old.id: True, recent.id: False}
     provider.delete_node(old.id)
-    for path, resources in cloud.resources.items():
-        assert [resource["name"] for resource in resources.values() if old.id in resource["name"]] == [], path
-        assert [resource["name"] for resource in resources.values() if recent.id in resource["name"]], (
+    for path, by_id in cloud.resources.items():
+        assert [resource["name"] for resource in by_id.values() if old.id in resource["name"]] == [], path
+        assert [resource["name"] for resource in by_id.values() if recent.id in resource["name"]], (
             f"the neighbour lost its {path}"
         )
     provider.delete_node(recent.id)
-    assert [resource["name"] for resources in cloud.resources.values() for resource in resources.values()] == ["production", "web"]
+    assert [resource["name"] for by_id in cloud.resources.values() for resource in by_id.values()] == [
+        "production",
+        "web",
+    ]
 
 
 @pytest.mark.parametrize("scope", ["firewall:delete", "ssh_key:delete"])
@@ -313,11 +316,11 @@ def test_another_machine_finds_a_leftover_that_has_no_tag(tmp_path, cloud, scope
     assert is_empty(cloud)
 
 
-def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, cloud, monkeypatch):
+def test_resources_of_a_dead_local_run_are_leftovers_immediately(tmp_path, cloud, monkeypatch):
     provider = make(tmp_path)
     with open_node(provider, keep=True) as node:
         assert [record.is_left_over for record in provider.list_nodes()] == [False]
-    # As kill -9 leaves it: nobody holds the folder, and nobody said that it is to be kept.
+    # The state after kill -9: the folder is neither locked nor marked as kept.
     (tmp_path / "droplets" / node.id / "kept-until").unlink()
     assert [record.is_left_over for record in provider.list_nodes()] == [True]
     monkeypatch.delenv("DIGITALOCEAN_TOKEN")
@@ -337,37 +340,37 @@ def test_what_a_dead_run_of_this_machine_made_is_left_over_at_once(tmp_path, clo
     ],
     ids=str,
 )
-def test_what_is_wrong_is_said_before_anything_is_made(tmp_path, cloud, options, expected):
+def test_invalid_options_are_reported_before_anything_is_created(tmp_path, cloud, options, expected):
     with pytest.raises(UsageError, match=expected):
         make(tmp_path, **options).require_ready()
     assert is_empty(cloud)
 
 
-def test_a_range_may_reach_the_droplet(tmp_path, cloud):
+def test_the_firewall_can_allow_an_address_range(tmp_path, cloud):
     with open_node(make(tmp_path, allow_from="198.51.100.4/24")):
         (firewall,) = cloud.resources["firewalls"].values()
         assert firewall["inbound_rules"][0]["sources"] == {"addresses": ["198.51.100.0/24"]}
 
 
-def test_a_full_account_is_said_before_anything_is_made(tmp_path, cloud):
+def test_the_droplet_limit_is_reported_before_anything_is_created(tmp_path, cloud):
     make(tmp_path).require_ready()
     cloud.limit = 0
     with pytest.raises(UsageError, match=r"droplet limit \(0 of 0\)"):
         make(tmp_path).require_ready()
-    # Without the scope account:read nobody knows.
+    # Without the account:read scope, the limit is unknown.
     cloud.missing_scopes = {"account:read"}
     make(tmp_path).require_ready()
 
 
 @pytest.mark.parametrize(("token", "expected"), [("", "set DIGITALOCEAN_TOKEN"), ("another", "Unable to authenticate")])
-def test_a_wrong_token_is_said_at_once(tmp_path, cloud, monkeypatch, token, expected):
+def test_an_invalid_token_is_reported_immediately(tmp_path, cloud, monkeypatch, token, expected):
     monkeypatch.setenv("DIGITALOCEAN_TOKEN", token)
     monkeypatch.delenv("DIGITALOCEAN_ACCESS_TOKEN", raising=False)
     with pytest.raises(LabError, match=expected):
         make(tmp_path).require_ready()
 
 
-def test_the_labs_own_variable_wins(monkeypatch):
+def test_the_labs_token_variable_takes_precedence(monkeypatch):
     monkeypatch.setenv("DIGITALOCEAN_END_POINT", "http://127.0.0.1:2/v2/")
     assert digitalocean_api.end_point() == "http://127.0.0.1:2/v2/"
     monkeypatch.setenv("LAB_DIGITALOCEAN_API", "http://127.0.0.1:1/v2")
@@ -377,7 +380,7 @@ def test_the_labs_own_variable_wins(monkeypatch):
         digitalocean_api.end_point()
 
 
-def test_names_that_are_not_exactly_ours_are_nobodys():
+def test_similar_resource_names_are_not_treated_as_the_labs():
     name = names.CloudName(node_id="v1-36-5-a1b2c3", expires_s=1790000000)
     assert names.parse(str(name)) == name
     for text in (

@@ -56,7 +56,7 @@ Components: main
         ),
         ({"sources.list.d/debian.sources": f"Enabled: no\n{OWN.partition(chr(10))[2]}"}, PUBLIC_MIRROR),
         ({"sources.list": "deb [trusted=yes] http://mirror.example.org/debian trixie main\n"}, "http://mirror.example.org/debian"),
-        # Debian's images for clouds name a file with mirrors.
+        # Debian's cloud images refer to a mirror list file.
         ({"sources.list.d/debian.sources": OWN.replace("http://mirror.example.org/debian/", "mirror+file:///etc/apt/mirrors/debian.list")}, PUBLIC_MIRROR),
         ({"sources.list.d/debian.sources.disabled": OWN}, PUBLIC_MIRROR),
     ],

@@ -42,7 +42,7 @@ def recipe(tmp_path, monkeypatch):
     return kernel.HERE
 
 
-def test_a_kernel_that_was_built_here_goes_before_one_of_an_earlier_version(tmp_path):
+def test_a_locally_built_kernel_is_preferred_to_one_of_an_earlier_version(tmp_path):
     (tmp_path / "uml-v7.2.12-linux-amd64.xz").touch()
     assert kernel.find(tmp_path, tmp_path)[1] == tmp_path / "uml-v7.2.12-linux-amd64.xz"
 

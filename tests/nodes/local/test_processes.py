@@ -1,4 +1,4 @@
-"""The processes of a node are found by its folder, whoever started them, and end with it."""
+"""A node's processes are found by its folder, whichever process started them, and are killed with it."""
 
 from __future__ import annotations
 
@@ -18,18 +18,18 @@ print(processes.start(["sleep", "600"], folder=folder, log=folder / "log").pid)
 
 
 def start_elsewhere(folder):
-    """A process of a lab that is gone, as after a kill -9; its id."""
+    """Start an orphaned process, as left by kill -9 of the lab. Return its PID."""
     folder.mkdir()
     argv = [sys.executable, "-c", PROGRAM, str(folder)]
     return Path("/proc") / subprocess.run(argv, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def is_running(process):
-    # In a container nobody may wait for orphans, which then stay as zombies.
+    # A container may have no init process that reaps orphans, so they remain zombies.
     return process.exists() and ") Z " not in (process / "stat").read_text()
 
 
-def test_what_a_dead_lab_started_ends_with_the_node_and_nothing_else(tmp_path):
+def test_only_the_nodes_orphaned_processes_are_killed_with_it(tmp_path):
     node_pid, neighbour_pid = start_elsewhere(tmp_path / "node"), start_elsewhere(tmp_path / "node-2")
     assert is_running(node_pid)
     processes.kill_all(tmp_path / "node")

@@ -1,4 +1,4 @@
-"""Local nodes for real: two side by side, gone afterwards on every way out, `kill -9` of their owner included."""
+"""Real local nodes: two in parallel, and deleted on every exit path, including `kill -9` of their owner."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def processes_of(cache: Path, node_id: str) -> list[int]:
     return processes._find_pids(cache / "nodes" / node_id)
 
 
-def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
+def test_two_nodes_run_programs_in_parallel_and_leave_nothing_behind(provider, cache, tmp_path):
     program = tmp_path / "program"
     program.write_text("#!/bin/sh\nhostname\n")
     options = {"expires_s": time.time() + 60, "files": {"/usr/local/bin/program": program}, "keep": lambda: False}
@@ -57,7 +57,7 @@ def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
             assert node.cpu_s() > 0.1
             assert node.host.run(Command(argv=("swapon", "--show=SIZE", "--noheadings"))).stdout.strip() == "64M"
         assert {record.id for record in provider.list_nodes()} >= {first.id, second.id}
-        assert left_over(provider) == [], "a node in use is no garbage"
+        assert left_over(provider) == [], "a node in use is not a leftover"
         argv = [*provider.ssh_argv(first.id), "nproc"]
         assert subprocess.run(argv, capture_output=True, text=True, check=True).stdout == "2\n"
     for node in (first, second):
@@ -67,14 +67,14 @@ def test_two_side_by_side_with_programs_then_nothing(provider, cache, tmp_path):
         provider.delete_node(first.id)
 
 
-def test_an_error_inside_the_block_takes_the_node_with_it(provider, cache):
+def test_an_error_inside_the_block_deletes_the_node(provider, cache):
     with pytest.raises(ZeroDivisionError), provider.node("n", expires_s=0, files={}, keep=lambda: False) as node:
         _ = 1 / 0
     assert not node.folder.exists()
     assert processes_of(cache, node.id) == []
 
 
-def test_after_kill_9_of_its_owner_a_node_goes_with_the_garbage(provider, cache, artifacts):
+def test_a_node_is_garbage_collected_after_its_owner_is_killed(provider, cache, artifacts):
     owner, node_id = start_owner(cache, artifacts, 0)
     owner.send_signal(signal.SIGKILL)
     owner.communicate()
@@ -85,7 +85,7 @@ def test_after_kill_9_of_its_owner_a_node_goes_with_the_garbage(provider, cache,
     assert not (cache / "nodes" / node_id).exists()
 
 
-def test_a_kept_node_stays_until_its_time_is_over(provider, cache, artifacts):
+def test_a_kept_node_stays_until_it_expires(provider, cache, artifacts):
     owner, node_id = start_owner(cache, artifacts, 3600)
     owner.communicate(timeout=60)
     assert left_over(provider) == []

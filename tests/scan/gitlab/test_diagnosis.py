@@ -1,4 +1,4 @@
-"""A runner gets a definite answer only with evidence."""
+"""A runner gets a definite diagnosis only with evidence."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def diagnose(config, *others, version="19.1.0", **values):
         ('[[runners]]\nexecutor = "kubernetes"', None),
     ],
 )
-def test_answers(config, affected):
+def test_runner_diagnoses(config, affected):
     diagnosis = diagnose(config)
     assert diagnosis.affected is affected
     assert ("lab scan --live" in diagnosis.note) == (affected is None)
@@ -56,7 +56,7 @@ def test_a_limit_range_gives_jobs_requests():
     assert diagnose(BARE, RANGE).affected
 
 
-def test_a_pinned_helper_does_not_tell_the_version():
+def test_a_pinned_helper_image_does_not_determine_the_version():
     config = RUNNER + 'helper_image = "gitlab-runner-helper:arm64-v16.0.0"'
     assert [diagnose(config, version=version).affected for version in ("", "19.1.0", "19.5.0")] == [None, True, False]
 

@@ -1,4 +1,4 @@
-"""TOML that is a template is read as if it were filled in."""
+"""Templated TOML is read as if it were rendered."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from lab.scan.gitlab.toml_templates import read_toml
 
 NAMES = st.text("abcxyz_", min_size=1, max_size=8)
 VALUES = st.one_of(NAMES.map(lambda name: f'"{name}"'), st.integers(0, 99).map(str), st.just('["a", "b"]'))
-# What is around a line or stands for its value, in the templates that people keep such files in.
+# Syntax that wraps a line or replaces its value, in common template languages.
 WRAPPED = [
     ("{{{{- if .Values.{0} }}}}\n{1}\n{{{{- else }}}}\n{0} = 7\n{{{{- end }}}}", False),
     ("%{{~ if var.{0} ~}}\n  {1}\n%{{~ endif ~}}", False),
@@ -41,6 +41,6 @@ def test_a_template_has_the_values_of_its_first_branches(drawn):
     "text",
     ["a = [", "a = {{ .b }}\n[", "a = {{ .b }}\n[c\nd = 1", "a = '${B}'\nc = 1m", "a = 1\na = 2", '"' + "{{ a }}" * 9],
 )
-def test_what_no_template_explains_is_an_error(text):
+def test_a_syntax_error_outside_template_actions_is_reported(text):
     with pytest.raises(tomllib.TOMLDecodeError):
         read_toml(text)

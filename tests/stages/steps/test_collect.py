@@ -53,7 +53,7 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
     assert expected in str(cluster.mock_calls)
 
 
-def test_a_step_sees_what_its_own_action_caused(tmp_path):
+def test_a_step_observes_the_effect_of_its_own_action(tmp_path):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "cases.toml").write_text(CASES)
     experiment = Experiment.load(tmp_path)
@@ -107,7 +107,7 @@ def test_a_restart_waits_for_the_status_of_rejected_pods():
         execute(ctx, Step(name="a", kubelet={}, deadline_s=0))
 
 
-def test_only_the_api_server_can_refuse():
+def test_a_rejection_is_a_result_but_a_connection_error_is_raised():
     assert resize_sidecar('The Pod "web" is invalid: spec')[0].exit == 1
     with pytest.raises(CommandError, match="Unable to connect"):
         resize_sidecar("Unable to connect to the server: EOF")

@@ -1,4 +1,4 @@
-"""Stage steps: what cannot be done is refused before there is a node; whose pods a change makes anew is named."""
+"""The steps stage: invalid steps are rejected before a node boots, and recreated pods are reported."""
 
 from __future__ import annotations
 
@@ -36,13 +36,13 @@ RESIZE = Experiment.load(ROOT / "experiments" / "resize")
     ],
     ids=lambda value: str(value)[:40],
 )
-def test_a_step_that_cannot_be_executed(step, expected):
+def test_an_invalid_step_is_rejected(step, expected):
     experiment = replace(RESIZE, step_tables=[{"name": "a", "apply": "guaranteed"}, {"name": "b", **step}])
     with pytest.raises(UsageError, match=f"cases.toml: step 'b': .*{expected}"):
         steps.STAGE.validate(Setup(experiment=experiment, cells=[Cell(distro="k3s", version="v1.36.5+k3s1")]))
 
 
-def test_an_upgrade_names_the_pods_that_it_makes_anew():
+def test_an_upgrade_reports_the_recreated_pods():
     folder = ROOT / "experiments" / "upgrade"
     attempt = Store(folder / "results").attempts(stage="steps")[-1]
     table = upgrade.format_upgrade_table(steps.parse(attempt.raw()), {})
@@ -51,7 +51,7 @@ def test_an_upgrade_names_the_pods_that_it_makes_anew():
     assert "no-block after" not in table
 
 
-def test_a_text_that_is_missing_costs_its_own_step_only():
+def test_a_missing_raw_file_affects_only_its_own_step():
     raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
     del raw["2-kernel.log"]
     views = steps.STAGE.view(steps.parse(raw))["steps"]
@@ -59,7 +59,7 @@ def test_a_text_that_is_missing_costs_its_own_step_only():
     assert [step["pods"] is None for step in views.values()][:3] == [False, True, False]
 
 
-def test_a_step_that_was_not_taken_has_no_words_of_the_server():
+def test_a_step_that_did_not_run_has_no_api_response():
     raw = Store(ROOT / "experiments" / "resize" / "results").attempts(stage="steps")[-1].raw()
     del raw["2-answer.json"]
 
@@ -70,7 +70,7 @@ def test_a_step_that_was_not_taken_has_no_words_of_the_server():
     ]
 
 
-# --- what a node said: a container with too much memory, a policy, and an eviction ------------------------------------
+# --- captured output: a container over its memory limit, a policy, and an eviction ------------------------------------
 
 
 @pytest.fixture
@@ -82,15 +82,15 @@ def view_steps(raw):
     return steps.STAGE.view(steps.parse(raw))["steps"]
 
 
-def test_the_kernels_victims_are_named_by_container(raw):
+def test_oom_kills_are_attributed_to_containers(raw):
     view = view_steps(raw)["too much"]
 
     assert view["killed"] == ("web", "web")
     assert view["killed_containers"] == ("web/proxy", "web/app")
 
 
-def test_a_victim_of_before_the_last_restart_is_told_by_who_restarted_so_often(raw):
-    """The pod list has a container's last two ids only."""
+def test_an_oom_kill_before_the_last_restart_is_attributed_by_restart_count(raw):
+    """The pod list has only a container's last two IDs."""
     step = next(number for number in range(1, 9) if "oom-kill:" in raw[f"{number}-kernel.log"])
     victims = VICTIM.findall(raw[f"{step}-kernel.log"])
     raw[f"{step}-kernel.log"] = raw[f"{step}-kernel.log"].replace(victims[0][1], "f" * 64)
@@ -114,7 +114,7 @@ def test_available_memory_is_that_of_its_own_step(raw):
     assert available[:2] == [None, 3072]
 
 
-def test_the_order_of_evictions_is_the_kubelets_with_its_figures(raw):
+def test_eviction_order_and_usage_come_from_the_kubelet_log(raw):
     snapshot = steps.parse(raw).steps["pressure"].snapshot
 
     assert [event.pod for event in snapshot.select(Kind.EVICTING)] == ["over-its-request", "asks-nothing", "blocked"]
@@ -122,14 +122,14 @@ def test_the_order_of_evictions_is_the_kubelets_with_its_figures(raw):
     assert snapshot.ranking == ("over-its-request", "asks-nothing", "blocked")
 
 
-def test_without_the_kubelets_log_nobody_knows_whom_it_evicted(raw):
+def test_evictions_are_unknown_without_the_kubelet_log(raw):
     del raw["7-evictions.log"]
 
     assert view_steps(raw)["pressure"]["evicted"] is None
     assert view_steps(raw)["pressure"]["pods"]["asks-nothing"]["reason"] == "Evicted"
 
 
-def test_after_a_missed_deadline_people_see_the_pods_and_claims_do_not(raw):
+def test_after_a_timeout_pods_are_shown_in_tables_but_hidden_from_claims(raw):
     raw["7-problem.txt"] = "gave up waiting for step pressure: evicted 4; last seen: evicted: asks-nothing\n"
 
     assert view_steps(raw)["pressure"]["pods"] is None
@@ -138,14 +138,14 @@ def test_after_a_missed_deadline_people_see_the_pods_and_claims_do_not(raw):
     assert "pressure: gave up waiting" in str(steps.notes(steps.parse(raw), {}))
 
 
-def test_what_hangs_for_a_reason_is_seen_by_claims(raw):
+def test_a_pod_stuck_for_a_known_reason_is_visible_to_claims(raw):
     raw["7-hangs.txt"] = "last seen: asks-nothing is being resized: Error: below current usage\n"
 
     assert view_steps(raw)["pressure"]["pods"] is not None
     assert "below current usage" in view_steps(raw)["pressure"]["hangs"]
 
 
-# --- a path of versions -----------------------------------------------------------------------------------------------
+# --- upgrade paths ----------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -179,7 +179,7 @@ ID = "0123456789abcdef" * 4
 
 
 class Cluster:
-    """A stand-in for StageContext with one pod, whose restarts the test decides."""
+    """A fake StageContext with one pod, whose restart count the test sets."""
 
     def __init__(self, statuses="containerStatuses") -> None:
         self.statuses = statuses
@@ -199,7 +199,7 @@ class Cluster:
         return {"web": {"status": status}}
 
 
-def test_a_restart_that_the_step_causes_is_seen():
+def test_a_restart_caused_by_the_step_ends_the_wait():
     cluster = Cluster()
     before = waits.Baseline.capture(cluster)
     with pytest.raises(WaitTimeout, match="web has restarted 0 times"):
@@ -208,14 +208,14 @@ def test_a_restart_that_the_step_causes_is_seen():
     waits.wait_for(cluster, "a", "pod web restarted", before, 0)
 
 
-def test_a_restart_of_a_sidecar_is_one_of_its_pod():
+def test_a_sidecar_restart_counts_as_a_restart_of_its_pod():
     cluster = Cluster(statuses="initContainerStatuses")
     before = waits.Baseline.capture(cluster)
     cluster.restarts += 1
     waits.wait_for(cluster, "a", "pod web restarted", before, 0)
 
 
-def test_a_container_that_loses_one_process_runs_on():
+def test_a_container_keeps_running_after_a_single_process_is_oom_killed():
     cluster = Cluster()
     before = waits.Baseline.capture(cluster)
     cluster.log = (
