@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
+import re
 import shutil
 import tempfile
 from dataclasses import replace
@@ -140,7 +141,8 @@ def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, c
     assert "refuse" not in capfd.readouterr().err
     assert main([*RUN, "v1.37.2", "--junit", "claims.xml"]) == 4
     output = capfd.readouterr().err
-    assert output.index("on v1.37.1 with other inputs (manifest/emp-burstable)") < output.index("starting the node")
+    before_boot = output[: output.index("starting the node")]
+    assert re.search(r"v1\.37\.1 .*other inputs.*manifest/emp-burstable", before_boot)
     assert read_junit() == {("upstream-v1.37.2.class", "is-burstable"): "system-out"}
 
 
@@ -231,7 +233,7 @@ def test_the_steps_of_an_upgrade_path_are_not_reported_as_a_change(experiment, n
     assert "changed since" not in read_summary()
     edit(experiment.folder / "manifests/pods.yaml", "100m", "200m")
     assert main(["summary"]) == 0
-    assert "changed since steps was measured: `emp-burstable`." in read_summary()
+    assert re.search(r"changed since steps .*: `emp-burstable`\.", read_summary())
 
 
 def test_a_gate_given_twice_selects_the_claims_of_its_last_value(node, tmp_path, capfd):

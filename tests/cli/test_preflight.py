@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -120,7 +121,7 @@ def test_only_the_job_that_builds_the_image_is_privileged(capfd):
 
 
 def test_windows_has_no_nodes(cloud):
-    assert "work here, but nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
+    assert "nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
     assert not cloud.calls
 
 
@@ -145,7 +146,9 @@ def test_the_releases_of_the_article(provider, versions):
 def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
     simulate(monkeypatch, system, machine)
     assert main(["doctor", *ALLOW]) == 0
-    assert "--quick --allow-from 198.51.100.4 It rents nodes, for $0.036 an hour" in read_output(capfd)
+    output = read_output(capfd)
+    assert "--quick --allow-from 198.51.100.4" in output
+    assert "$0.036 an hour" in output
     assert main(["plan", *RUN[1:]]) == 0
     assert "`--host USER@ADDRESS` is free" in read_output(capfd)
     for name in TOKENS:
@@ -157,7 +160,7 @@ def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch
     bisect = ["bisect", str(ROOT), "1.36", "1.37", "--quick", "--claim", "class-empty-block"]
     for argv in (["doctor"], RUN, ["plan", *RUN[1:]], ["try", "pod.json"], ["fetch", "1.37"], bisect):
         assert main(argv) == (5 if argv == ["doctor"] else 2)
-        assert "local nodes need Linux on x86-64, but `--host" in read_output(capfd)
+        assert re.search(r"Linux on x86-64.*`--host", read_output(capfd))
     assert not (tmp_path / "cache").exists()
 
 

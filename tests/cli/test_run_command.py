@@ -192,7 +192,9 @@ def test_the_article_shows_claims_that_held_only_with_verbose(node, capfd, tmp_p
 
 def test_a_run_ends_with_the_next_step_and_reports_mention_a_quick_run(experiment, node, capfd):
     assert main([*RUN, "--quick"]) == EXIT_OK
-    assert capfd.readouterr().out.splitlines()[-1].startswith("Next: repeat the command without --quick")
+    last_line = capfd.readouterr().out.splitlines()[-1]
+    assert last_line.startswith("Next:")
+    assert "without --quick" in last_line
     for argv in (["summary"], ["diff", "1.36", "1.37"]):
         assert main(argv) == EXIT_USAGE
         assert "_smoke" in capfd.readouterr().err

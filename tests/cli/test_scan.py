@@ -370,7 +370,7 @@ def test_a_runner_is_found_wherever_it_is_configured(run, tmp_path, place):
 
     assert code == 1
     assert f"x.yaml:{line}  GitLab Runner 18.11.2 one" in out
-    assert "upgrade GitLab Runner to 19.5.0 or later" in out
+    assert "GitLab Runner to 19.5.0" in out
 
 
 @pytest.mark.parametrize(

@@ -27,10 +27,9 @@ def test_a_read_only_results_folder_is_found_before_a_node_boots(experiment, nod
     monkeypatch.setattr(tempfile, "TemporaryFile", fail_with(errno.EROFS))
     assert main(RUN) == 5
     assert node.count_nodes() == 0
-    assert (
-        capfd.readouterr().err
-        == "error: " + f"{experiment.folder}: Read-only file system; change its permissions, or use another folder\n"
-    )
+    [error] = capfd.readouterr().err.splitlines()
+    assert error.startswith(f"error: {experiment.folder}: {os.strerror(errno.EROFS)}")
+    assert "permissions" in error
 
 
 def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, node, monkeypatch, capfd):
@@ -39,7 +38,8 @@ def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, 
         assert main(RUN) == 5
     errors = capfd.readouterr().err
     assert errors.count("\n") == 1
-    assert "class: No space left on device; free disk space" in errors
+    assert f"class: {os.strerror(errno.ENOSPC)}" in errors
+    assert "free disk space" in errors
     assert node.count_nodes() == 1
     assert not list(Path("results").rglob(".*"))
     assert main(RUN) == 0

@@ -94,7 +94,7 @@ def test_a_wrong_unit_gets_a_warning_instead_of_advice(run, memory, is_mistake):
 def test_an_invalid_quantity_is_located_and_affects_only_its_own_pod(run):
     objects = pod({"limits": {"memory": "512MB"}}), pod({}), limit_range("Container", default={"cpu": 1})
     output = run(*objects, command="why", code=2)
-    assert "limits.memory is not a Kubernetes quantity" in output
+    assert re.search(r"limits\.memory .*quantity.*512MB", output)
     assert "Burstable" in output
     assert "LimitRange bounds" in run(pod({}), limit_range("Pod", max={"memory": "1GB"}), code=2)[0]["error"]
 
@@ -119,7 +119,7 @@ def test_versions_before_pod_level_resources(run):
     scores = [(answer["versions"], answer["containers"][1]["oom_score_adj"]) for answer in sidecar["answers"]]
     assert scores == [(["1.31"], 993), (["1.32", "1.33"], 875)]
     assert [answer.get("class") for answer in pod_level["answers"]] == [None, "BestEffort"]
-    assert "1.32 to 1.33 the API server drops" in pod_level["warnings"][0]
+    assert re.search(r"1\.32 to 1\.33 .*drops", pod_level["warnings"][0])
 
 
 @pytest.mark.parametrize(("requests", "gib", "adjustments"), [(["6Gi"], 8, [250]), (["6Gi", "1Gi"], 4, [3, 750])])

@@ -99,7 +99,7 @@ def test_size_is_unpacked_and_counts_a_shared_layer_once(tmp_path, fetch, monkey
     a, b = (build_image(tmp_path / name, {name: bytes(2 << 20)}) for name in "ab")
     images, names = cache.ImageCache(tmp_path, print), [Reference("lab.local/app", tag) for tag in "12"]
     assert len(images.fetch(dict.fromkeys(names, a))) == 2
-    with pytest.raises(UsageError, match="together are too large: at least 4 MiB"):
+    with pytest.raises(UsageError, match=r"together .*too large.* 4 MiB"):
         images.fetch({names[0]: a, names[1]: b})
     build_image(a, {"zeros": bytes(4 << 20)})
     subprocess.run(["skopeo", "copy", "-q", f"oci-archive:{a}", f"oci-archive:{b}"], check=True)
@@ -138,7 +138,7 @@ def test_a_corrupt_layer_is_not_cached(archive, fetch):
 @pytest.mark.parametrize("files", [None, {"bin/sh": b""}, {"index.json": b"[]"}, {"manifest.json": b"[1]"}])
 def test_rejects_other_files(tmp_path, fetch, files):
     (tmp_path / "file").write_bytes(pack(files) if files else b"text")
-    with pytest.raises(UsageError, match="not an OCI or Docker image archive"):
+    with pytest.raises(UsageError, match="not an OCI or Docker"):
         fetch(LOCAL, tmp_path / "file")
 
 

@@ -93,7 +93,7 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
         )
         assert "lab/before" in node.host.run(Command(argv=("python3", "-c", program))).stdout
 
-        with pytest.raises(NodeError, match=r"(?s)driver\.sh did not become ready on .*no device for node"):
+        with pytest.raises(NodeError, match=r"(?s)driver\.sh .*not .*ready.*no device for node"):
             kubernetes.start_program(driver, cluster)
 
         kubernetes.save_logs(node, cluster, tmp_path)

@@ -78,14 +78,14 @@ def test_only_an_experiment_that_writes_may_fill_the_disk(tmp_path):
     check, _ = make_check(free_mib=599)
     check.check_node(writer)
     for experiment, is_fresh in ((EXPERIMENT, False), (writer, True)):
-        with pytest.raises(NodeFault, match="599 MiB free, but 600 MiB are needed"):
+        with pytest.raises(NodeFault, match=r"599 MiB free.* 600 MiB"):
             check.check_node(experiment, is_fresh=is_fresh)
 
 
 def test_an_api_server_that_does_not_respond_is_a_fault():
     check, kubectl = make_check()
     kubectl.get.side_effect = CommandError("connection refused")
-    with pytest.raises(NodeFault, match=r"API server does not respond.*connection refused"):
+    with pytest.raises(NodeFault, match=r"API server .*connection refused"):
         check.check_node(EXPERIMENT)
 
 

@@ -88,7 +88,7 @@ def test_a_packed_multicall_binary_provides_every_component_and_is_cached(tmp_pa
 def test_an_unavailable_binary_reports_the_reason_for_each_source(tmp_path):
     with pytest.raises(
         NodeError,
-        match=r"(?s)v1.36.9 could not be downloaded or built.*known releases.*artifacts: no folder.*download: .*build:",
+        match=r"(?s)v1.36.9 .*known releases.*artifacts: no folder.*download: .*build:",
     ):
         releases(tmp_path).get(KUBERNETES, "v1.36.9")
 

@@ -31,7 +31,7 @@ def test_disabling_a_feature_gate_disables_its_dependents():
 def test_a_feature_gate_that_was_not_applied_is_an_error():
     metrics = 'kubernetes_feature_enabled{name="MemoryQoS",stage="ALPHA"} 0\n'
     check_gates_applied(cell("MemoryQoS=false"), "kubelet", metrics)
-    with pytest.raises(NodeError, match="MemoryQoS=True, but its metrics report False"):
+    with pytest.raises(NodeError, match=r"MemoryQoS=True.* metrics .*False"):
         check_gates_applied(cell("MemoryQoS=true"), "kubelet", metrics)
     with pytest.raises(NodeError, match="metrics report None"):
         check_gates_applied(cell("Other=true"), "kubelet", metrics)

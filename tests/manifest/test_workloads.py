@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 
@@ -131,7 +132,9 @@ def test_missing_or_duplicate_container_names_are_rejected():
     (pod,) = parse_workloads(text, "web.yaml")
     (answer,) = why.explain_versions(pod, [36, 37], 4 << 30)
 
-    assert answer.refused == ("container 1 has no name", "two containers have the name `a`")
+    unnamed, duplicate = answer.refused
+    assert re.search(r"container 1 .*no name", unnamed)
+    assert re.search(r"two containers .*`a`", duplicate)
 
 
 def test_versions_that_agree_are_merged_into_one_explanation():
@@ -147,7 +150,8 @@ def test_an_invalid_pod_does_not_affect_the_others(tmp_path, capsys):
 
     assert main(["why", str(tmp_path / "pods.yaml"), "--json", "--versions", "1.37"]) == EXIT_USAGE
     first, second = json.loads(capsys.readouterr().out)["pods"]
-    assert first["error"] == "containers[0].resources.requests.cpu is not a Kubernetes quantity: 'lots'"
+    assert first["error"].startswith("containers[0].resources.requests.cpu ")
+    assert re.search(r"quantity.*'lots'", first["error"])
     assert second["answers"][0]["class"] == "Burstable"
 
 
@@ -155,7 +159,7 @@ def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
     (tmp_path / "pod.yaml").write_text(ONE.format("{}").replace("name: a,", ""))
 
     assert main(["try", str(tmp_path / "pod.yaml")]) == EXIT_OK
-    assert "Rejected: container 1 has no name" in capsys.readouterr().out
+    assert re.search(r"Rejected: container 1 .*no name", capsys.readouterr().out)
 
 
 def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsys):

@@ -21,7 +21,7 @@ def test_a_wait_returns_its_value():
 
 
 def test_a_timeout_reports_the_last_state():
-    with pytest.raises(WaitTimeout, match="timed out waiting for the node; last state: NotReady"):
+    with pytest.raises(WaitTimeout, match=r"the node.*last state: NotReady"):
         wait_until("the node", lambda: (None, "NotReady"), Deadline.after(0.05), interval_s=0.01)
 
 

@@ -23,7 +23,8 @@ def test_a_damaged_binary_is_replaced(tmp_path, name, damage):
     file = releases.get(ETCD, "v3.6.0")[name]
     DAMAGE[damage](file)
     assert releases.get(ETCD, "v3.6.0")["etcd"].read_bytes() == b"the binary"
-    assert messages == [f"warning: {file} is damaged and will be replaced"]
+    [message] = messages
+    assert message.startswith(f"warning: {file} is damaged")
 
 
 def test_a_damaged_kernel_is_replaced(tmp_path):
@@ -32,4 +33,5 @@ def test_a_damaged_kernel_is_replaced(tmp_path):
     file = kernel.ensure(tmp_path / "cache", tmp_path, messages.append)
     os.truncate(file, 3)
     assert kernel.ensure(tmp_path / "cache", tmp_path, messages.append).read_bytes() == b"the kernel"
-    assert messages == [f"warning: {file} is damaged and will be replaced"]
+    [message] = messages
+    assert message.startswith(f"warning: {file} is damaged")

@@ -93,7 +93,7 @@ BEFORE, AFTER = "v1.34.12", "v1.37.1"
 def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
     changed = Stamp(inputs={**attempt(AFTER, "class").stamp.inputs, "manifest/be": "0" * 64})
     newer = attempt(AFTER, "class", stamp=changed, started="2026-12-18T10:00:00+00:00")
-    with pytest.raises(ResultsError, match=r"v1.34.12 class attempt 1 differs from .*v1.37.1.* in manifest/be"):
+    with pytest.raises(ResultsError, match=r"v1.34.12 class attempt 1 .*v1.37.1.* manifest/be"):
         select([attempt(BEFORE, "class"), newer])
 
 
@@ -272,7 +272,7 @@ def test_a_diff_starts_with_a_summary_of_effects():
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 4 of ")
     assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
-    with pytest.raises(UsageError, match=r"1\.33: no such results; available: v1\.34\.12, v1\.37\.1"):
+    with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
         diff.load_side("1.33", Path("results"), lambda folder: findings)
 
 

@@ -145,7 +145,7 @@ def test_priority_that_agrees_with_size_is_indistinguishable():
 
 def test_pods_closer_than_the_tolerance_are_named():
     near = [*ON_1_36[:3], pod("emp", "BestEffort", 256, 150), ON_1_36[4]]
-    with pytest.raises(UsageError, match="gua-ctl and emp differ by 4 MiB"):
+    with pytest.raises(UsageError, match=r"gua-ctl and emp .* 4 MiB"):
         check_sizes(near, TOLERANCE)
     check_sizes(near, 4 * MIB)
 

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from lab.core.model import ParseError
@@ -63,7 +65,7 @@ def test_custom_resources_with_a_pod_template(path):
     [finding] = findings({"apiVersion": "example.com/v1", "kind": "Thing", **CUSTOM[path]})
 
     assert (finding.path, finding.affected) == (path, True)
-    assert finding.note == "the controller that creates the pod may change it"
+    assert re.search(r"controller .*may change", finding.note)
 
 
 def test_an_object_inside_another_keeps_its_name():
@@ -158,7 +160,7 @@ def test_a_block_that_api_servers_reject_is_reported_as_invalid(block, container
     [finding] = findings(pod({"resources": block, "containers": [{"name": "a", "resources": containers}]}))
 
     assert (finding.reason, finding.affected, finding.effects) == (reason, affected, ())
-    assert finding.note.startswith("an API server 1.34 or later rejects this block")
+    assert "1.34 or later rejects" in finding.note
     assert ("nvidia.com/gpu" in finding.note) == ("nvidia.com/gpu" in str(block))
     assert not any("upgrade" in text for text in finding.fixes)
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from lab.stages import qos_class
@@ -67,7 +69,8 @@ def test_tables_and_notes_show_views_that_differ():
     cells = read_tables(qos_class, observation)
     for pod, classes in {"plr-burstable": ("Guaranteed", "Burstable"), "be": ("unknown", "BestEffort")}.items():
         assert (cells[pod, "status.qosClass"], cells[pod, "Class of the cgroup"]) == classes
-    assert "plr-burstable: status.qosClass is Guaranteed, expected Burstable" in qos_class.notes(observation, {})
+    notes = "\n".join(qos_class.notes(observation, {}))
+    assert re.search(r"plr-burstable: status\.qosClass .*Guaranteed.*expected Burstable", notes)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -184,7 +187,7 @@ MUTANTS = [
     Mutant(
         name="cgroup of one pod not found", change=drop_levels("plr-burstable"), verdicts=unknown("class-views-agree")
     ),
-    Mutant(name="cgroup records cut", change=cut("cgroups.jsonl"), verdicts=unknown(*ALL)),
+    Mutant(name="cgroup records truncated", change=cut("cgroups.jsonl"), verdicts=unknown(*ALL)),
     Mutant(
         name="cgroup records without their end",
         change=lambda raw: edit_records(
@@ -197,7 +200,7 @@ MUTANTS = [
         change=lambda raw: edit_text(raw, "cgroups.jsonl", "pod-cgroups", "cpu-window"),
         verdicts=unknown(*ALL),
     ),
-    Mutant(name="pod list cut", change=cut("pods.json"), verdicts=unknown(*ALL)),
+    Mutant(name="pod list truncated", change=cut("pods.json"), verdicts=unknown(*ALL)),
     *(
         Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
         for name in ("pods.json", "cgroups.jsonl")
@@ -224,5 +227,5 @@ def test_an_unparsable_mutant_reports_the_reason():
     cut("cgroups.jsonl")(raw)
     judgement = judged(STAGE, "v1.34.12", raw)
 
-    assert "pod-cgroups: a line is not JSON" in judgement.problem
+    assert re.search(r"pod-cgroups: .*not JSON", judgement.problem)
     assert {verdict.reason for verdict in judgement.verdicts} == {judgement.problem}

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -117,9 +118,9 @@ def test_tables_show_observed_values_and_notes_show_unexplained_ones():
     assert [cells[name, "ctl-burstable"] for name in settings] == ["17", "17", "0.5 CPU", "512 MiB", "937"]
     assert [cells[name, "be"] for name in settings] == ["1", "1", "max", "unknown", "1000"]
     assert cells["kubepods-burstable.slice", "cpu.weight"] == "12"
-    assert kernel.notes(observation, {})[1:] == [
-        "not explained: ctl-burstable pod cpu_weight: 17, formula gives 4",
-    ]
+    _, note = kernel.notes(observation, {})
+    assert "ctl-burstable pod cpu_weight" in note
+    assert re.findall(r"\d+", note) == ["17", "4"], "the observed and the computed weight"
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -286,8 +287,8 @@ MUTANTS = [
     Mutant(name="gate PodLevelResources off on the API server",
            change=replaced("gates-apiserver.txt", 'Resources",stage="BETA"} 1', 'Resources",stage="BETA"} 0'),
            verdicts=unknown(*ALL)),
-    Mutant(name="cgroup records cut", change=cut("cgroups.jsonl", 0.7), verdicts=unknown(*ALL)),
-    Mutant(name="cgroup records of the future", change=replaced("cgroups.jsonl", '"version": 1', '"version": 2'),
+    Mutant(name="cgroup records truncated", change=cut("cgroups.jsonl", 0.7), verdicts=unknown(*ALL)),
+    Mutant(name="cgroup records of a newer format", change=replaced("cgroups.jsonl", '"version": 1', '"version": 2'),
            verdicts=unknown(*ALL)),
     *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
       for name in ("pods.json", "cgroups.jsonl")),

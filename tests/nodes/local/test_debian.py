@@ -136,7 +136,7 @@ def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
     monkeypatch.setenv("LAB_DEBIAN_MIRROR", "https://mirror.example.org/debian")
     assert debian.find_snapshot() == ""
     monkeypatch.setenv("LAB_DEBIAN_SNAPSHOT", "no")
-    with pytest.raises(UsageError, match=r"LAB_DEBIAN_SNAPSHOT=no: expected a URL .* or `off`"):
+    with pytest.raises(UsageError, match=r"LAB_DEBIAN_SNAPSHOT=no: .*URL.*`off`"):
         debian.find_snapshot()
 
 

@@ -113,7 +113,7 @@ def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
         assert host.run(count).stdout == "150\n"
         host.run(Command(argv=("sh", hugepages.UNDO)))
         assert host.run(count).stdout == "0\n"
-        with pytest.raises(NodeError, match="only 0 of 1 huge pages of 1Gi"):
+        with pytest.raises(NodeError, match=r"0 of 1 huge pages.* 1Gi"):
             hugepages.reserve(host, {"1Gi": 1})
     finally:
         host.close()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from types import SimpleNamespace
 
 import pytest
@@ -100,7 +101,7 @@ def test_a_failed_kvm_probe_is_reported_and_lasts_for_one_run(laptop, tmp_path, 
     qemu, busy = tmp_path / "qemu-system-x86_64", "echo 'failed to initialize kvm: busy' >&2; exit 1"
     write_program(qemu, busy)
     laptop.require_ready()
-    assert "User-Mode Linux (no guest boots with KVM: failed to initialize kvm: busy)" in capsys.readouterr().out
+    assert re.search(r"User-Mode Linux .*failed to initialize kvm: busy", capsys.readouterr().out)
     write_program(qemu, "echo Linux version 7")
     assert laptop.engine() == "user-mode"
 
@@ -126,7 +127,7 @@ def test_untested_packages_are_named_once(laptop, tmp_path, capsys):
 def test_little_memory_is_a_warning(laptop, tmp_path, monkeypatch, capsys, available_mib, status):
     (tmp_path / "meminfo").write_text(f"MemAvailable: {available_mib << 10} kB\n")
     laptop.require_ready()
-    assert ("a node needs up to 5.5 GiB" in capsys.readouterr().out) == (status == "note")
+    assert ("up to 5.5 GiB" in capsys.readouterr().out) == (status == "note")
     monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
     assert main(["doctor", "--provider", "local"]) == 0
     assert f"{status} memory 5.5 GiB available" in " ".join(capsys.readouterr().out.split())

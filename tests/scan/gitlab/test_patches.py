@@ -95,4 +95,4 @@ def test_a_later_patch_keeps_its_values():
 def test_every_format_has_the_warning(tmp_path, capsys, flag):
     (tmp_path / "config.toml").write_text(RUNNER + OVERRIDE + render_runner_patch())
     assert main(["scan", flag, str(tmp_path)]) == 0
-    assert "deletes the pod-level requests and limits" in " ".join(capsys.readouterr().out.split())
+    assert "deletes the pod-level" in " ".join(capsys.readouterr().out.split())

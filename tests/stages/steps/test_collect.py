@@ -1,10 +1,12 @@
 """Steps are executed against a fake cluster whose pod restarts as soon as it is resized."""
 
 import json
+import re
 from dataclasses import replace
 from unittest.mock import MagicMock
 
 import pytest
+import yaml
 
 from lab.core.model import CommandError, WaitTimeout
 from lab.experiment import Experiment
@@ -12,7 +14,7 @@ from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.context import StageContext
-from lab.stages.steps.actions import execute
+from lab.stages.steps.actions import HOG_UNIT, execute
 
 ADMITTED = 'kubelet_desired_pods{static=""} 1\n'
 CASES = """
@@ -28,15 +30,30 @@ deadline_s = 1
 """
 
 
+def list_changes(cluster):
+    """Return the calls that change the cluster or its node, without the queries."""
+    changes = []
+    for name, args, kwargs in cluster.mock_calls:
+        if name == "kubectl.create" and not kwargs["dry_run"]:
+            manifest = yaml.safe_load(args[0])
+            changes.append(("create", manifest["kind"], manifest["metadata"]["name"]))
+        elif name in ("kubectl.request_deletion", "swap"):
+            changes.append((name, *args))
+        elif name == "node.host.run" and args[0].argv[0] in ("systemd-run", "systemctl"):
+            program, *arguments = args[0].argv
+            changes.append((program, *(arg for arg in arguments if re.match(r"stop$|target_mib=|.*\.service$", arg))))
+    return changes
+
+
 @pytest.mark.parametrize(
     ("action", "expected"),
     [
-        ({"apply": "web"}, "kubectl.create("),
-        ({"delete": ["web"]}, "kubectl.request_deletion('lab', ['web']"),
-        ({"press": Press("1Gi")}, "target_mib=1024"),
-        ({"release": True}, "'systemctl', 'stop'"),
-        ({"kubelet": {}}, "swap('kubelet', '', {})"),
-        ({"upgrade": {"apiserver": "v1.37.1"}}, "swap('apiserver', 'v1.37.1', {})"),
+        ({"apply": "web"}, ("create", "Pod", "web")),
+        ({"delete": ["web"]}, ("kubectl.request_deletion", "lab", ["web"], 0)),
+        ({"press": Press("1Gi")}, ("systemd-run", f"--unit={HOG_UNIT}", "target_mib=1024")),
+        ({"release": True}, ("systemctl", "stop", HOG_UNIT)),
+        ({"kubelet": {}}, ("swap", "kubelet", "", {})),
+        ({"upgrade": {"apiserver": "v1.37.1"}}, ("swap", "apiserver", "v1.37.1", {})),
     ],
 )
 def test_every_action_reaches_the_cluster(tmp_path, action, expected):
@@ -50,7 +67,7 @@ def test_every_action_reaches_the_cluster(tmp_path, action, expected):
         cluster=cluster, experiment=Experiment.load(tmp_path), save=print, params={}, seed=0, progress=print
     )
     execute(ctx, Step(name="a", **action))
-    assert expected in str(cluster.mock_calls)
+    assert list_changes(cluster) == [expected]
 
 
 def test_a_step_observes_the_effect_of_its_own_action(tmp_path):

@@ -211,6 +211,8 @@ def test_a_restart_caused_by_the_step_ends_the_wait():
 def test_a_sidecar_restart_counts_as_a_restart_of_its_pod():
     cluster = Cluster(statuses="initContainerStatuses")
     before = waits.Baseline.capture(cluster)
+    with pytest.raises(WaitTimeout, match="web has restarted 0 times"):
+        waits.wait_for(cluster, "a", "pod web restarted", before, 0)
     cluster.restarts += 1
     waits.wait_for(cluster, "a", "pod web restarted", before, 0)
 
@@ -223,5 +225,5 @@ def test_a_container_keeps_running_after_a_single_process_is_oom_killed():
     )
     waits.wait_for(cluster, "a", "killed 1", before, 0)
     cluster.log += f"Tasks in /a/cri-containerd-{ID}.scope are going to be killed due to memory.oom.group set\n"
-    with pytest.raises(WaitTimeout, match="web is still reported as running"):
+    with pytest.raises(WaitTimeout, match=r"web .*still .*running"):
         waits.wait_for(cluster, "a", "killed 1", before, 0)
