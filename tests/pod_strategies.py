@@ -1,9 +1,9 @@
-"""Generated pod specs, rich in shapes of the pod-level block, most of them such that an API server takes them.
+"""Hypothesis strategies for pod specs with many shapes of the pod-level block. An API server accepts most of them.
 
-:func:`pods` gives a :class:`DrawnPod`. Its ``shape`` names the pod-level block, so that a test can count what it
-covered. Amounts are drawn first and spelled afterwards, in one of the ways that Kubernetes takes for the same amount.
-What would be refused (a limit below its request, huge pages without cpu or memory, a block below its containers) is
-made rarely or never, so that a test against a real server compares classes and not refusals.
+:func:`pods` returns a :class:`DrawnPod`. Its ``shape`` names the pod-level block, so that a test can count its
+coverage. Amounts are drawn first and then written in one of the equivalent quantity notations. Invalid specs (a
+limit below its request, huge pages without cpu or memory, a block below its containers) are rare or absent, so that
+a test against a real API server compares classes and not rejections.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 GI = 2**30
 MI = 2**20
 
-# Amount to its spellings. Thousandths for cpu (some are finer, which the API server rounds up), bytes for memory.
+# Spellings by amount: millicores for cpu (some are finer, which the API server rounds up), bytes for memory.
 CPU = {
     0: ("0", 0, "0m", "0.0"),
     0.4: ("400u", "0.0004", "0.4m"),
@@ -53,7 +53,7 @@ POD_MEMORY = {
 HUGE = "hugepages-2Mi"
 GADGET = "example.com/gadget"
 
-# Blocks in which nothing is set. `claims` may not be set at pod level: an API server refuses even an empty list.
+# Blocks in which nothing is set. `claims` is forbidden at pod level: an API server rejects even an empty list.
 EMPTY_BLOCKS: dict[str, Any] = {
     "{}": {},
     "{requests: {}}": {"requests": {}},
@@ -79,7 +79,7 @@ EMPTY_CONTAINER_RESOURCES: tuple[Any, ...] = (
     None, {}, {"requests": {}}, {"limits": {}}, {"requests": {}, "limits": {}}, {"claims": []}, {"requests": None},
 )  # fmt: skip
 
-# LimitRange items by name; each stands alone in a namespace.
+# LimitRange items by name. Each has its own namespace.
 LIMIT_RANGES: dict[str, list[dict[str, Any]]] = {
     "none": [],
     "requests": [{"type": "Container", "defaultRequest": {"cpu": "10m", "memory": "16Mi"}}],
@@ -125,7 +125,7 @@ def amounts_of_one(draw: st.DrawFn, scale: dict[Any, tuple[Any, ...]]) -> tuple[
 
 @st.composite
 def container_resources(draw: st.DrawFn) -> dict[str, Any]:
-    """A container's real requests and limits; possibly with resources that make no class."""
+    """A container's non-empty requests and limits, possibly with resources that do not affect the QoS class."""
     requests: dict[str, Any] = {}
     limits: dict[str, Any] = {}
     for name, scale in (("cpu", CPU), ("memory", MEMORY)):
@@ -150,10 +150,10 @@ GUARANTEED = {"limits": {"cpu": "500m", "memory": "64Mi"}}
 
 
 @st.composite
-def containers(draw: st.DrawFn, prefix: str, most: int, kind: str) -> list[dict[str, Any]]:
+def containers(draw: st.DrawFn, prefix: str, max_count: int, kind: str) -> list[dict[str, Any]]:
     """A list of containers of one ``kind``: empty (nothing set), guaranteed, limited or any."""
-    found = []
-    for index in range(draw(st.integers(0 if prefix == "i" else 1, most))):
+    result = []
+    for index in range(draw(st.integers(0 if prefix == "i" else 1, max_count))):
         container: dict[str, Any] = {"name": f"{prefix}{index}", "image": "registry.invalid/none"}
         if kind == "guaranteed":
             requests = draw(st.sampled_from([{}, {"requests": GUARANTEED["limits"]}]))
@@ -164,8 +164,8 @@ def containers(draw: st.DrawFn, prefix: str, most: int, kind: str) -> list[dict[
             container["resources"] = draw(st.sampled_from(EMPTY_CONTAINER_RESOURCES))
         if prefix == "i" and draw(st.booleans()):
             container["restartPolicy"] = "Always"
-        found.append(container)
-    return found
+        result.append(container)
+    return result
 
 
 @st.composite
@@ -178,7 +178,7 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
     def both(cpu: int, memory: int) -> dict[str, Any]:
         return {"cpu": draw(st.sampled_from(POD_CPU[cpu])), "memory": draw(st.sampled_from(POD_MEMORY[memory]))}
 
-    one = draw(st.sampled_from(["cpu", "memory"]))
+    resource = draw(st.sampled_from(["cpu", "memory"]))
     if shape == "requests":
         return {"requests": both(cpu, memory)}
     if shape == "limits":
@@ -189,24 +189,24 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
         return {"requests": both(cpu, memory), "limits": both(20_000, 40 * GI)}
     if shape == "one resource":
         keys = draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))
-        return {key: {one: both(cpu, memory)[one]} for key in keys}
+        return {key: {resource: both(cpu, memory)[resource]} for key in keys}
     if shape == "zero requests":
-        return {"requests": {one: both(0, 0)[one]}}
+        return {"requests": {resource: both(0, 0)[resource]}}
     if shape == "zeros":
         return {key: both(0, 0) for key in draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))}
     if shape == "huge pages":
         own = {"cpu": both(cpu, memory)["cpu"]} if draw(st.booleans()) else {}
         return {"limits": {HUGE: draw(st.sampled_from(["40Mi", 40 * MI])), **own}}
-    return {"requests": both(cpu, memory), "limits": {one: both(cpu, memory)[one]}}
+    return {"requests": both(cpu, memory), "limits": {resource: both(cpu, memory)[resource]}}
 
 
 @st.composite
 def pods(draw: st.DrawFn, shapes: tuple[str, ...] = (*SHAPES, *SHAPES, *REFUSED_BLOCKS)) -> DrawnPod:
     """A pod with a pod-level block of one of the ``shapes``."""
     shape = draw(st.sampled_from(shapes))
-    # A zero at pod level leaves little room, and in a Guaranteed pod every container must be so.
-    roomy = ["empty", "guaranteed", "guaranteed", "any", "any", "any"]
-    kind = draw(st.sampled_from(["empty", "empty", "any"] if shape.startswith("zero") else roomy))
+    # A zero at pod level leaves little room, and a Guaranteed pod needs every container to be Guaranteed.
+    container_kinds = ["empty", "guaranteed", "guaranteed", "any", "any", "any"]
+    kind = draw(st.sampled_from(["empty", "empty", "any"] if shape.startswith("zero") else container_kinds))
     spec: dict[str, Any] = {"containers": draw(containers("c", 3, kind))}
     init_containers = draw(containers("i", 2, kind))
     if init_containers:
@@ -219,6 +219,6 @@ def pods(draw: st.DrawFn, shapes: tuple[str, ...] = (*SHAPES, *SHAPES, *REFUSED_
         spec["resources"] = REFUSED_BLOCKS[shape]
     elif shape != "absent":
         spec["resources"] = draw(real_block(shape))
-    # A zero at pod level has no room for what a LimitRange gives to the containers.
+    # A zero at pod level leaves no room for the containers' LimitRange defaults.
     fitting_ranges = ["none"] if shape.startswith("zero") else ["none", *LIMIT_RANGES]
     return DrawnPod(shape, spec, draw(st.sampled_from(fitting_ranges)))

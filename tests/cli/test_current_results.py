@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
+import re
 import shutil
 import tempfile
 from dataclasses import replace
@@ -17,15 +18,15 @@ from hypothesis import strategies as st
 import lab.experiment
 from lab.cli.main import main
 from lab.core.model import NodeError
-from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, StandIn
+from tests.cli.conftest import CLAIM, UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT
 
 RUN = ["run", "--stages", "class", "--versions"]
 
 
 def use_engine(monkeypatch, engine):
-    describe = StandIn.describe_node
-    monkeypatch.setattr(StandIn, "describe_node", lambda self: describe(self) | {"engine": engine})
+    describe = FakeBackend.describe_node
+    monkeypatch.setattr(FakeBackend, "describe_node", lambda self: describe(self) | {"engine": engine})
 
 
 def upgrade_lab(monkeypatch):
@@ -132,7 +133,7 @@ def test_after_an_upgrade_of_the_lab_a_version_is_added_in_a_separate_table(expe
     assert "separate tables" not in read_summary()
 
 
-def test_a_run_that_the_summary_would_refuse_says_so_before_it_boots(experiment, node, capfd):
+def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, capfd):
     assert main([*RUN, "v1.37.1"]) == 0
     edit(experiment.folder / "manifests/pods.yaml", "100m", "200m")
     capfd.readouterr()
@@ -140,7 +141,8 @@ def test_a_run_that_the_summary_would_refuse_says_so_before_it_boots(experiment,
     assert "refuse" not in capfd.readouterr().err
     assert main([*RUN, "v1.37.2", "--junit", "claims.xml"]) == 4
     output = capfd.readouterr().err
-    assert output.index("on v1.37.1 with other inputs (manifest/emp-burstable)") < output.index("starting the node")
+    before_boot = output[: output.index("starting the node")]
+    assert re.search(r"v1\.37\.1 .*other inputs.*manifest/emp-burstable", before_boot)
     assert read_junit() == {("upstream-v1.37.2.class", "is-burstable"): "system-out"}
 
 
@@ -168,7 +170,7 @@ def test_missing_finds_the_attempt_of_its_environment_behind_a_newer_one(experim
 
 
 @pytest.mark.parametrize("flags", [[], ["--quick"]])
-def test_the_junit_report_of_a_failed_run_is_not_green(experiment, node, flags):
+def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags):
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml"]) == 0
     node.fails = NodeError("no boot")
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml", *flags]) == 5
@@ -220,7 +222,7 @@ def test_an_import_can_be_repeated_after_committing_the_claims(experiment, node,
 
 
 @pytest.mark.parametrize("path", ["v1.36.5,v1.37.1,v1.36.5", "PodLevelResourcesFixKubeletQOSClass=on,off,on"])
-def test_the_steps_of_a_path_are_not_a_change(experiment, node, monkeypatch, path):
+def test_the_steps_of_an_upgrade_path_are_not_reported_as_a_change(experiment, node, monkeypatch, path):
     def collect(ctx):
         ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}))
 
@@ -231,7 +233,7 @@ def test_the_steps_of_a_path_are_not_a_change(experiment, node, monkeypatch, pat
     assert "changed since" not in read_summary()
     edit(experiment.folder / "manifests/pods.yaml", "100m", "200m")
     assert main(["summary"]) == 0
-    assert "changed since steps was measured: `emp-burstable`." in read_summary()
+    assert re.search(r"changed since steps .*: `emp-burstable`\.", read_summary())
 
 
 def test_a_gate_given_twice_selects_the_claims_of_its_last_value(node, tmp_path, capfd):

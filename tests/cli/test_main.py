@@ -1,4 +1,4 @@
-"""The command line: wrong words are one line and exit code 2, before anything starts."""
+"""The command line: invalid arguments give a one-line error and exit code 2, before anything starts."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ VERSIONS = ("--versions", "v1.37.1")
 
 @pytest.fixture(autouse=True)
 def repository(monkeypatch):
-    """Its own experiment is in the current folder."""
+    """Run in a folder that has its own experiment."""
     monkeypatch.chdir(ROOT)
 
 
 @pytest.mark.parametrize(
-    ("words", "named"),
+    ("args", "message"),
     [
         (["rnu"], "rnu"),
         (["run", "--version", "v1.37.1"], "--version"),
@@ -49,12 +49,12 @@ def repository(monkeypatch):
     ],
     ids=" ".join,
 )
-def test_wrong_words_are_named_in_one_line(capfd, words, named):
-    assert main(words) == EXIT_USAGE
+def test_invalid_arguments_are_reported_in_one_line(capfd, args, message):
+    assert main(args) == EXIT_USAGE
     out, err = capfd.readouterr()
     assert out == ""
     assert err.startswith("error: ")
-    assert named in err
+    assert message in err
     assert err.count("\n") == 1, err
 
 
@@ -67,12 +67,12 @@ def test_a_plan_starts_nothing(capfd, tmp_path):
 
 @pytest.fixture
 def results(tmp_path):
-    """A copy: `lab summary` writes into what it reads."""
+    """A copy, because `lab summary` writes to the results folder."""
     return shutil.copytree(ROOT / "results", tmp_path / "results")
 
 
 @pytest.mark.parametrize(
-    ("words", "keys"),
+    ("args", "keys"),
     [
         (["plan", *VERSIONS], {"cells", "stages", "dollars"}),
         (["summary"], {"cell", "stage", "claim", "outcome", "reason"}),
@@ -82,8 +82,8 @@ def results(tmp_path):
     ],
     ids=lambda value: value[0] if isinstance(value, list) else "",
 )
-def test_json_is_all_that_programs_read(capfd, results, words, keys):
-    main([*words, "--json", *(["--results", str(results)] if words[0] in ("plan", "summary", "diff") else [])])
+def test_stdout_is_valid_json_with_the_expected_keys(capfd, results, args, keys):
+    main([*args, "--json", *(["--results", str(results)] if args[0] in ("plan", "summary", "diff") else [])])
     data = json.loads(capfd.readouterr().out)
     assert keys <= (data[0] if isinstance(data, list) else data).keys()
 
@@ -98,7 +98,7 @@ def test_new_overwrites_nothing(tmp_path, name, code):
     assert (set(tmp_path.rglob("*")) == before) == (code == EXIT_USAGE)
 
 
-def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
+def test_why_reports_unreadable_files_and_explains_the_others(tmp_path, capfd):
     shutil.copy(ROOT / "tests/charts.yaml", tmp_path)
     (tmp_path / "a-link.yaml").symlink_to("nowhere")
     (tmp_path / "binary.yaml").write_bytes(b"\x1f\x8b")
@@ -113,8 +113,10 @@ def test_why_names_unreadable_files_and_answers_for_the_others(tmp_path, capfd):
 def run_fresh(*argv):
     """Return the output of a command in a new process, and the modules that it imported."""
     script = "import sys; from lab.cli.main import main; main(); print(*sys.modules, file=sys.stderr)"
-    done = subprocess.run([sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60)
-    return done.stdout, set(done.stderr.split())
+    result = subprocess.run(
+        [sys.executable, "-c", script, *argv], capture_output=True, text=True, check=True, timeout=60
+    )
+    return result.stdout, set(result.stderr.split())
 
 
 @pytest.mark.parametrize("command", ["scan", "why"])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -43,7 +44,7 @@ def cloud(tmp_path, monkeypatch):
         for name in ("DIGITALOCEAN_API", "K3S_MIRROR", "KUBERNETES_MIRROR", "ETCD_MIRROR"):
             monkeypatch.setenv(f"LAB_{name}", url)
         yield account
-    assert not any(account.things.values())
+    assert not any(account.resources.values())
 
 
 def read_output(capfd):
@@ -64,7 +65,7 @@ def simulate(monkeypatch, system, machine):
         ("disk", 5, "GiB free"),
     ],
 )
-def test_a_run_stops_at_what_doctor_reports(tmp_path, cloud, monkeypatch, capfd, problem, code, message):
+def test_a_run_stops_at_problems_that_doctor_reports(tmp_path, cloud, monkeypatch, capfd, problem, code, message):
     problems = {
         "size": (mock, "SIZES", mock.SIZES[:1]),
         "scope": (cloud, "missing_scopes", {"firewall:read", "tag:read"}),
@@ -99,11 +100,13 @@ def test_a_signal_with_closed_output_deletes_the_droplet(cloud, number):
     env = {**os.environ, **platform_helper.simulate("mac")}
     with subprocess.Popen(argv, env=env, stderr=subprocess.PIPE, start_new_session=True) as lab:
         try:
-            wait_until("a droplet", lambda: (cloud.things["droplets"] or None, ""), Deadline.after(120), interval_s=0.1)
+            wait_until(
+                "a droplet", lambda: (cloud.resources["droplets"] or None, ""), Deadline.after(120), interval_s=0.1
+            )
         finally:
             lab.stderr.close()
             os.killpg(lab.pid, number)
-    assert not any(cloud.things.values())
+    assert not any(cloud.resources.values())
 
 
 @pytest.mark.parametrize("system", ["mac", "windows"])
@@ -118,7 +121,7 @@ def test_only_the_job_that_builds_the_image_is_privileged(capfd):
 
 
 def test_windows_has_no_nodes(cloud):
-    assert "work here, but nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
+    assert "nodes need Linux" in platform_helper.run_lab("windows", *RUN, *ALLOW, code=2)
     assert not cloud.calls
 
 
@@ -128,7 +131,7 @@ def test_parallel_stays_within_the_droplet_limit(cloud, parallel, in_use, expect
         cloud.answer("POST", "droplets", {}, {"name": "web", "size": "s-2vcpu-4gb", "tags": []})
     plan, _ = make_plan(Flags(preset="article", parallel=parallel), NodeFlags(provider=None, given={}))
     assert plan.parallel == expected
-    cloud.things["droplets"].clear()
+    cloud.resources["droplets"].clear()
 
 
 @pytest.mark.parametrize(
@@ -143,7 +146,9 @@ def test_the_releases_of_the_article(provider, versions):
 def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch, capfd, system, machine):
     simulate(monkeypatch, system, machine)
     assert main(["doctor", *ALLOW]) == 0
-    assert "--quick --allow-from 198.51.100.4 It rents nodes, for $0.036 an hour" in read_output(capfd)
+    output = read_output(capfd)
+    assert "--quick --allow-from 198.51.100.4" in output
+    assert "$0.036 an hour" in output
     assert main(["plan", *RUN[1:]]) == 0
     assert "`--host USER@ADDRESS` is free" in read_output(capfd)
     for name in TOKENS:
@@ -155,7 +160,7 @@ def test_other_systems_can_use_droplets_but_no_local_nodes(tmp_path, monkeypatch
     bisect = ["bisect", str(ROOT), "1.36", "1.37", "--quick", "--claim", "class-empty-block"]
     for argv in (["doctor"], RUN, ["plan", *RUN[1:]], ["try", "pod.json"], ["fetch", "1.37"], bisect):
         assert main(argv) == (5 if argv == ["doctor"] else 2)
-        assert "local nodes need Linux on x86-64, but `--host" in read_output(capfd)
+        assert re.search(r"Linux on x86-64.*`--host", read_output(capfd))
     assert not (tmp_path / "cache").exists()
 
 

@@ -1,4 +1,4 @@
-"""A full or read-only disk ends a run with one sentence, and costs nothing afterwards."""
+"""A full or read-only disk ends a run with a one-line error, and does not affect later runs."""
 
 from __future__ import annotations
 
@@ -27,19 +27,19 @@ def test_a_read_only_results_folder_is_found_before_a_node_boots(experiment, nod
     monkeypatch.setattr(tempfile, "TemporaryFile", fail_with(errno.EROFS))
     assert main(RUN) == 5
     assert node.count_nodes() == 0
-    assert (
-        capfd.readouterr().err
-        == "error: " + f"{experiment.folder}: Read-only file system; change its permissions, or use another folder\n"
-    )
+    [error] = capfd.readouterr().err.splitlines()
+    assert error.startswith(f"error: {experiment.folder}: {os.strerror(errno.EROFS)}")
+    assert "permissions" in error
 
 
-def test_a_disk_that_fills_up_is_one_sentence_and_the_next_run_works(experiment, node, monkeypatch, capfd):
+def test_a_full_disk_is_reported_in_one_line_and_the_next_run_works(experiment, node, monkeypatch, capfd):
     with monkeypatch.context() as patch:
         patch.setattr(shutil, "copyfile", fail_with(errno.ENOSPC))
         assert main(RUN) == 5
     errors = capfd.readouterr().err
     assert errors.count("\n") == 1
-    assert "class: No space left on device; free disk space" in errors
+    assert f"class: {os.strerror(errno.ENOSPC)}" in errors
+    assert "free disk space" in errors
     assert node.count_nodes() == 1
     assert not list(Path("results").rglob(".*"))
     assert main(RUN) == 0

@@ -1,4 +1,4 @@
-"""An experiment's pods: what is rendered is what was asked for, and stamps stay what they were."""
+"""Rendering an experiment's pods, and the stability of stamps."""
 
 from __future__ import annotations
 
@@ -44,16 +44,16 @@ spec:
 
 @pytest.mark.parametrize(("control", "empty"), PAIRS)
 def test_an_empty_block_is_the_only_difference(control, empty):
-    one, other = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
+    control_lines, empty_lines = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
 
-    assert [line for line in other if line not in one] == [f"  name: {empty}", "  resources: {}"]
-    assert [line for line in one if line not in other] == [f"  name: {control}"]
+    assert [line for line in empty_lines if line not in control_lines] == [f"  name: {empty}", "  resources: {}"]
+    assert [line for line in control_lines if line not in empty_lines] == [f"  name: {control}"]
 
 
 @pytest.mark.parametrize("quick", [False, True], ids=["whole", "quick"])
-@pytest.mark.parametrize("stage", [each for each in STAGES if each.name in STAMPS], ids=lambda stage: stage.name)
+@pytest.mark.parametrize("stage", [stage for stage in STAGES if stage.name in STAMPS], ids=lambda stage: stage.name)
 def test_stamps_are_those_of_the_stored_results(stage, quick):
-    """A changed stamp makes every stored result stale: then measure again, in the same commit, and write it here."""
+    """A changed stamp makes every stored result stale: measure again in the same commit, and update it here."""
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
 
     assert stamp.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
@@ -78,20 +78,20 @@ def test_a_plain_manifest_is_enough(folder):
         "eviction": ("web",), "eviction-priority": (),
     }  # fmt: skip
     assert pod["resources"] == {}
-    assert [each["resources"] for each in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
-    assert [each.get("restartPolicy") for each in pod["initContainers"]] == [None, "Always"]
-    images = {each["image"] for each in [*pod["containers"], *pod["initContainers"]]}
+    assert [container["resources"] for container in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
+    assert [container.get("restartPolicy") for container in pod["initContainers"]] == [None, "Always"]
+    images = {container["image"] for container in [*pod["containers"], *pod["initContainers"]]}
     assert images == {"lab.local/busybox:1"}
 
 
-def test_settings_of_the_kubelet_are_part_of_the_stamp_when_there_are_any(folder):
+def test_kubelet_settings_are_part_of_the_stamp_if_present(folder):
     (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
     stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, Options())
 
     assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
 
 
-def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
+def test_the_sources_of_a_node_program_are_part_of_every_stamp(folder):
     (folder / "manifests" / "cases.toml").write_text('[node]\nprogram = "driver"\n')
     (folder / "driver").mkdir()
     (folder / "driver" / "go.mod").write_text("module driver\n")
@@ -104,7 +104,7 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
 
 
 @pytest.mark.parametrize(
-    ("name", "said"),
+    ("name", "message"),
     [
         ("driver", "driver: there is no such file or folder"),
         ("manifests", "manifests: the folder has no go.mod"),
@@ -113,14 +113,14 @@ def test_the_sources_of_a_program_for_the_nodes_are_part_of_every_stamp(folder):
         (3, "node.program: expected a string, got 3"),
     ],
 )
-def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, said):
+def test_an_invalid_node_program_is_rejected_with_the_reason(folder, name, message):
     (folder / "manifests" / "cases.toml").write_text(f"[node]\nprogram = {json.dumps(name)}\n")
-    with pytest.raises(UsageError, match=said):
+    with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("[cases.a]\nrequest = {}\n", "cases.a.request: unknown key; allowed keys: .*requests"),
         ("[stage]\n", "stage: unknown key"),
@@ -128,13 +128,13 @@ def test_a_program_that_cannot_be_one_is_refused_with_the_reason(folder, name, s
         ("[cases.a\n", "cases.toml"),
     ],
 )
-def test_a_spelling_mistake_is_not_taken_for_a_default(folder, text, said):
+def test_a_misspelt_setting_is_rejected(folder, text, message):
     (folder / "manifests" / "cases.toml").write_text(text)
-    with pytest.raises(UsageError, match=said):
+    with pytest.raises(UsageError, match=message):
         Experiment.load(folder)
 
 
-# --- what people write is taken right, or refused with the file and the reason ----------------------------------------
+# --- user input is parsed correctly, or rejected with the file and the reason -----------------------------------------
 
 POD_OF = """\
 apiVersion: v1
@@ -205,19 +205,19 @@ def test_a_pod_is_found_in_every_kind_of_file(folder, name, text):
     ],
     ids=lambda value: value.partition("\n")[0][:30],
 )
-def test_nothing_is_lost_in_silence(folder, name, text, reason):
+def test_unusable_input_is_never_dropped_silently(folder, name, text, reason):
     (folder / "manifests" / name).write_text(text)
     with pytest.raises(UsageError, match=re.escape(reason)) as caught:
         Experiment.load(folder)
     assert name.partition(".")[0] in str(caught.value)
 
 
-def test_a_file_is_read_twice_before_anything_else(tmp_path):
-    words = build_command(Load(file_mib=5))
-    assert words[:2] == ["sh", "-c"]
-    script = words[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
-    done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
-    assert (done.stdout, done.stderr.count("5242880 bytes")) == ("then\n", 2)
+def test_a_file_is_read_twice_before_the_rest_of_the_load(tmp_path):
+    argv = build_command(Load(file_mib=5))
+    assert argv[:2] == ["sh", "-c"]
+    script = argv[2].replace("/file", f"{tmp_path}/file").replace("sleep 100000000", "echo then")
+    result = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=True)
+    assert (result.stdout, result.stderr.count("5242880 bytes")) == ("then\n", 2)
 
 
 def test_each_container_can_have_a_load(folder):
@@ -226,7 +226,7 @@ def test_each_container_can_have_a_load(folder):
     )
     (folder / "manifests" / "cases.toml").write_text(f"[cases.web]\nload = {loads}\n")
     spec = yaml.safe_load(Experiment.load(folder).render("web"))["spec"]
-    commands = {each["name"]: each["command"] for each in [*spec["initContainers"], *spec["containers"]]}
+    commands = {container["name"]: container["command"] for container in [*spec["initContainers"], *spec["containers"]]}
 
     assert commands["setup"][2].endswith("dd if=/dev/zero bs=20971520 count=1 | sleep 3")
     assert commands["proxy"][2] == "while :; do :; done & dd if=/dev/zero bs=104857600 count=1 | sleep 100000000"
@@ -234,7 +234,7 @@ def test_each_container_can_have_a_load(folder):
     assert spec["restartPolicy"] == "Always"
 
 
-def test_a_restart_policy_that_is_written_counts_for_a_container_that_may_be_killed(folder):
+def test_an_explicit_restart_policy_applies_to_a_container_that_may_be_killed(folder):
     (folder / "manifests" / "pods.yaml").write_text(
         "{apiVersion: v1, kind: Pod, metadata: {name: a}, spec: {restartPolicy: Always, containers: [{name: b}]}}"
     )
@@ -248,14 +248,14 @@ def test_objects_are_applied_together_under_their_name(folder):
     experiment = Experiment.load(folder)
     documents = list(yaml.safe_load_all(experiment.render("no-blocks")))
 
-    assert [each["metadata"] for each in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
+    assert [document["metadata"] for document in documents] == [{"name": "no-blocks", "namespace": "lab"}] * 2
     assert experiment.pods == ("web",)
     # Before the pods of each stage, unless a step applies them.
     assert experiment.select_objects("class") == ("no-blocks",)
     assert replace(experiment, step_tables=[{"name": "a", "apply": "no-blocks"}]).select_objects("class") == ()
 
 
-def test_a_devices_claim_stays_when_the_experiment_has_it(folder):
+def test_a_resource_claim_is_kept_if_the_experiment_defines_it(folder):
     claim = "{name: gpu, resourceClaimTemplateName: one-gpu}"
     text = WEB.replace("  resources: {}\n", f"  resourceClaims: [{claim}]\n")
     text = text.replace("{limits: {memory: 1Gi, nvidia.com/gpu: 1}}", "{claims: [{name: gpu}]}")
@@ -295,18 +295,18 @@ SUPERSEDED = set(ROOT.glob("experiments/gitlab-job/results/*/*/0002/stamp.json")
 
 
 @pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
-def test_stored_results_have_todays_stamps(folder):
-    """Otherwise they would no longer stand in one table with new ones."""
+def test_stored_results_have_the_current_stamps(folder):
+    """Otherwise they could no longer share a table with new attempts."""
     experiment = Experiment.load(folder)
     for path in [path for path in STORED if path.parents[4] == folder and path not in SUPERSEDED]:
         stored = json.loads(path.read_text())
         options = json.loads(next((folder / "results" / "_runs" / stored["run"]).glob("*.json")).read_text())["options"]
-        taken = experiment
+        effective = experiment
         if stored["stage"] == "steps" and not experiment.steps:
             steps = json.loads((path.parent / "raw" / "plan.json").read_text())["steps"]
             changes = [change for step in steps for change in step.get("upgrade", {}).values()][::2]
-            taken = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
-        stamp = by_name[stored["stage"]].stamp(taken, SCRIPTS, Options(**options))
+            effective = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
+        stamp = by_name[stored["stage"]].stamp(effective, SCRIPTS, Options(**options))
 
         # The runner adds the digests of images, whose archives are not in the repository.
         images = sorted(f"image/{reference}" for reference in list_sources(experiment))

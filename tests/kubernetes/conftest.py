@@ -25,12 +25,12 @@ def kubernetes(cache, artifacts, scripts):
 
 @pytest.fixture(scope="session")
 def node_with(cache, artifacts):
-    """A local node with files on it, for the length of a block."""
+    """Return a context manager that boots a local node with the given files."""
     provider = LocalProvider(cache, artifacts, NodeOptions(), print)
 
     @contextmanager
-    def made(files):
+    def boot(files):
         with provider.node("kubernetes", expires_s=time.time() + 3600, files=files, keep=lambda: False) as node:
             yield node
 
-    return made
+    return boot

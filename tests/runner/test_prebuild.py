@@ -1,4 +1,4 @@
-"""What has to be built before the first node: said, side by side, and not left running when it is stopped."""
+"""Builds before the first node: they are announced, run in parallel, and stop when the run stops."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ def wait_for(file: Path) -> None:
     )
 
 
-class Half:
-    """Kubernetes and provider in one: each half of the build ends only when the other has begun."""
+class FakeBuilder:
+    """A fake installer and provider. Each of the two builds finishes only after the other has started."""
 
     name = "local"
     is_local = True
@@ -37,8 +37,8 @@ class Half:
         return list(self.needed)
 
     def prepare(self, *cell):
-        mine, other = ("kubernetes", "node") if cell else ("node", "kubernetes")
-        (self.folder / mine).write_text(str(os.getpid()))
+        this, other = ("kubernetes", "node") if cell else ("node", "kubernetes")
+        (self.folder / this).write_text(str(os.getpid()))
         wait_for(self.folder / other)
         if self.fails:
             if cell:
@@ -46,20 +46,22 @@ class Half:
             signal.pause()
 
 
-def test_both_halves_are_built_side_by_side(tmp_path):
-    said = []
-    build_missing([CELL], Half(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), Half(tmp_path), said.append)
-    assert len(said) == 1
-    assert "Linux, Kubernetes v1.38.0; about" in said[0]
+def test_kubernetes_and_the_node_are_built_in_parallel(tmp_path):
+    messages = []
+    build_missing(
+        [CELL], FakeBuilder(tmp_path, [("Kubernetes v1.38.0", 1200.0)]), FakeBuilder(tmp_path), messages.append
+    )
+    assert len(messages) == 1
+    assert "Linux, Kubernetes v1.38.0; about" in messages[0]
 
 
-def test_what_fails_ends_the_other_half(tmp_path):
+def test_a_failed_build_stops_the_other(tmp_path):
     with pytest.raises(NodeError, match="no Go module"):
-        build_missing([CELL], Half(tmp_path, fails=True), Half(tmp_path, fails=True), print)
+        build_missing([CELL], FakeBuilder(tmp_path, fails=True), FakeBuilder(tmp_path, fails=True), print)
     with pytest.raises(ProcessLookupError):
         os.kill(int((tmp_path / "node").read_text()), 0)
 
 
-def test_nothing_is_said_where_nothing_is_missing(tmp_path):
-    build_missing([CELL], Half(tmp_path, ()), Half(tmp_path, ()), lambda text: pytest.fail(text))
+def test_nothing_is_printed_if_nothing_needs_building(tmp_path):
+    build_missing([CELL], FakeBuilder(tmp_path, ()), FakeBuilder(tmp_path, ()), lambda text: pytest.fail(text))
     assert list(tmp_path.iterdir()) == []

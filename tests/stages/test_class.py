@@ -1,6 +1,8 @@
-"""Stage class on real captures: what is read, what is concluded, and which damage to the texts is noticed."""
+"""The class stage on real captures: parsed values, verdicts, and detection of corrupted output."""
 
 from __future__ import annotations
+
+import re
 
 import pytest
 
@@ -52,10 +54,10 @@ def test_classes_and_blocks_of_a_capture():
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claims = applicable(STAGE, version)
 
-    assert "class-views-agree" in made
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert "class-views-agree" in claims
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
 def test_tables_and_notes_show_views_that_differ():
@@ -64,10 +66,11 @@ def test_tables_and_notes_show_views_that_differ():
     drop_pod("be")(raw)
     observation = observation_of(STAGE, "v1.34.12", raw)
 
-    shown = read_tables(qos_class, observation)
+    cells = read_tables(qos_class, observation)
     for pod, classes in {"plr-burstable": ("Guaranteed", "Burstable"), "be": ("unknown", "BestEffort")}.items():
-        assert (shown[pod, "status.qosClass"], shown[pod, "Class of the cgroup"]) == classes
-    assert "plr-burstable: status.qosClass is Guaranteed, expected Burstable" in qos_class.notes(observation, {})
+        assert (cells[pod, "status.qosClass"], cells[pod, "Class of the cgroup"]) == classes
+    notes = "\n".join(qos_class.notes(observation, {}))
+    assert re.search(r"plr-burstable: status\.qosClass .*Guaranteed.*expected Burstable", notes)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -116,10 +119,10 @@ def move_cgroup(name: str, path: str):
     return lambda raw: edit_records(raw, "cgroups.jsonl", edit)
 
 
-def exchange(one: str, other: str, *files: str):
+def exchange(first: str, second: str, *files: str):
     def change(raw: Raw) -> None:
         for name in files:
-            exchange_words(raw, name, {one: other, other: one})
+            exchange_words(raw, name, {first: second, second: first})
 
     return change
 
@@ -184,7 +187,7 @@ MUTANTS = [
     Mutant(
         name="cgroup of one pod not found", change=drop_levels("plr-burstable"), verdicts=unknown("class-views-agree")
     ),
-    Mutant(name="cgroup records cut", change=cut("cgroups.jsonl"), verdicts=unknown(*ALL)),
+    Mutant(name="cgroup records truncated", change=cut("cgroups.jsonl"), verdicts=unknown(*ALL)),
     Mutant(
         name="cgroup records without their end",
         change=lambda raw: edit_records(
@@ -197,7 +200,7 @@ MUTANTS = [
         change=lambda raw: edit_text(raw, "cgroups.jsonl", "pod-cgroups", "cpu-window"),
         verdicts=unknown(*ALL),
     ),
-    Mutant(name="pod list cut", change=cut("pods.json"), verdicts=unknown(*ALL)),
+    Mutant(name="pod list truncated", change=cut("pods.json"), verdicts=unknown(*ALL)),
     *(
         Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
         for name in ("pods.json", "cgroups.jsonl")
@@ -207,22 +210,22 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
-def test_mutant_is_noticed(version, mutant):
+def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_the_gates_is_noticed(version):
+def test_mutant_of_the_feature_gates_is_detected(version):
     raw = load(version, STAGE)
     edit_text(raw, "gates-apiserver.txt", '"PodLevelResources",stage="BETA"} 1', '"PodLevelResources",stage="BETA"} 0')
 
     assert set(outcomes(STAGE, version, raw).values()) <= {"FALSIFIED", "UNKNOWN"}
 
 
-def test_a_mutant_that_cannot_be_read_says_why():
+def test_an_unparsable_mutant_reports_the_reason():
     raw = load("v1.34.12", STAGE)
     cut("cgroups.jsonl")(raw)
-    found = judged(STAGE, "v1.34.12", raw)
+    judgement = judged(STAGE, "v1.34.12", raw)
 
-    assert "pod-cgroups: a line is not JSON" in found.problem
-    assert {verdict.reason for verdict in found.verdicts} == {found.problem}
+    assert re.search(r"pod-cgroups: .*not JSON", judgement.problem)
+    assert {verdict.reason for verdict in judgement.verdicts} == {judgement.problem}

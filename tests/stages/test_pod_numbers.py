@@ -1,4 +1,4 @@
-"""What the kubelet makes of pods of every shape, against a real one (v1.36.5)."""
+"""The computed cgroup settings of pods of every shape, compared with a real kubelet (v1.36.5)."""
 
 from __future__ import annotations
 
@@ -13,23 +13,23 @@ from tests.captures_helper import ROOT
 
 FOLDER = ROOT / "tests" / "captures_shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
-SEEN = parse_snapshot(RAW)
-PODS = kernel.view(SEEN)["pods"]
+SNAPSHOT = parse_snapshot(RAW)
+PODS = kernel.view(SNAPSHOT)["pods"]
 
 
-def test_every_number_is_what_the_formulas_give():
-    assert kernel.view(SEEN)["mismatches"] == []
-    assert not [note for note in kernel.notes(SEEN, {}) if "not explained" in note]
+def test_every_number_matches_the_formulas():
+    assert kernel.view(SNAPSHOT)["mismatches"] == []
+    assert not [note for note in kernel.notes(SNAPSHOT, {}) if "not explained" in note]
 
 
 @pytest.mark.parametrize(
     ("name", "weight", "cpu_max", "memory_mib"),
     [
-        # A request of zero is a request: the limit does not stand in for it.
+        # An explicit zero request is not defaulted to the limit.
         ("zero-request", 1, "100000 100000", 64),
-        # 100m + 20m + sidecar 50m, but the init container asks for 300m; limits 700m; 128 + 32 + 64 MiB.
+        # 100m + 20m + sidecar 50m, but the init container requests 300m; limits 700m; 128 + 32 + 64 MiB.
         ("with-sidecar", 12, "70000 100000", 224),
-        # The pod asks for 400m; one container has no limit, so the pod has none.
+        # The pod requests 400m; one container has no limit, so the pod has none.
         ("pod-requests-only", 16, "max 100000", None),
         # Memory is the pod's, CPU the containers': 300m, 800m.
         ("pod-memory-only", 12, "80000 100000", 500),
@@ -43,13 +43,13 @@ def test_numbers_of_the_pod(name, weight, cpu_max, memory_mib):
     assert pod["memory_max"] == ("max" if memory_mib is None else str(memory_mib << 20))
 
 
-def test_every_container_is_read_also_one_that_has_ended():
-    found = PODS["with-sidecar"]["containers"]
+def test_every_container_is_read_including_terminated_ones():
+    containers = PODS["with-sidecar"]["containers"]
 
-    assert {name: (part["kind"], part["cpu_weight"]) for name, part in found.items()} == {
+    assert {name: (part["kind"], part["cpu_weight"]) for name, part in containers.items()} == {
         "web": ("container", 17), "log": ("container", 6), "setup": ("init", 40), "proxy": ("sidecar", 11),
     }  # fmt: skip
-    assert all(part["oom_score_adj"] is not None for part in found.values())
+    assert all(part["oom_score_adj"] is not None for part in containers.values())
 
 
 def test_the_pods_are_those_of_the_manifest(tmp_path):

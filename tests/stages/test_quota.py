@@ -1,4 +1,4 @@
-"""Stage quota on real captures: every answer, what it means, and which damage is noticed."""
+"""The quota stage on real captures: parsed responses, verdicts, and detection of corrupted output."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ KINDS = ("dry_run", "create")
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claims = applicable(STAGE, version)
 
-    assert CONTROLS in made
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert CONTROLS in claims
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claims, "HELD")
 
 
-def test_answers_of_a_capture():
+def test_responses_of_a_capture():
     observation = observation_of(STAGE, "v1.34.12", load("v1.34.12", STAGE))
 
     assert {key[0]: text for key, text in read_tables(quota, observation).items()} == {
@@ -52,18 +52,18 @@ def test_answers_of_a_capture():
     }
 
 
-def test_the_table_shows_answers_that_differ_and_that_are_absent():
+def test_the_table_shows_differing_and_missing_responses():
     raw = load("v1.34.12", STAGE)
     copy_answer("ctl-burstable", "be", "create")(raw)
     without("answer-emp-burstable-dry_run.json", "answer-emp-burstable-create.json")(raw)
-    shown = read_tables(quota, observation_of(STAGE, "v1.34.12", raw))
+    cells = read_tables(quota, observation_of(STAGE, "v1.34.12", raw))
 
-    assert (shown["be", "Creation"], shown["be", "Dry run"]) == ("admitted", "refused")
-    assert ("emp-burstable", "Creation") not in shown
+    assert (cells["be", "Creation"], cells["be", "Dry run"]) == ("admitted", "refused")
+    assert ("emp-burstable", "Creation") not in cells
 
 
 @pytest.mark.parametrize(
-    ("said", "meaning", "message"),
+    ("answer", "meaning", "message"),
     [
         (None, None, "not submitted"),
         ({"exit": 0, "stdout": "pod/x\n", "stderr": ""}, "admitted", "pod/x"),
@@ -77,8 +77,8 @@ def test_the_table_shows_answers_that_differ_and_that_are_absent():
         ),
     ],
 )  # fmt: skip
-def test_only_this_quotas_refusal_is_a_refusal(said, meaning, message):
-    assert quota.parse_answer(said) == quota.Response(meaning=meaning, message=message)
+def test_only_a_rejection_by_this_quota_counts(answer, meaning, message):
+    assert quota.parse_answer(answer) == quota.Response(meaning=meaning, message=message)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -96,35 +96,35 @@ def copy_answer(source: str, target: str, *kinds: str):
     return change
 
 
-def exchange_answers(one: str, other: str):
+def exchange_answers(first_pod: str, second_pod: str):
     def change(raw: Raw) -> None:
         for kind in KINDS:
-            first, second = answer_file(one, kind), answer_file(other, kind)
+            first, second = answer_file(first_pod, kind), answer_file(second_pod, kind)
             raw[first], raw[second] = raw[second], raw[first]
 
     return change
 
 
-def exchange_everywhere(one: str, other: str):
-    """Answers and stored pods: as if the manifests had been mixed up."""
+def exchange_everywhere(first: str, second: str):
+    """Swap both the responses and the stored pods, as if the manifests had been mixed up."""
 
     def change(raw: Raw) -> None:
-        exchange_answers(one, other)(raw)
+        exchange_answers(first, second)(raw)
 
         def edit(data: Record) -> None:
             for item in data["items"]:
                 name = item["metadata"]["name"]
-                item["metadata"]["name"] = {one: other, other: one}.get(name, name)
+                item["metadata"]["name"] = {first: second, second: first}.get(name, name)
 
         edit_json(raw, "pods-after.json", edit)
 
     return change
 
 
-def set_answer(name: str, **said: object):
+def set_answer(name: str, **fields: object):
     def change(raw: Raw) -> None:
         for kind in KINDS:
-            edit_json(raw, answer_file(name, kind), lambda data: data.update(said))
+            edit_json(raw, answer_file(name, kind), lambda data: data.update(fields))
 
     return change
 
@@ -171,11 +171,11 @@ def falsified(*names: str) -> dict[str, str]:
 
 
 MUTANTS = [
-    Mutant(name="answers of be and ctl exchanged", change=exchange_answers("be", "ctl-burstable"),
+    Mutant(name="responses of be and ctl exchanged", change=exchange_answers("be", "ctl-burstable"),
            verdicts=unknown(CONTROLS)),
-    Mutant(name="answers of emp and ctl exchanged", change=exchange_answers("emp-burstable", "ctl-burstable"),
+    Mutant(name="responses of emp and ctl exchanged", change=exchange_answers("emp-burstable", "ctl-burstable"),
            verdicts=unknown("quota-empty-block", CONTROLS), only_where="quota-empty-block"),
-    Mutant(name="answers of emp and be exchanged", change=exchange_answers("emp-burstable", "be"),
+    Mutant(name="responses of emp and be exchanged", change=exchange_answers("emp-burstable", "be"),
            verdicts=unknown("quota-fixed", CONTROLS), only_where="quota-fixed"),
     Mutant(name="manifests of emp and ctl mixed up", change=exchange_everywhere("emp-guaranteed", "ctl-guaranteed"),
            verdicts=falsified("quota-empty-block", CONTROLS), only_where="quota-empty-block"),
@@ -183,28 +183,28 @@ MUTANTS = [
            verdicts=falsified(CONTROLS)),
     Mutant(name="manifests of emp and be mixed up", change=exchange_everywhere("emp-burstable", "be"),
            verdicts=falsified("quota-fixed", CONTROLS), only_where="quota-fixed"),
-    Mutant(name="answers of emp missing",
+    Mutant(name="responses of emp missing",
            change=without(*(answer_file("emp-burstable", kind) for kind in KINDS)), verdicts=unknown(*EMPTY)),
-    *(Mutant(name=f"{kind} answer of emp missing", change=without(answer_file("emp-guaranteed", kind)),
+    *(Mutant(name=f"{kind} response of emp missing", change=without(answer_file("emp-guaranteed", kind)),
              verdicts=unknown(*EMPTY)) for kind in KINDS),
-    Mutant(name="refused by another quota", change=refuse_by("only-besteffort"), verdicts=unknown(CONTROLS)),
-    Mutant(name="refused for another reason", change=set_answer("be", stderr="Error from server: etcdserver: timeout"),
+    Mutant(name="rejected by another quota", change=refuse_by("only-besteffort"), verdicts=unknown(CONTROLS)),
+    Mutant(name="rejected for another reason", change=set_answer("be", stderr="Error from server: etcdserver: timeout"),
            verdicts=unknown(CONTROLS)),
-    Mutant(name="dry run admits what creation refuses", change=copy_answer("ctl-burstable", "be", "dry_run"),
+    Mutant(name="dry run admits what creation rejects", change=copy_answer("ctl-burstable", "be", "dry_run"),
            verdicts=unknown(CONTROLS)),
-    Mutant(name="creation admits what dry run refuses", change=copy_answer("ctl-burstable", "be", "create"),
+    Mutant(name="creation admits what dry run rejects", change=copy_answer("ctl-burstable", "be", "create"),
            verdicts=unknown(CONTROLS)),
-    Mutant(name="refused pod stored", change=store("be"), verdicts=unknown(CONTROLS)),
-    Mutant(name="refused emp stored", change=store("emp-burstable"), verdicts=unknown("quota-empty-block"),
+    Mutant(name="rejected pod stored", change=store("be"), verdicts=unknown(CONTROLS)),
+    Mutant(name="rejected emp stored", change=store("emp-burstable"), verdicts=unknown("quota-empty-block"),
            only_where="quota-empty-block"),
     Mutant(name="admitted pod not stored", change=unstore("ctl-guaranteed"), verdicts=unknown(CONTROLS)),
-    Mutant(name="exit 0 with the text of a refusal", change=set_answer("be", exit=0), verdicts=unknown(CONTROLS)),
-    Mutant(name="exit 1 without a text", change=set_answer("ctl-burstable", exit=1), verdicts=unknown(CONTROLS)),
-    Mutant(name="an answer cut", change=cut(answer_file("be", "create")), verdicts=unknown(*ALL)),
-    Mutant(name="an answer without its exit status",
+    Mutant(name="exit 0 with a rejection message", change=set_answer("be", exit=0), verdicts=unknown(CONTROLS)),
+    Mutant(name="exit 1 without output", change=set_answer("ctl-burstable", exit=1), verdicts=unknown(CONTROLS)),
+    Mutant(name="a response truncated", change=cut(answer_file("be", "create")), verdicts=unknown(*ALL)),
+    Mutant(name="a response without its exit status",
            change=lambda raw: edit_json(raw, answer_file("be", "create"), lambda data: data.pop("exit")),
            verdicts=unknown(*ALL)),
-    Mutant(name="stored pods cut", change=cut("pods-after.json"), verdicts=unknown(*ALL)),
+    Mutant(name="stored pods truncated", change=cut("pods-after.json"), verdicts=unknown(*ALL)),
     Mutant(name="stored pods missing", change=without("pods-after.json"), verdicts=unknown(*ALL)),
     *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL)) for name in QUOTAS),
     *(Mutant(name=f"{name} of another scope", change=rescope(name), verdicts=unknown(*ALL)) for name in QUOTAS),
@@ -214,12 +214,12 @@ MUTANTS = [
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
-def test_mutant_is_noticed(version, mutant):
+def test_mutant_is_detected(version, mutant):
     check_mutant(STAGE, version, mutant)
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_refused_by_a_quota_whose_name_begins_alike(version):
+def test_mutant_rejected_by_a_quota_with_the_same_name_prefix(version):
     raw = load(version, STAGE)
     refuse_by("no-besteffort-elsewhere")(raw)
 
@@ -227,7 +227,7 @@ def test_mutant_refused_by_a_quota_whose_name_begins_alike(version):
 
 
 @pytest.mark.parametrize("status", [124, 137, 255])
-def test_mutant_of_a_kubectl_that_was_ended_with_the_text_of_a_refusal(status):
+def test_mutant_of_a_killed_kubectl_that_printed_a_rejection(status):
     raw = load("v1.34.12", STAGE)
     set_answer("be", exit=status)(raw)
 
