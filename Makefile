@@ -1,6 +1,6 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
 .DEFAULT_GOAL := help
-.PHONY: help setup packages test-packages run article summary test e2e lint confirm-k3s clean
+.PHONY: help setup packages test-packages run article summary test e2e lint mutate confirm-k3s clean
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
@@ -10,6 +10,8 @@ GATE_LEG ?= v1.37.1:PodLevelResourcesFixKubeletQOSClass=false
 RESULTS ?= results
 RUN_FLAGS ?=
 PYTEST_FLAGS ?=
+# Areas or modules for `make mutate`, such as `timeline` or `lab.claims.judge`. If unset, all of them.
+MUTATE ?=
 # Directory of Kubernetes binaries. If unset, they are downloaded or built.
 ARTIFACTS ?= $(LAB_ARTIFACTS)
 ifneq ($(ARTIFACTS),)
@@ -58,6 +60,10 @@ packages test-packages:
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch $@
 
+.venv/.mutmut: .venv/.tools
+	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[mutation]'
+	@touch $@
+
 # Only the binary: installing the package would start a registry on all network interfaces.
 $(BIN)/docker-registry: | .venv/.installed
 	mkdir -p .venv/registry
@@ -91,6 +97,9 @@ lint: setup ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/lint-imports --no-cache
 	$(BIN)/shellcheck --severity=warning node-scripts/*.sh lab/nodes/*.sh lab/nodes/local/*.sh tests/e2e/*.sh .ci/run \
 		experiments/*.sh experiments/*/images/*.sh
+
+mutate: .venv/.mutmut ## mutation-test the code that decides a verdict; needs no node, works in build/mutation/
+	$(BIN)/python benchmarks/mutation.py $(MUTATE)
 
 confirm-k3s: setup ## check the assumptions in docs/k3s.md on a droplet (costs money) or on HOST=user@addr
 	LAB=$(CURDIR)/$(BIN)/lab sh tests/e2e/confirm_k3s.sh

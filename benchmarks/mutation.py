@@ -1,0 +1,105 @@
+"""Mutation-test the code that decides a verdict, and print the table of mutation.md.
+
+Usage: mutation.py [AREA | MODULE]...    for example `timeline` or `lab.claims.operands`; all areas by default
+
+The changes that no test noticed are written to build/mutation/AREA/survivors.diff.
+"""
+
+import ast
+import difflib
+import json
+import re
+import shutil
+import subprocess
+import sys
+from fnmatch import fnmatch
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parent.parent
+# For each area: its modules with the functions to mutate, and the tests to run. `ǁ` is mutmut's separator for methods.
+AREAS = {
+    "claims": (
+        {f"lab.claims.{name}": ["*"] for name in ("judge", "language", "operands", "history")},
+        ["tests/claims"],
+    ),
+    "stamps": (
+        {
+            "lab.results.identity": ["*"],
+            "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
+            "lab.stages.common.contract": ["Stageǁ*"],
+            "lab.runner.records": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
+        },
+        ["tests/results", "tests/core/test_model.py"],
+    ),
+    "cpu-windows": (
+        {"lab.stages.cpu.window": ["*"], "lab.stages.common.contention": ["compute_load", "find_load_problems"]},
+        ["tests/stages/cpu"],
+    ),
+    "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
+    "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
+    "timeline": ({"lab.observe.timeline": ["*"]}, ["tests/observe", "tests/stages/steps"]),
+}
+PROPERTY = re.compile(r"^    @property\n(    def (\w+).*\n(?:\n*        .*\n)+)", re.MULTILINE)
+CACHE = re.compile(r"^@functools\.(lru_)?cache.*\n", re.MULTILINE)
+
+
+def prepare(work, paths, tests):
+    """Copy the project to `work`, and configure mutmut for one area."""
+    shutil.rmtree(work, ignore_errors=True)
+    shutil.copytree(ROOT / "lab", work / "lab")
+    (work / "tests").symlink_to(ROOT / "tests")
+    (work / "mutants").mkdir()
+    for name in ("CLAIM.md", "docs", "experiments", "manifests", "node-scripts", "results"):
+        (work / "mutants" / name).symlink_to(ROOT / name)
+    for path in paths:
+        # mutmut skips decorated functions, and a cache would answer in place of a mutant.
+        source = CACHE.sub("", (ROOT / path).read_text())
+        (work / path).write_text(PROPERTY.sub(r"\1    \2 = property(\2)\n", source))
+    table = f"[tool.mutmut]\nonly_mutate = {paths}\npytest_add_cli_args_test_selection = {tests}\n"
+    (work / "pyproject.toml").write_text((ROOT / "pyproject.toml").read_text().replace("[tool.mutmut]\n", table))
+
+
+def format_diffs(path, mutants):
+    functions = {node.name: node for node in ast.walk(ast.parse(path.read_text())) if isinstance(node, ast.FunctionDef)}
+    for mutant in mutants:
+        name = mutant.rpartition(".")[2]
+        bodies = [ast.unparse(functions[key]).replace(key, "", 1) for key in (re.sub(r"\d+$", "orig", name), name)]
+        lines = difflib.unified_diff(*map(str.splitlines, bodies), n=0)
+        yield "\n".join([f"# {mutant}", *(line for line in list(lines)[2:] if line[0] != "@"), ""])
+
+
+def measure(area, modules, tests):
+    """Return the numbers of mutants and of survivors."""
+    work = ROOT / "build" / "mutation" / area
+    paths = [module.replace(".", "/") + ".py" for module in modules]
+    patterns = [f"{module}.x?{name}__mutmut_*" for module, names in modules.items() for name in names]
+    prepare(work, paths, tests)
+    with (work / "mutmut.log").open("w") as log:
+        command = ["nice", Path(sys.executable).with_name("mutmut"), "run", "--max-children=1", *patterns]
+        if subprocess.run(command, cwd=work, stdout=log, stderr=log).returncode:
+            sys.exit(f"mutmut failed: see {log.name}")
+    total, diffs = 0, []
+    for path in paths:
+        codes = json.loads((work / "mutants" / f"{path}.meta").read_text())["exit_code_by_key"]
+        mutants = [name for name in codes if any(fnmatch(name, pattern) for pattern in patterns)]
+        if any(codes[name] is None for name in mutants):
+            sys.exit(f"mutmut was interrupted: see {log.name}")
+        total += len(mutants)
+        # Killed means that a test failed (1) or ran into the time limit (SIGXCPU).
+        diffs += format_diffs(work / "mutants" / path, [name for name in mutants if codes[name] not in (1, -24)])
+    (work / "survivors.diff").write_text("".join(diffs))
+    return total, len(diffs)
+
+
+def main(names):
+    if set(names) - {name for area, (modules, _) in AREAS.items() for name in (area, *modules)}:
+        sys.exit(f"{__doc__}\nAreas: {', '.join(AREAS)}")
+    print("| Area | Mutants | Killed | Survived | Score |\n|---|--:|--:|--:|--:|", flush=True)
+    for area, (modules, tests) in AREAS.items():
+        if selected := {module: modules[module] for module in modules if not names or {area, module} & set(names)}:
+            total, survived = measure(area, selected, tests)
+            print(f"| {area} | {total} | {total - survived} | {survived} | {1 - survived / total:.1%} |", flush=True)
+
+
+if __name__ == "__main__":
+    main(sys.argv[1:])
