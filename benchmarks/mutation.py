@@ -25,9 +25,12 @@ AREAS = {
     "stamps": (
         {
             "lab.results.identity": ["*"],
+            "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
             "lab.runner.records": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
+            "lab.runner.schedule": ["compare_newest", "find_reusable_attempt", "select_pending"],
+            "lab.report.selection": ["select", "group_attempts", "_explain_refusal", "_split_by_release", "get_facts"],
         },
         ["tests/results", "tests/core/test_model.py"],
     ),

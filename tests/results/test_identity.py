@@ -1,0 +1,339 @@
+"""Which inputs are part of a stamp, and which attempts are current, comparable and reusable."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from lab.claims.history import ClaimFile
+from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
+from lab.experiment import Experiment
+from lab.report.selection import select
+from lab.results.identity import SOURCES, Difference, compare, identify, identify_plan, list_changes
+from lab.results.reading import read_all
+from lab.results.store import Store
+from lab.runner.records import Lab, Plan
+from lab.runner.schedule import select_pending
+from lab.stages import by_name
+from lab.stages.common.contract import Options
+from lab.stages.steps.upgrade import add_upgrade_steps
+from tests.captures_helper import ROOT, cell_of, load
+
+SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
+CLASS = by_name["class"]
+OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")
+LOCAL = {"provider": "local", "vcpus": "2", "memory_class": "4096 MiB"}
+WEB = '[cases.web]\nrequests = { cpu = "100m" }\n'
+EDITED_WEB = WEB.replace("100m", "200m")
+SAME = Difference(inputs=(), environment=(), release=())
+
+
+@pytest.fixture
+def make_lab(tmp_path):
+    """Return a function that writes cases.toml and returns a Lab without nodes. All such labs share one store."""
+    (tmp_path / "manifests").mkdir()
+
+    def make(cases=WEB, *, scripts=(), facts=LOCAL, digest="sha256:1"):
+        def fetch(sources):
+            return [SimpleNamespace(reference=reference, digest=digest) for reference in sources]
+
+        (tmp_path / "manifests/cases.toml").write_text(cases)
+        return Lab(
+            provider=SimpleNamespace(describe_node=lambda: facts),
+            kubernetes=SimpleNamespace(images=SimpleNamespace(fetch=fetch)),
+            experiment=Experiment.load(tmp_path),
+            scripts=SCRIPTS | dict(scripts),
+            claims=ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=(), state="clean"),
+            store=Store(tmp_path / "results"),
+            logs=tmp_path,
+            log=print,
+        )
+
+    return make
+
+
+def measure(lab, cell=NEW, *, stage=CLASS, inputs=(), raw=(), day=1, **changes):
+    """Store an attempt as a run would. ``inputs`` override those of its stamp."""
+    arguments = {
+        "stamp": Stamp(inputs=lab.compute_stamp(stage, cell, Options()).inputs | dict(inputs)),
+        "environment": Environment(must_agree=lab.provider.describe_node()),
+        "extra": {SOURCES: lab.experiment.source_digest},
+        "started": f"2026-01-{day:02d}T00:00:00+00:00",
+        "quick": False,
+    }
+    writer = lab.store.begin(cell=cell, stage=stage.name, run_id="run", **arguments | changes)
+    for name, text in dict(raw).items():
+        writer.save(name, text)
+    return writer.seal()
+
+
+# --- stamps
+
+
+@pytest.mark.parametrize(
+    ("table", "name"),
+    [
+        ('limits = { cpu = "1" }', "manifest/web"),
+        ('[kubelet]\ncpuManagerPolicy = "static"', "kubelet/cpuManagerPolicy"),
+        ('[node]\nhugepages = { "2Mi" = 150 }', "hugepages/2Mi"),
+        ('[node]\nkernel_parameters = ["cgroup_v1_proc=true"]', "kernel_parameters"),
+        ('[node]\nprogram = "driver"', "program/driver"),
+    ],
+)
+def test_an_edited_input_makes_an_attempt_outdated(make_lab, tmp_path, table, name):
+    (tmp_path / "driver").touch(mode=0o755)
+    plain, edited = make_lab(), make_lab(WEB + table)
+    before, after = measure(plain), measure(edited)
+
+    assert before.stamp.difference(after.stamp) == [name]
+    assert None not in after.stamp.inputs.values()
+    assert list_changes(before, edited.experiment) == list_changes(after, plain.experiment) == (name,)
+    assert list_changes(after, edited.experiment) == ()
+
+
+@pytest.mark.parametrize(
+    ("stage", "options", "expected"),
+    [
+        (CLASS, Options(reps=5), SAME),
+        (by_name["eviction"], Options(reps=5), replace(SAME, inputs=("param/repetitions",))),
+        (by_name["cpu"], Options(reps=5, order="random"), replace(SAME, inputs=("param/order", "param/pairs"))),
+    ],
+)
+def test_flags_are_inputs_of_the_stages_that_use_them(make_lab, stage, options, expected):
+    lab = make_lab()
+    attempt = measure(lab, stage=stage)
+
+    assert compare(identify(attempt, lab.experiment), lab.identify_plan(stage, NEW, options)) == expected
+    assert list_changes(attempt, lab.experiment) == ()
+
+
+def test_a_moved_image_tag_is_another_input(make_lab, tmp_path):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}}
+    pod["spec"] = {"containers": [{"name": "app", "image": "example.com/web:1"}]}
+    (tmp_path / "manifests/web.json").write_text(json.dumps(pod))
+    first, second = (make_lab("[node]\nreal_images = true", digest=digest) for digest in ("sha256:1", "sha256:2"))
+    plans = [lab.identify_plan(by_name["watch"], NEW, Options()) for lab in (first, second)]
+
+    assert compare(*plans) == replace(SAME, inputs=("image/example.com/web:1",))
+
+
+@pytest.mark.parametrize(
+    ("stage", "cell", "script", "is_stamped"),
+    [
+        ("class", NEW, "node_facts.sh", True),
+        ("class", NEW, "k3s_facts.sh", False),
+        ("class", NEW, "hog.py", False),
+        ("class", Cell(distro="k3s", version="v1.37.1+k3s1"), "k3s_facts.sh", True),
+        ("class", Cell(distro="k3s", version="v1.37.1+k3s1"), "node_facts.sh", False),
+        ("kernel", NEW, "pod_inside.py", False),
+    ],
+)
+def test_only_the_scripts_that_run_are_stamped(make_lab, stage, cell, script, is_stamped):
+    plans = [
+        make_lab(scripts=edit).identify_plan(by_name[stage], cell, Options()) for edit in ({}, {script: "# edited"})
+    ]
+    assert compare(*plans) == replace(SAME, release=(f"script/{script}",) * is_stamped)
+
+
+def test_a_script_that_only_some_experiments_need_is_stamped_for_them(make_lab):
+    lab = make_lab()
+    stage = replace(CLASS, extra_scripts=lambda experiment: ("hog.py",) if "web" in experiment.pods else ())
+    plain, extended = (lab.compute_stamp(variant, NEW, Options()) for variant in (CLASS, stage))
+    assert plain.difference(extended) == ["script/hog.py"]
+
+
+# --- current attempts
+
+
+@pytest.mark.parametrize("name", ["collect_version", "script/labnode.py", "param/window_s", "manifest/web"])
+def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, name):
+    lab = make_lab()
+    old, new = measure(lab, inputs={name: "as another release stamped it"}), measure(lab)
+
+    assert list_changes(old, lab.experiment) == ()
+    assert compare(identify(old, lab.experiment), identify(new, lab.experiment)) == replace(SAME, release=(name,))
+
+
+def test_an_edit_that_does_not_reach_a_pod_keeps_an_attempt_current(make_lab):
+    assert list_changes(measure(make_lab()), make_lab(WEB + "# A comment.").experiment) == ()
+
+
+@pytest.mark.parametrize(
+    ("provider", "setting", "changes"),
+    [
+        ("local", "cpus = 4", ("node/vcpus",)),
+        ("local", "memory_mib = 2048", ("node/memory_class",)),
+        ("local", "swap_mib = 512", ("node/swap",)),
+        ("digitalocean", "cpus = 1", ()),
+    ],
+)
+def test_the_node_size_is_an_input_only_for_local_nodes(make_lab, provider, setting, changes):
+    attempt = measure(make_lab(facts=LOCAL | {"provider": provider}))
+    assert list_changes(attempt, make_lab(f"{WEB}[node]\n{setting}").experiment) == changes
+
+
+@pytest.mark.parametrize(
+    ("planned", "differing"),
+    [({"provider": "local"}, ()), ({"swap": None}, ()), ({"vcpus": "4"}, ("vcpus",)), ({"engine": "kvm"}, ("engine",))],
+)
+def test_only_the_facts_that_a_plan_knows_are_compared(planned, differing):
+    stamp = Stamp(inputs={})
+    assert compare(identify_plan(stamp, LOCAL), identify_plan(stamp, planned)).environment == differing
+
+
+@pytest.mark.parametrize(
+    ("cell", "path"),
+    [(OLD, [OLD.version, NEW.version]), (replace(NEW, gates=(Gate.parse("A=true"),)), ["A=true", "A=false"])],
+)
+def test_steps_generated_from_a_path_are_not_an_edit(make_lab, cell, path):
+    lab = make_lab()
+    upgraded = add_upgrade_steps(lab.experiment, path)
+    raw = {"plan.json": json.dumps({"steps": upgraded.step_tables})}
+    attempt = measure(replace(lab, experiment=upgraded), cell, stage=by_name["steps"], raw=raw)
+
+    assert list_changes(attempt, lab.experiment) == ()
+    assert "manifest/web" in list_changes(attempt, make_lab(EDITED_WEB).experiment)
+
+
+@pytest.mark.parametrize("has_plan", [True, False])
+def test_edited_steps_make_an_attempt_outdated(make_lab, has_plan):
+    cases = WEB + '[[steps]]\nname = "start"\napply = "web"\n'
+    lab = make_lab(cases)
+    raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables})} if has_plan else {}
+    attempt = measure(lab, stage=by_name["steps"], raw=raw)
+
+    assert list_changes(attempt, lab.experiment) == ()
+    assert list_changes(attempt, make_lab(cases.replace("start", "begin")).experiment) != ()
+
+
+# --- attempts of earlier releases
+
+
+@pytest.fixture
+def released(tmp_path):
+    """Real attempts of one experiment in format 2 and format 3. The two releases rendered web.yaml differently."""
+    shutil.copytree(ROOT / "tests/released/e2b1922-plain/manifests", tmp_path / "manifests")
+    stores = (Store(ROOT / "tests/released" / name / "results") for name in ("e2b1922-plain", "80304d0-plain"))
+    return [store.attempts(stage="class")[0] for store in stores]
+
+
+@pytest.mark.parametrize("is_edited", [False, True])
+def test_two_renderings_of_one_manifest_are_the_same_input(released, tmp_path, is_edited):
+    if is_edited:
+        (tmp_path / "manifests/web.yaml").write_text((tmp_path / "manifests/web.yaml").read_text().replace("64", "65"))
+    experiment = Experiment.load(tmp_path)
+    legacy, recent = (identify(attempt, experiment) for attempt in released)
+    other_kubelet = replace(released[1], stamp=Stamp(inputs={**released[1].stamp.inputs, "kubelet/maxPods": 9}))
+
+    assert [list_changes(attempt, experiment) for attempt in released] == [("manifest/web",) * is_edited] * 2
+    assert compare(legacy, recent) == replace(SAME, release=("manifest/web",))
+    assert compare(legacy, identify(other_kubelet, experiment)).inputs == ("kubelet/maxPods",)
+
+
+@pytest.mark.parametrize("edited", [0, 1], ids=["format 2", "format 3"])
+def test_an_outdated_attempt_is_not_comparable_with_a_current_one_of_another_format(released, tmp_path, edited):
+    released[edited] = replace(
+        released[edited], stamp=Stamp(inputs={**released[edited].stamp.inputs, "manifest/1g": "before an edit"})
+    )
+    legacy, recent = (identify(attempt, Experiment.load(tmp_path)) for attempt in released)
+    assert compare(legacy, recent).inputs == compare(recent, legacy).inputs == ("manifest/1g",)
+
+
+def test_only_a_legacy_attempt_may_lack_a_built_in_case(released, tmp_path):
+    def list_changes_without(attempt, name):
+        inputs = {key: value for key, value in attempt.stamp.inputs.items() if key != name}
+        return list_changes(replace(attempt, stamp=Stamp(inputs=inputs)), Experiment.load(tmp_path))
+
+    assert list_changes_without(released[0], "manifest/critical") == ()
+    assert list_changes_without(released[0], "manifest/1g") == ("manifest/1g",)
+    assert list_changes_without(released[1], "manifest/critical") == ("manifest/critical",)
+
+
+# --- tables
+
+
+def select_stored(lab):
+    return select(read_all([*lab.store.attempts(), *lab.store.attempts(quick=True)], lab.claims), lab.experiment)
+
+
+def list_places(attempts):
+    return [attempt.place for attempt in attempts]
+
+
+def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
+    lab = make_lab()
+    newest, replaced, other_cell = measure(lab, day=2), measure(lab, day=1), measure(lab, OLD)
+    other_stage = measure(lab, stage=by_name["quota"])
+    measure(lab, day=3, quick=True)
+    measure(lab, day=4, uncountable=["dirty"])
+    selection = select_stored(lab)
+
+    (group,) = selection.groups
+    assert (group.facts, group.is_superseded) == (LOCAL, False)
+    assert list_places(group.comparisons["class"].attempts) == list_places([other_cell, newest])
+    assert list_places(group.comparisons["quota"].attempts) == [other_stage.place]
+    assert group.comparisons["class"].identities[NEW.name] == identify(newest, lab.experiment)
+    assert list_places(selection.replaced) == [replaced.place]
+    assert {reason: len(names) for reason, names in selection.left_out.items()} == {"a quick run": 1, "dirty": 1}
+
+
+@pytest.mark.parametrize("is_edited_again", [False, True])
+def test_attempts_of_different_inputs_never_share_a_table(make_lab, is_edited_again):
+    measure(make_lab(), NEW, day=1)
+    measure(make_lab(EDITED_WEB), OLD, day=2)
+    with pytest.raises(ResultsError, match=r"v1\.37\.1.* differs from .*v1\.34\.12.* manifest/web"):
+        select_stored(make_lab(WEB.replace("100m", "300m") if is_edited_again else EDITED_WEB))
+
+
+def test_a_table_names_the_inputs_that_were_edited_since(make_lab):
+    measure(make_lab())
+    assert select_stored(make_lab()).groups[0].comparisons["class"].changes == ()
+    assert select_stored(make_lab(EDITED_WEB)).groups[0].comparisons["class"].changes == ("manifest/web",)
+
+
+def test_another_environment_or_release_gets_its_own_table(make_lab):
+    lab, remote = make_lab(), make_lab(facts=LOCAL | {"provider": "host"})
+    older_release = measure(lab, OLD, day=1, inputs={"collect_version": 0})
+    newer_release, elsewhere = measure(lab, day=2), measure(remote, day=3)
+
+    assert [(list_places(group.attempts), group.is_superseded) for group in select_stored(lab).groups] == [
+        ([newer_release.place], False),
+        ([older_release.place], True),
+        ([elsewhere.place], False),
+    ]
+
+
+# --- lab run --missing
+
+CAPTURE = load(NEW.version, "class")
+
+
+@pytest.mark.parametrize(
+    ("attempts", "is_reused"),
+    [
+        ([{}], True),
+        ([{"inputs": {"collect_version": 0}}], True),
+        ([], False),
+        ([{"cell": OLD, "raw": load(OLD.version, "class")}], False),
+        ([{"stage": by_name["quota"], "raw": load(NEW.version, "quota")}], False),
+        ([{"uncountable": ["dirty"]}], False),
+        ([{"raw": CAPTURE | {"problem.txt": "the node was lost"}}], False),
+        ([{"inputs": {"kubelet/maxPods": 9}}], False),
+        ([{"environment": Environment(must_agree=LOCAL | {"vcpus": "4"})}], False),
+        ([{"day": 2, "raw": {}}, {"day": 1}], False),
+        ([{"day": 2}, {"day": 1, "raw": {}}], True),
+        ([{"day": 1}, {"day": 2, "environment": Environment()}], True),
+    ],
+)
+def test_only_the_newest_attempt_is_reused_and_only_if_current_and_complete(make_lab, attempts, is_reused):
+    lab = make_lab()
+    for changes in attempts:
+        measure(lab, **{"raw": CAPTURE} | changes)
+    plan = Plan(run_id="run", cells=(NEW,), stages=(CLASS,), options=Options(), seed=1, only_missing=True)
+
+    assert select_pending(NEW, plan, lab) == (() if is_reused else (CLASS,))
+    assert select_pending(NEW, replace(plan, only_missing=False), lab) == (CLASS,)
