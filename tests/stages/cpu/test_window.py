@@ -1,8 +1,9 @@
-"""One CPU window: figures from raw texts, the declared limits at their boundaries, and texts that cannot be read."""
+"""One CPU window: its measurements, the limits at their boundaries, and malformed output."""
 
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -10,9 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.stages.common import contention
-from lab.stages.common.contention import MachineLoad
+from lab.stages.common.contention import MachineLoad, compute_load
 from lab.stages.cpu import window as cpu_window
 from lab.stages.cpu.window import Usage, find_problems, parse_window
+from tests.conftest import ROOT
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
 POD = "/sys/fs/cgroup/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-podaa.slice"
@@ -20,8 +22,8 @@ CORES = {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5, "kube
 MICRO = 1_000_000
 
 
-def texts(samples: int = 5, **changed: Any) -> tuple[str, str]:
-    """A window of one-second samples, half a core for the target and 1.5 for the neighbour, and the controller's."""
+def make_files(samples: int = 5, **changed: Any) -> tuple[str, str]:
+    """Return a window of one-second samples (0.5 cores for the target, 1.5 for the neighbour), and the snapshots."""
     weights = {"target-pod": "20"}
     lines: list[dict[str, Any]] = [
         {"kind": "start", "program": "cpu-window", "version": 2, "options": {"target": "aa"}, "t": 100.0},
@@ -61,73 +63,81 @@ def texts(samples: int = 5, **changed: Any) -> tuple[str, str]:
     return "".join(json.dumps(line) + "\n" for line in lines), json.dumps({"snapshots": snapshots})
 
 
-def load(**changed: Any) -> MachineLoad:
-    """A machine that did nothing else, with some values changed."""
-    good = {"control_plane_cores": {"etcd": 0.1}, "node_cores": 1.5, "other_cores": 0.05, "stolen_cores": 0.0}
-    return MachineLoad(**{"seconds": 4.0, **good, **changed})
+def measured(**changed: Any) -> Usage:
+    """Parse a window with some records changed."""
+    window, _ = parse_window(*make_files(**changed), PARAMS)
+    assert window is not None
+    return window
 
 
 def usage(**changed: Any) -> Usage:
-    """What was measured in a window that counts, with some values changed."""
-    good = {
-        "cores": CORES,
-        "seconds": 4.0,
-        "samples": 5,
-        "line": 7,
-        "longest_gap_s": 1.0,
-        "target_class": "Burstable",
-        "weights": {"target-pod": "20"},
-        "weights_after": {"target-pod": "20"},
-        "pods": {"p": 1},
-        "busy": 1.0,
-        "steal": 0.0,
-        "outside_pods": 0.0,
-        "running": {"target": 1.0, "neighbour": 1.0},
-        "pressure_some": 0.5,
-        "sampler_cores": 0.01,
-        "controller": load(),
-    }
-    return Usage(**{**good, **changed})
+    """Return the measurements of a valid window, with some values changed."""
+    return replace(VALID, **changed)
 
 
-def measured(**changed: Any) -> Usage:
-    """A window read from texts with some records changed."""
-    found, _ = parse_window(*texts(**changed), PARAMS)
-    assert found is not None
-    return found
+def load(**changed: Any) -> MachineLoad:
+    """Return the load of an otherwise idle machine, with some values changed."""
+    return replace(VALID.controller, **changed)
 
 
-# --- figures ----------------------------------------------------------------------------------------------------------
+def read_real_window(release: str, version: str) -> tuple[str, str, dict[str, Any]]:
+    """Return the output, the snapshots and the parameters of a valid window that a release measured."""
+    (folder,) = (ROOT / "tests/released" / release).glob(f"results/upstream-{version}/cpu/*/raw")
+    text, snapshots, plan = (
+        (folder / name).read_text() for name in ("window-1-cpu-ctl-1.jsonl", "controller-1-cpu-ctl-1.json", "plan.json")
+    )
+    return text, snapshots, json.loads(plan)["params"]
 
 
-def test_figures_of_a_window():
-    """The controller's clock is 900 or 901 ahead: its snapshots at 1000 and 1008 enclose the program's 100 to 107."""
-    assert parse_window(*texts(), PARAMS) == (usage(cores={**CORES, "idle": 0.0}), ())
+VALID = measured()
 
 
-def test_idle_and_waiting_for_a_disk_are_not_busy_and_steal_is_counted_apart():
+# --- measurements -----------------------------------------------------------------------------------------------------
+
+
+def test_the_measurements_of_a_window():
+    assert parse_window(*make_files(), PARAMS) == (VALID, ())
+    assert (VALID.cores, VALID.running) == ({**CORES, "idle": 0.0}, {"target": 1.0, "neighbour": 1.0})
+    assert (VALID.seconds, VALID.samples, VALID.line, VALID.longest_gap_s) == (4.0, 5, 7, 1.0)
+    assert (VALID.busy, VALID.steal, VALID.outside_pods) == (1.0, 0.0, 0.0)
+    assert (VALID.target_class, VALID.pods) == ("Burstable", {"p": 1})
+    assert VALID.weights == VALID.weights_after == {"target-pod": "20"}
+
+
+def test_durations_have_a_resolution_of_a_millisecond():
+    window = measured(records={6: {"mono": 11.1234}})
+    assert (window.seconds, window.longest_gap_s) == (4.123, 1.123)
+
+
+def test_fractions_and_cores_have_four_decimals():
+    last = {"usage_usec": dict.fromkeys(CORES, MICRO), "stat": "cpu  500 0 0 100 0 0 0 100"}
+    window = measured(samples=3, records={4: {**last, "mono": 10.0, "running": {"target": 0, "neighbour": 2}}})
+
+    assert (window.busy, window.steal, window.running["target"]) == (0.8571, 0.1429, 0.6667)
+    assert (window.cores["kubepods"], window.outside_pods) == (0.3333, pytest.approx(4 / 3, abs=1e-4))
+
+
+def test_idle_iowait_and_steal_time_are_not_work():
     """Of 1000 jiffies 700 are user's and system's, 100 idle, 50 iowait, 30 irq and softirq, 120 stolen."""
     first = {"stat": "cpu  0 0 0 0 0 0 0 0 5 5"}
     last = {"stat": "cpu  500 100 100 100 50 10 20 120 900 900"}
-    found = measured(records={2: first, 6: last})
+    window = measured(records={2: first, 6: last})
 
-    assert (found.busy, found.steal) == (0.85, 0.12)
-
-
-def test_without_pressure_information_there_is_no_figure_and_the_window_counts():
-    found, reasons = parse_window(*texts(records={2: {"pressure": ""}, 6: {"pressure": ""}}), PARAMS)
-
-    assert found is not None
-    assert (found.pressure_some, reasons) == (None, ())
+    assert (window.busy, window.steal, window.outside_pods) == (0.85, 0.12, 0.0)
 
 
-def test_a_counter_that_was_not_read_is_none_and_never_zero():
-    counters = {**dict.fromkeys(CORES, 0), "target-container": None}
-    found, reasons = parse_window(*texts(records={2: {"usage_usec": counters}}), PARAMS)
+def test_a_window_without_pressure_information_is_valid():
+    assert parse_window(*make_files(records={2: {"pressure": ""}, 6: {"pressure": ""}}), PARAMS)[1] == ()
 
-    assert found is not None
-    assert found.cores["target-container"] is None
-    assert reasons == ("usage was not read: target-container",)
+
+@pytest.mark.parametrize("name", ["target-container", "kubepods"])
+@pytest.mark.parametrize("record", [2, 6], ids=["first sample", "last sample"])
+def test_a_counter_that_was_not_read_is_none_and_never_zero(name, record):
+    counters = {**dict.fromkeys(CORES, 0), name: None}
+    window, (reason,) = parse_window(*make_files(records={record: {"usage_usec": counters}}), PARAMS)
+
+    assert window.cores[name] is None
+    assert reason.endswith(f"not read: {name}")
 
 
 def test_running_counts_the_samples_in_which_all_busy_processes_were_runnable():
@@ -145,7 +155,7 @@ def test_the_class_is_read_from_the_targets_path():
 # --- limits -----------------------------------------------------------------------------------------------------------
 
 
-def test_a_window_within_every_limit_counts():
+def test_a_window_within_every_limit_is_valid():
     assert find_problems(usage(), PARAMS) == ()
 
 
@@ -157,46 +167,57 @@ def test_a_window_within_every_limit_counts():
         {"steal": cpu_window.MAX_STEAL},
         {"cores": {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5, "kubepods": 2.0199}},
         {"longest_gap_s": 2.0},
-        {"seconds": 4.0},
-        {"seconds": 3.999},
+        {"seconds": 3.5},
+        {"cores": {**dict.fromkeys(CORES, 0.0), "kubepods": cpu_window.MAX_OTHER_PODS}},
+        {"outside_pods": cpu_window.MAX_OUTSIDE_PODS},
+        {"outside_pods": 0.0},
         {"controller": load(other_cores=contention.MAX_OTHER_WORK)},
         {"controller": load(other_cores=None)},
         {"controller": load(other_cores=None, vcpu_wait=contention.MAX_VCPU_WAIT)},
     ],
 )
-def test_a_window_at_a_limit_counts(changed):
-    assert find_problems(usage(**changed), PARAMS) == ()
+def test_a_window_at_a_limit_is_valid(changed):
+    assert find_problems(usage(**changed), PARAMS, cpu_window.MAX_OUTSIDE_PODS) == ()
 
 
 @pytest.mark.parametrize(
     ("changed", "reason"),
     [
-        ({"busy": 0.9499}, "CPU was busy only 95% of the window"),
-        ({"running": {"target": 0.9, "neighbour": 1.0}}, "the target was runnable in only 90% of the samples"),
-        ({"running": {"target": 1.0, "neighbour": 0.9}}, "the neighbour was runnable in only 90% of the samples"),
-        ({"steal": 0.101}, "CPU steal time was 10.1%"),
-        (
-            {"cores": {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5, "kubepods": 2.0301}},
-            "other pods used 0.030 cores",
-        ),
-        ({"weights_after": {"target-pod": "21"}}, "a cgroup weight changed in the window"),
-        ({"longest_gap_s": 2.001}, "sampled 4.0 s with a gap of 2.001 s"),
-        ({"seconds": 3.4}, "sampled 3.4 s with a gap of 1.0 s"),
-        ({"controller": None}, "the load of this machine was not recorded for the whole window"),
-        ({"controller": load(other_cores=0.11)}, "other work on this machine used 0.11 cores"),
-        (
-            {"controller": load(other_cores=None, vcpu_wait=0.101)},
-            "a virtual CPU waited 10.1% of the window for a core of this machine",
-        ),
-        ({"controller": load(control_plane_cores={"etcd": None, "x": 0.1})}, "control plane not read: etcd"),
+        ({"busy": 0.9499}, "busy only 95%"),
+        ({"running": {"target": 0.9, "neighbour": 1.0}}, "target was runnable"),
+        ({"running": {"target": 1.0, "neighbour": 0.9}}, "neighbour was runnable"),
+        ({"steal": 0.101}, "10.1%"),
+        ({"cores": {**CORES, "kubepods": 2.0201}}, "other pods used 0.020"),
+        ({"outside_pods": 0.5001}, "0.50 cores outside"),
+        ({"weights_after": {"target-pod": "21"}}, "weight changed"),
+        ({"longest_gap_s": 2.001}, "gap of 2.001 s"),
+        ({"seconds": 3.499}, "sampled 3.499 s"),
+        ({"controller": None}, "not recorded"),
+        ({"controller": load(other_cores=0.11)}, "0.11 cores"),
+        ({"controller": load(other_cores=None, vcpu_wait=0.101)}, "waited 10.1%"),
+        ({"controller": load(control_plane_cores={"etcd": None, "x": 0.1})}, "not read: etcd"),
     ],
 )
-def test_a_window_beyond_a_limit_does_not_count_and_says_why(changed, reason):
-    assert find_problems(usage(**changed), PARAMS) == (reason,)
+def test_a_window_beyond_a_limit_is_invalid(changed, reason):
+    (problem,) = find_problems(usage(**changed), PARAMS, cpu_window.MAX_OUTSIDE_PODS)
+    assert reason in problem
+
+
+@pytest.mark.parametrize(("seconds", "gap_s", "is_valid"), [(19.0, 4.0, True), (18.9, 4.0, False), (19.0, 4.1, False)])
+def test_the_limits_on_sampling_scale_with_the_interval(seconds, gap_s, is_valid):
+    problems = find_problems(usage(seconds=seconds, longest_gap_s=gap_s), {"window_s": 20, "interval_s": 2})
+    assert (not problems) is is_valid
+
+
+def test_a_window_of_another_pod_is_invalid():
+    assert parse_window(*make_files(), PARAMS, "aa")[1] == ()
+    window, (reason,) = parse_window(*make_files(), PARAMS, "bb")
+    assert window is None
+    assert "another pod, aa" in reason
 
 
 @pytest.mark.parametrize("name", cpu_window.USED)
-def test_a_window_without_one_of_the_needed_counters_does_not_count(name):
+def test_a_window_without_a_required_counter_is_invalid(name):
     for cores in ({**CORES, name: None}, {key: value for key, value in CORES.items() if key != name}):
         assert find_problems(usage(cores=cores), PARAMS) == (f"usage was not read: {name}",)
 
@@ -208,28 +229,28 @@ def test_all_reasons_are_given():
 
 
 @pytest.mark.parametrize("share", [0.0, 0.001, 0.5, 1.0])
-def test_no_limit_looks_at_the_targets_share(share):
+def test_validity_does_not_depend_on_the_share_of_the_target(share):
     cores = {"target-container": share, "target-pod": share, "neighbour-pod": 2.0 - share, "kubepods": 2.0}
 
     assert find_problems(usage(cores=cores), PARAMS) == ()
 
 
 @pytest.mark.parametrize("name", cpu_window.USED)
-def test_negative_cores_do_not_count(name):
-    # The other pods' part stays within its limit, whichever of the counters it is.
+def test_negative_usage_is_invalid(name):
+    # Other limits may be exceeded as well.
     cores = {**CORES, name: -0.1}
 
     assert any("decreased" in reason for reason in find_problems(usage(cores=cores), PARAMS))
 
 
-# --- texts that cannot be read ----------------------------------------------------------------------------------------
+# --- malformed output -------------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
     ("records", "reason"),
     [
         ({-1: {"ok": False, "reason": "the target or the neighbour has no cgroup"}}, "has no cgroup"),
-        ({0: {"version": 1}}, "format version 1, this lab reads 2"),
+        ({0: {"version": 1}}, "format version 1"),
         ({0: {"program": "hog"}}, "not the output of cpu-window"),
         ({-1: {"kind": "sample"}}, "truncated output"),
         ({1: {"kind": "other"}}, "IndexError"),
@@ -240,29 +261,33 @@ def test_negative_cores_do_not_count(name):
         ({2: {"mono": None}}, "TypeError"),
     ],
 )
-def test_a_text_of_another_form_does_not_count_and_says_why(records, reason):
-    found, reasons = parse_window(*texts(records=records), PARAMS)
+def test_malformed_output_is_invalid(records, reason):
+    window, reasons = parse_window(*make_files(records=records), PARAMS)
 
-    assert found is None
+    assert window is None
     assert reason in reasons[0]
 
 
+def test_two_samples_are_enough():
+    assert parse_window(*make_files(2), {**PARAMS, "window_s": 1})[1] == ()
+
+
 @pytest.mark.parametrize("samples", [0, 1])
-def test_fewer_than_two_samples_do_not_count(samples):
-    assert parse_window(*texts(samples), PARAMS) == (None, ("fewer than two samples",))
+def test_fewer_than_two_samples_are_invalid(samples):
+    assert parse_window(*make_files(samples), PARAMS) == (None, ("fewer than two samples",))
 
 
 @pytest.mark.parametrize("controller", [None, "", "{}", '{"snapshots": []}', '{"snapshots": [{}]}', "[1]"])
-def test_a_controller_text_of_another_form_does_not_count(controller):
-    text, _ = texts()
+def test_malformed_snapshots_are_invalid(controller):
+    text, _ = make_files()
 
     assert parse_window(text, controller, PARAMS)[1] != ()
 
 
 @settings(max_examples=60)
 @given(part=st.floats(0, 0.9999))
-def test_a_window_cut_anywhere_does_not_count(part):
-    text, controller = texts()
+def test_a_truncated_window_is_invalid(part):
+    text, controller = make_files()
     whole = text.rstrip("\n")
 
     assert parse_window(whole, controller, PARAMS)[1] == ()
@@ -271,29 +296,110 @@ def test_a_window_cut_anywhere_does_not_count(part):
 
 @settings(max_examples=60)
 @given(text=st.text(max_size=200), controller=st.none() | st.text(max_size=50))
-def test_no_text_at_all_makes_a_window_that_counts_or_an_error(text, controller):
+def test_arbitrary_text_is_invalid_and_never_raises(text, controller):
     assert parse_window(text, controller, PARAMS)[1] != ()
 
 
 @pytest.mark.parametrize("records", [{2: {"usage_usec": [1]}}, {6: {"usage_usec": None}}, {2: {"stat": 1}}])
-def test_values_of_another_type_do_not_count(records):
-    assert parse_window(*texts(records=records), PARAMS)[1] != ()
+def test_values_of_the_wrong_type_are_invalid(records):
+    assert parse_window(*make_files(records=records), PARAMS)[1] != ()
+
+
+# --- the load of this machine -----------------------------------------------------------------------------------------
+
+
+def snapshot(wall: float, **changed: Any) -> dict[str, Any]:
+    return {"wall": wall, "control_plane_s": {}, "node_s": 0.0, "stat": "cpu  0 0 0 0 0 0 0 0 0 0", **changed}
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "seconds"),
+    [(1, 3, 2), (0.9, 3, 3), (1, 3.1, 6), (1.5, 1.5, 2), (0, 7, 7), (-0.1, 3, None), (1, 7.1, None), (3, 3, None)],
+)
+def test_the_closest_enclosing_snapshots_are_used(start, end, seconds):
+    result = compute_load([snapshot(wall) for wall in (0, 1, 3, 7)], start, end)
+    assert (result and result.seconds) == seconds
+
+
+@pytest.mark.parametrize(
+    ("first", "last", "expected"), [(90, 120, (102, 106)), (103, 120, (105, 109)), (90, 104, (99, 103))]
+)
+def test_the_smallest_possible_clock_offset_is_assumed(first, last, expected):
+    """By the node's clock, the script ran from 100 to 107 and sampled from 102 to 106."""
+    text, _ = make_files(records={-2: {"t": 106.5}})
+    snapshots = [snapshot(wall, control_plane_s={"etcd": wall**2}) for wall in range(first, last + 1)]
+    window, _ = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)
+
+    assert window.controller == compute_load(snapshots, *expected)
+
+
+def test_other_work_excludes_idle_and_stolen_time_the_node_and_its_control_plane():
+    first = snapshot(10, node_s=5.0, control_plane_s={"etcd": 1.0}, stat="cpu  1 1 1 1 1 1 1 1 0 0")
+    last = snapshot(13.003, node_s=8.0, control_plane_s={"etcd": 1.5}, stat="cpu  301 41 81 161 21 11 31 71 99 99")
+    result = compute_load([first, last], 10, 13)
+
+    assert (result.seconds, result.control_plane_cores) == (3.0, {"etcd": 0.1665})
+    assert (result.other_cores, result.stolen_cores) == (0.3663, 0.2331)
+
+
+def test_a_remote_node_has_no_other_work():
+    result = compute_load([{"wall": wall, "control_plane_s": {}, "node_s": None} for wall in (0, 3.254)], 1, 2)
+    assert (result.seconds, result.other_cores, result.stolen_cores) == (3.25, None, None)
+
+
+@pytest.mark.parametrize("position", [0, 1], ids=["exited", "started"])
+def test_a_control_plane_process_must_run_for_the_whole_window(position):
+    snapshots = [snapshot(0), snapshot(4)]
+    snapshots[position]["control_plane_s"] = {"etcd": 1.0}
+    assert compute_load(snapshots, 0, 4).control_plane_cores == {"etcd": None}
+
+
+def test_a_truncated_cpu_line_is_an_error():
+    with pytest.raises(ValueError, match="shorter"):
+        compute_load([snapshot(0), snapshot(4, stat="cpu  0 0 0 0 0 0 0")], 0, 4)
+
+
+@pytest.mark.parametrize(("waits_s", "expected"), [([1, 2], 0.6667), ([], None)])
+def test_legacy_snapshots_give_the_longest_wait_of_a_vcpu(waits_s, expected):
+    first = snapshot(0, vcpus={name: {"wait_ns": 10**9} for name in waits_s})
+    last = snapshot(3, vcpus={wait_s: {"wait_ns": (1 + wait_s) * 10**9} for wait_s in waits_s})
+    result = compute_load([first, last], 0, 3)
+
+    assert (result.vcpu_wait, result.other_cores) == (expected, None)
+
+
+@pytest.mark.parametrize(
+    ("release", "version", "damage", "reason"),
+    [
+        ("e38f15d", "v1.37.1", lambda entry: entry.update(node_s=0), "other work"),
+        ("f2e5ea6", "v1.36.3", lambda entry: entry.update(vcpus={"0": {"wait_ns": entry["wall"] * 2e8}}), "waited 20"),
+    ],
+)
+def test_a_real_window_is_invalid_on_a_busy_machine(release, version, damage, reason):
+    text, recorded, params = read_real_window(release, version)
+    snapshots = json.loads(recorded)["snapshots"]
+    for entry in snapshots:
+        damage(entry)
+
+    assert parse_window(text, recorded, params)[1] == ()
+    (problem,) = parse_window(text, json.dumps({"snapshots": snapshots}), params)[1]
+    assert reason in problem
 
 
 @pytest.mark.parametrize(("recorded", "is_valid"), [({}, False), ({"free_cores": 3}, False), ({"free_cores": 4}, True)])
 def test_other_work_may_use_half_of_the_recorded_free_cores(recorded, is_valid):
-    text, controller = texts()
+    text, controller = make_files()
     snapshots = [
         {**entry, **recorded, "node_s": 0, "control_plane_s": {}} for entry in json.loads(controller)["snapshots"]
     ]
     problems = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)[1]
-    assert problems == (() if is_valid else ("other work on this machine used 1.65 cores",))
+    assert ["1.65 cores" in problem for problem in problems] == ([] if is_valid else [True])
 
 
 @pytest.mark.parametrize(("node_s", "is_valid"), [(None, True), (1.0, False)], ids=["remote", "local"])
 def test_only_a_local_node_needs_the_load_of_this_machine(node_s, is_valid):
     snapshots = [{"wall": 1000.0 + wall, "control_plane_s": {}, "node_s": node_s} for wall in range(9)]
-    assert (parse_window(texts()[0], json.dumps({"snapshots": snapshots}), PARAMS)[1] == ()) == is_valid
+    assert (parse_window(make_files()[0], json.dumps({"snapshots": snapshots}), PARAMS)[1] == ()) == is_valid
 
 
 @pytest.mark.parametrize(
@@ -304,12 +410,12 @@ def test_only_a_local_node_needs_the_load_of_this_machine(node_s, is_valid):
 def test_work_outside_the_pods_of_a_remote_node(outside, limit, is_valid):
     used = {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5 - outside, "kubepods": 2 - outside}
     last = {"usage_usec": {name: round(cores * 4 * MICRO) for name, cores in used.items()}}
-    text, load = texts(records={6: last})
+    text, load = make_files(records={6: last})
     measured, reasons = parse_window(text, json.dumps({**json.loads(load), "max_outside_pods": limit}), PARAMS)
     assert measured.outside_pods == outside
-    assert reasons == (() if is_valid else ("the node used 0.70 cores outside the pods",))
+    assert (not reasons) is is_valid
 
 
 def test_the_steal_time_of_kvm_on_two_cpus_is_valid():
-    measured, reasons = parse_window(*texts(records={6: {"stat": "cpu  740 0 40 0 0 0 0 20 0 0"}}), PARAMS)
+    measured, reasons = parse_window(*make_files(records={6: {"stat": "cpu  740 0 40 0 0 0 0 20 0 0"}}), PARAMS)
     assert (measured.steal, reasons) == (0.025, ())
