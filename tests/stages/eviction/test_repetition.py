@@ -1,15 +1,17 @@
-"""One repetition of the eviction stage from its texts: order, times, what the hog held, kills, critical pods."""
+"""Parsing one repetition of the eviction stage: order, times, available memory, OOM kills and critical pods."""
 
 from __future__ import annotations
 
 import json
+import re
 from typing import Any
 from unittest.mock import ANY
 
 import pytest
 
 from lab.core.model import Missing, ParseError
-from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition
+from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition, shorten_names
+from tests.captures_helper import load, versions
 
 MIB = 1 << 20
 CASES = ("evict-a", "evict-b")
@@ -17,7 +19,7 @@ START = 1_700_000_000.0
 
 
 def line(after_s: float, message: str, level: str = "I") -> str:
-    """A line of the kubelet's log as ``journalctl -o short-unix`` gives it, so many seconds after the hog's start."""
+    """A line of the kubelet's log as ``journalctl -o short-unix`` prints it, ``after_s`` after the hog's start."""
     header = f"{level}1130 07:42:24.231559     454 eviction_manager.go:376]"
     return f"{START + after_s:.6f} node kubelet[454]: {header} {message}"
 
@@ -121,7 +123,7 @@ KERNEL = ["1.0 node unknown: lab-hog press", "2.0 node unknown: lab-hog release"
 
 
 def repetition(number: int = 1, cases: tuple[str, ...] = CASES, **changed: Any) -> Repetition:
-    """Parse a repetition that is whole but for what is changed (``log``, ``kernel``: lines; the others: text)."""
+    """Parse a complete repetition with some files replaced. ``log`` and ``kernel`` are lists of lines."""
     texts = {
         "working-sets.jsonl": changed.get("sets", SETS),
         "pods-before.json": json.dumps({"items": changed.get("pods", PODS)}),
@@ -132,16 +134,19 @@ def repetition(number: int = 1, cases: tuple[str, ...] = CASES, **changed: Any) 
     return parse_repetition({f"{number}-{name}": text for name, text in texts.items()}, number, cases)
 
 
-def test_a_whole_repetition():
+def has_problem(result: Repetition, pattern: str) -> bool:
+    return any(re.search(pattern, problem) for problem in result.problems)
+
+
+def test_a_complete_repetition():
     assert repetition() == Repetition(
         repetition=1,
         problems=(),
         order=("a", "b"),
         first_ranking=("a", "b"),
-        # Each rule but one says the same of two such pods.
+        # Two pods are too few to distinguish the models.
         models=None,
-        undecided="these pods cannot distinguish the models class_tiers and kubelet_source: "
-        "some order agrees with both, so change the allocations or requests",
+        undecided=ANY,
         oom_kills=0,
         held=True,
         held_mib=1000.0,
@@ -154,23 +159,62 @@ def test_a_whole_repetition():
         ranked_critical=(CRITICAL,),
         critical_last=True,
     )
-    assert repetition().gaps_s == [8.0]
+    assert "class_tiers and kubelet_source" in repetition().undecided
+    assert (repetition().gaps_s, repetition().working_sets_mib) == ([8.0], {"a": 50, "b": 200})
 
 
-def test_only_the_repetitions_own_texts_are_read():
+def test_only_the_files_of_the_repetition_are_read():
     assert repetition(2).order == ("a", "b")
     absent = ("working-sets.jsonl", "pods-before.json", "hog.jsonl", "kernel.log")
-    found = parse_repetition({"2-hog.jsonl": "x", "1-kubelet.log": "y"}, 1, CASES)
-    assert found == Repetition(repetition=1, problems=tuple(f"not collected: {name}" for name in absent))
+    result = parse_repetition({"2-hog.jsonl": "x", "1-kubelet.log": "y"}, 1, CASES)
+    assert result == Repetition(repetition=1, problems=tuple(f"not collected: {name}" for name in absent))
+
+
+@pytest.mark.parametrize("version", versions("eviction"))
+def test_a_real_repetition_fits_only_the_model_of_the_kubelet(version):
+    order = ("be", "ctl", "gua-ctl", "emp", "gua-emp")
+    result = parse_repetition(load(version, "eviction"), 1, [f"evict-{name}" for name in sorted(order)])
+
+    assert (result.order, result.models, result.undecided, result.problems) == (order, ("kubelet_source",), "", ())
+    assert (result.held, result.oom_kills, result.critical_last) == (True, 0, True)
+
+
+def test_the_legacy_output_of_the_hog_is_read():
+    assert repetition(hog=hog([1000.0] * 30).replace('"version": 3', '"version": 2')) == repetition()
 
 
 # --- pods -------------------------------------------------------------------------------------------------------------
 
 
-def test_ranked_pods_are_those_of_the_stage_with_the_last_polls_sizes():
-    found = parse_ranked_pods(SETS, json.dumps({"items": PODS}), CASES)
+@pytest.mark.parametrize(
+    ("cases", "expected"),
+    [
+        (["evict-be", "evict-gua-ctl"], ["be", "gua-ctl"]),
+        (["my-app-a", "my-app-b"], ["a", "b"]),
+        (["web-1", "web-12"], ["1", "12"]),
+        (["web", "worker"], ["web", "worker"]),
+        (["evict-a"], ["evict-a"]),
+    ],
+)
+def test_only_whole_words_of_a_common_prefix_are_removed(cases, expected):
+    assert shorten_names(cases) == {f"lab/{case}": name for case, name in zip(cases, expected, strict=True)}
 
-    assert [(p.name, p.qos, p.memory_request_bytes, p.usage_bytes, p.priority) for p in found] == [
+
+def test_pod_overhead_counts_as_a_request():
+    pods = [PODS[0], pod("evict-b", "Burstable", "256Mi", overhead={"memory": "10Mi"})]
+    assert repetition(pods=pods).pods[1].memory_request_bytes == 266 * MIB
+
+
+@pytest.mark.parametrize(("distance", "is_too_close"), [(2 * MIB - 1, True), (2 * MIB, False)])
+def test_pods_of_similar_size_cannot_distinguish_the_models(distance, is_too_close):
+    sets = program("working-set", poll(a=50 * MIB, b=306 * MIB + distance), {"kind": "end", "ok": True})
+    assert ("pods a and b" in repetition(sets=sets).undecided) is is_too_close
+
+
+def test_ranked_pods_have_the_working_sets_of_the_last_poll():
+    result = parse_ranked_pods(SETS, json.dumps({"items": PODS}), CASES)
+
+    assert [(p.name, p.qos, p.memory_request_bytes, p.usage_bytes, p.priority) for p in result] == [
         ("a", "BestEffort", 0, 50 * MIB, -100),
         ("b", "Burstable", 256 * MIB, 200 * MIB + MIB // 2, 0),
     ]
@@ -186,7 +230,7 @@ def test_ranked_pods_are_those_of_the_stage_with_the_last_polls_sizes():
     ],
     ids=["empty", "cut", "no poll", "a pod without a size"],
 )
-def test_sizes_that_are_not_there_are_an_error(sets, error):
+def test_missing_working_sets_are_an_error(sets, error):
     with pytest.raises(error):
         parse_ranked_pods(sets, json.dumps({"items": PODS}), CASES)
 
@@ -196,7 +240,7 @@ def test_a_pod_without_a_class_is_an_error():
         parse_ranked_pods(SETS, json.dumps({"items": [{**PODS[0], "status": {}}, *PODS[1:]]}), CASES)
 
 
-def test_pods_that_are_not_those_of_the_order_are_an_error():
+def test_a_pod_missing_from_the_pod_list_is_an_error():
     sets = program("working-set", poll(a=50 * MIB, c=200 * MIB), {"kind": "end", "ok": True})
 
     with pytest.raises(Missing, match="does not have evict-b"):
@@ -216,26 +260,59 @@ def test_pods_that_are_not_those_of_the_order_are_an_error():
     ],
     ids=["nothing", "ranked only", "one is left", "one twice"],
 )
-def test_an_order_that_is_not_of_exactly_the_pods_is_none(log):
-    found = repetition(log=log)
+def test_the_order_is_none_unless_every_pod_is_evicted_once(log):
+    result = repetition(log=log)
 
-    assert (found.order, found.models) == (None, None)
-    assert any(text.startswith("the log shows evictions of") for text in found.problems)
+    assert (result.order, result.models, result.undecided) == (None, None, "")
+    assert any("['a', 'b']" in text for text in result.problems)
 
 
-def test_an_eviction_against_the_ranking_before_it_makes_the_order_none():
-    found = repetition(log=[ranking(1.0, A, B), evicted(2.0, B), ranking(3.0, A), evicted(4.0, A)])
+def test_an_eviction_that_contradicts_the_ranking_makes_the_order_none():
+    result = repetition(log=[ranking(1.0, A, B), evicted(2.0, B), ranking(3.0, A), evicted(4.0, A)])
 
-    assert (found.order, found.models) == (None, None)
-    assert found.problems == ("b was evicted, but the ranking before named a as next",)
-    assert found.first_ranking == ("a", "b")
+    assert (result.order, result.models) == (None, None)
+    assert has_problem(result, "b was evicted.* a ")
+    assert result.first_ranking == ("a", "b")
 
 
 def test_an_eviction_without_any_ranking_makes_the_order_none():
-    found = repetition(log=[evicted(2.0, A), evicted(4.0, B)])
+    result = repetition(log=[evicted(2.0, A), evicted(4.0, B)])
 
-    assert found.order is None
-    assert found.problems[0] == "a was evicted, but the ranking before named None as next"
+    assert result.order is None
+    assert has_problem(result, "a was evicted")
+
+
+def test_an_eviction_for_another_resource_makes_the_order_none():
+    result = repetition(log=[*LOG[:6], reclaim(15.0).replace("memory", "ephemeral-storage"), *LOG[7:]])
+
+    assert result.order is None
+    assert has_problem(result, "^b .* ephemeral-storage")
+
+
+def failed(after_s: float, pod: str) -> str:
+    return line(after_s, f'"Eviction manager: pod failed to evict" err="timeout" pod="{pod}"', "E")
+
+
+def cleaned_up(after_s: float, pod: str) -> str:
+    return line(after_s, f'"Eviction manager: pods successfully cleaned up" pods=["{pod}"]')
+
+
+def test_a_slow_kill_is_an_eviction_at_the_time_of_its_cleanup():
+    slow_kill = [failed(12.0, A), cleaned_up(13.0, "lab/probe"), ranking(13.2, A, B), cleaned_up(13.5, A)]
+    result = repetition(log=[*LOG[:4], *slow_kill, *LOG[5:]])
+
+    assert (result.order, result.slow_kills, result.gaps_s) == (("a", "b"), ("a",), [6.6])
+    assert (result.evicted[0].after_s, result.evicted[0].line) == (13.5, 8)
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [[failed(12.0, A)], [cleaned_up(11.0, A), failed(12.0, A)], [failed(12.0, CRITICAL), cleaned_up(13.0, CRITICAL)]],
+    ids=["no cleanup", "an earlier cleanup", "another pod"],
+)
+def test_other_failed_kills_are_not_evictions(lines):
+    result = repetition(log=[*LOG[:4], *lines, *LOG[5:]])
+    assert (result.order, result.slow_kills) == (None, ())
 
 
 def test_two_evictions_after_one_ranking_make_the_order_none():
@@ -260,47 +337,51 @@ def test_a_foreign_critical_pod_without_statistics_falsifies_nothing():
 
 
 def test_other_pods_evictions_are_not_part_of_the_order():
-    found = repetition(log=[evicted(1.0, "lab/probe"), evicted(2.0, "other/evict-a"), *LOG])
+    result = repetition(log=[evicted(1.0, "lab/probe"), evicted(2.0, "other/evict-a"), *LOG])
 
-    assert found.order == ("a", "b")
-    assert [each.after_s for each in found.evicted] == [12.0, 20.1]
+    assert result.order == ("a", "b")
+    assert [eviction.after_s for eviction in result.evicted] == [12.0, 20.1]
 
 
 def test_a_first_ranking_that_lacks_a_pod_is_none():
-    found = repetition(log=[ranking(1.0, A), evicted(2.0, A), ranking(3.0, B), evicted(4.0, B)])
+    result = repetition(log=[ranking(1.0, A), evicted(2.0, A), ranking(3.0, B), evicted(4.0, B)])
 
-    assert (found.order, found.first_ranking) == (("a", "b"), None)
-
-
-# --- times and figures ------------------------------------------------------------------------------------------------
+    assert (result.order, result.first_ranking) == (("a", "b"), None)
 
 
-def test_without_the_hogs_start_there_are_gaps_and_no_times_from_it():
+# --- times and values -------------------------------------------------------------------------------------------------
+
+
+def test_without_the_start_of_the_hog_only_gaps_are_known():
     text = "".join(part for part in hog([1000.0] * 30).splitlines(keepends=True) if '"press"' not in part)
-    found = repetition(hog=text)
+    result = repetition(hog=text)
 
-    assert (found.first_reclaim_s, [each.after_s for each in found.evicted]) == (None, [None, None])
-    assert found.gaps_s == [8.0]
-    assert (found.held, found.held_mib) == (None, None)
+    assert (result.first_reclaim_s, [eviction.after_s for eviction in result.evicted]) == (None, [None, None])
+    assert result.gaps_s == [8.0]
+    assert (result.held, result.held_mib) == (None, None)
 
 
 def test_without_evictions_no_time_is_known():
-    found = repetition(log=[reclaim(10.0)])
+    result = repetition(log=[reclaim(10.0)])
 
-    assert (found.first_reclaim_s, found.evicted, found.gaps_s) == (10.0, (), [])
-
-
-def test_an_eviction_before_any_observation_has_no_figure():
-    assert [each.available_mib for each in repetition(log=LOG[2:]).evicted] == [None, 2048.0]
+    assert (result.first_reclaim_s, result.evicted, result.gaps_s) == (10.0, (), [])
 
 
-def test_observations_of_other_signals_are_not_its_figure():
+def test_available_memory_is_none_before_the_first_observation():
+    assert [eviction.available_mib for eviction in repetition(log=LOG[2:]).evicted] == [None, 2048.0]
+
+
+def test_available_memory_is_that_of_the_last_observation():
+    assert repetition(log=[*LOG[:4], observed(11.0, "1300Ki"), *LOG[4:]]).evicted[0].available_mib == 1.3
+
+
+def test_observations_of_other_signals_are_ignored():
     other = observed(11.0, "1Ki").replace("memory.available", "nodefs.available")
 
     assert repetition(log=[*LOG[:4], other, *LOG[4:]]).evicted[0].available_mib == 1024.0
 
 
-# --- what the hog held ------------------------------------------------------------------------------------------------
+# --- available memory -------------------------------------------------------------------------------------------------
 
 # Samples at 0.5 to 11.5 s; the first eviction is at 12.04 s.
 FAR_BEFORE = (3000.0,) * 12
@@ -311,30 +392,41 @@ FAR_BEFORE = (3000.0,) * 12
     [(1000, True), (1100, True), (1101, False), (900, True), (899, False)],
 )
 def test_the_median_after_the_first_eviction_must_be_near_the_target(mib, held):
-    found = repetition(hog=hog([*FAR_BEFORE, *[float(mib)] * 9], first_s=0.5))
+    result = repetition(hog=hog([*FAR_BEFORE, *[float(mib)] * 9], first_s=0.5))
 
-    assert found.held is held
-    assert found.held_mib == mib
-    assert bool(found.problems) is not held
+    assert result.held is held
+    assert result.held_mib == mib
+    assert has_problem(result, f"{mib} MiB") is not held
 
 
-def test_single_samples_far_off_do_not_matter():
-    found = repetition(hog=hog([*FAR_BEFORE, 1000.0, 1400.0, 1010.0, 700.0, 990.0], first_s=0.5))
+def test_outliers_do_not_move_the_median():
+    result = repetition(hog=hog([*FAR_BEFORE, 1000.0, 1400.0, 1010.0, 700.0, 990.0], first_s=0.5))
 
-    assert (found.held, found.held_mib) == (True, 1000)
+    assert (result.held, result.held_mib) == (True, 1000)
 
 
 @pytest.mark.parametrize("values", [[1000.0] * 12, [1000.0] * 12 + [None] * 5], ids=["too early", "not read"])
-def test_without_a_sample_after_the_first_eviction_it_is_not_known(values):
-    found = repetition(hog=hog(values))
+def test_held_is_none_without_a_sample_after_the_first_eviction(values):
+    result = repetition(hog=hog(values))
 
-    assert (found.held, found.held_mib) == (None, None)
+    assert (result.held, result.held_mib) == (None, None)
 
 
-def test_a_hog_that_did_not_end_well_is_named():
-    found = repetition(hog=hog([1000.0] * 30, end={"kind": "end", "ok": False, "reason": "pods were left"}))
+def test_a_sample_at_the_time_of_the_first_eviction_is_included():
+    assert repetition(hog=hog([*FAR_BEFORE, 1000.0])).held_mib == 1000
 
-    assert found.problems == ("hog: pods were left",)
+
+def test_samples_of_a_failed_watcher_are_not_trusted():
+    result = repetition(hog=hog([1000.0] * 30).replace('"watcher_status": 0', '"watcher_status": 9'))
+
+    assert (result.held, result.held_mib) == (None, None)
+    assert has_problem(result, "watcher")
+
+
+def test_a_failed_hog_is_reported():
+    result = repetition(hog=hog([1000.0] * 30, end={"kind": "end", "ok": False, "reason": "pods were left"}))
+
+    assert result.problems == ("hog: pods were left",)
 
 
 # --- kills ------------------------------------------------------------------------------------------------------------
@@ -347,6 +439,8 @@ def test_a_hog_that_did_not_end_well_is_named():
         ((3, 4), [0, 0, 0], None, 1),
         ((3, 3), [2, 3, 5], None, 3),
         ((0, 2), [0, 1, 1], None, 2),
+        ((3, 3), [0, 1], None, 1),
+        ((3, 3), [0, None, 1], None, 1),
         ((3, 3), [0, 0, 0], "1.5 node kernel: dd invoked oom-killer: gfp_mask=0x0", 1),
         ((3, 3), [0, 0, 0], "1.5 node kernel: oom-kill:constraint=CONSTRAINT_MEMCG", 1),
         ((3, 3), [0, 0, 0], "1.5 node kernel: Memory cgroup out of memory: Killed process 1 (dd)", 1),
@@ -357,7 +451,7 @@ def test_a_hog_that_did_not_end_well_is_named():
 def test_kills_are_the_largest_of_three_counts(kills, pod_kills, extra, count):
     kernel = [KERNEL[0], *([extra] if extra else []), KERNEL[1]]
 
-    text = hog([1000.0] * 3, first_s=13.0, kills=kills, pod_kills=pod_kills)
+    text = hog([1000.0] * len(pod_kills), first_s=13.0, kills=kills, pod_kills=pod_kills)
 
     assert repetition(hog=text, kernel=kernel).oom_kills == count
 
@@ -367,10 +461,10 @@ def test_kills_are_the_largest_of_three_counts(kills, pod_kills, extra, count):
     [((None, 3), [0, 0]), ((3, None), [0, 0]), ((3, 3), [None, 0]), ((3, 3), [0, None]), ((3, 3), [0])],
 )
 def test_counters_not_read_at_both_ends_leave_kills_unknown(kills, pod_kills):
-    found = repetition(hog=hog([1000.0] * len(pod_kills), first_s=13.0, kills=kills, pod_kills=pod_kills))
+    result = repetition(hog=hog([1000.0] * len(pod_kills), first_s=13.0, kills=kills, pod_kills=pod_kills))
 
-    assert found.oom_kills is None
-    assert "the kill counters were not read at both ends of the window" in found.problems
+    assert result.oom_kills is None
+    assert has_problem(result, "kill counters")
 
 
 @pytest.mark.parametrize(
@@ -379,10 +473,14 @@ def test_counters_not_read_at_both_ends_leave_kills_unknown(kills, pod_kills):
     ids=["empty", "no release", "no press", "release before press"],
 )
 def test_a_kernel_log_that_does_not_cover_the_window_leaves_kills_unknown(kernel):
-    found = repetition(kernel=kernel)
+    result = repetition(kernel=kernel)
 
-    assert found.oom_kills is None
-    assert found.problems == ("the kernel log does not cover the whole window",)
+    assert result.oom_kills is None
+    assert has_problem(result, "kernel log")
+
+
+def test_a_kernel_log_without_timestamps_covers_the_window():
+    assert repetition(kernel=["lab-hog press", "lab-hog release"]).oom_kills == 0
 
 
 # --- critical pods ----------------------------------------------------------------------------------------------------
@@ -410,8 +508,8 @@ def test_a_pod_is_critical_by_its_priority_and_not_by_its_name():
     assert repetition(pods=[*PODS[:3], just_below]).critical_last is None
 
 
-def test_refused_critical_pods_are_named():
+def test_refused_critical_pods_are_reported():
     refused = line(22.0, f'"Eviction manager: cannot evict a critical pod" pod="{CRITICAL}"', "E")
-    found = repetition(log=[*LOG, refused])
+    result = repetition(log=[*LOG, refused])
 
-    assert (found.ranked_critical, found.refused_critical) == ((CRITICAL,), (CRITICAL,))
+    assert (result.ranked_critical, result.refused_critical) == ((CRITICAL,), (CRITICAL,))
