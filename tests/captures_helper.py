@@ -1,8 +1,8 @@
-"""Real raw texts of one attempt per version and stage, and ways to damage them.
+"""The raw output of one real attempt per version and stage, and ways to damage it.
 
-``tests/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; the folder's name is a cell's without
-its distribution (``v1.37.1``, ``v1.37.1+PodLevelResources=false``). A version that is added there is picked up by every
-test that asks for :func:`versions`.
+``tests/captures/<version>/<stage>/`` is the ``raw/`` folder of a stored attempt; ``<version>`` is the cell name without
+the distribution (``v1.37.1``, ``v1.37.1+PodLevelResources=false``). Every test that uses :func:`versions` picks up a
+version that is added there.
 """
 
 from __future__ import annotations
@@ -36,47 +36,47 @@ LABELS = EXPERIMENT.labels
 
 
 def versions(stage: str) -> list[str]:
-    """Captured versions that have this stage."""
+    """Return the versions that have a capture of this stage."""
     return sorted(path.parent.name for path in CAPTURES.glob(f"*/{stage}"))
 
 
 def load(version: str, stage: str) -> Raw:
-    """Name to text of one captured attempt."""
+    """Return the files of a capture, by name."""
     folder = CAPTURES / version / stage
     return {path.name: path.read_text() for path in sorted(folder.iterdir())}
 
 
 def cell_of(version: str) -> Cell:
-    """The cell that a capture's folder stands for."""
+    """Return the cell for the name of a capture's folder."""
     number, *gates = version.split("+")
     return Cell(distro="upstream", version=number, gates=tuple(Gate.parse(text) for text in gates))
 
 
 @functools.cache
 def claims() -> tuple[Claim, ...]:
-    """The claims of the repository."""
+    """Return the bundled claims."""
     return parse_claims((ROOT / "CLAIM.md").read_text())
 
 
 def applicable(stage: str, version: str) -> list[str]:
-    """Ids of the stage's claims that are made for this version."""
+    """Return the IDs of the stage's claims that apply to this version."""
     return [claim.id for claim in claims() if claim.stage == stage and applies(claim, cell_of(version))]
 
 
 def observation_of(stage: str, version: str, raw: Mapping[str, str]) -> Any:
-    """The parsed texts; the test fails when they cannot be parsed."""
-    found = judged(stage, version, raw)
-    assert found.observation is not None, found.problem
-    return found.observation
+    """Return the parsed output; fail the test if it cannot be parsed."""
+    result = judged(stage, version, raw)
+    assert result.observation is not None, result.problem
+    return result.observation
 
 
 def judged(stage: str, version: str, raw: Mapping[str, str]) -> Judged:
-    """What the texts come to by the repository's claims."""
+    """Judge raw output against the bundled claims."""
     return judge(by_name[stage], cell_of(version), raw, claims())
 
 
 def outcomes(stage: str, version: str, raw: Mapping[str, str]) -> dict[str, str]:
-    """Claim id to HELD, MISSED, FALSIFIED or UNKNOWN."""
+    """Return HELD, MISSED, FALSIFIED or UNKNOWN by claim ID."""
     return {verdict.claim: verdict.outcome.value for verdict in judged(stage, version, raw).verdicts}
 
 
@@ -85,9 +85,9 @@ def outcomes(stage: str, version: str, raw: Mapping[str, str]) -> dict[str, str]
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Mutant:
-    """A change to captured texts, and what each claim that it touches must become. The others keep their outcome.
+    """A change to a capture, and the expected outcome of each affected claim. Other claims keep their outcome.
 
-    ``only_where`` names a claim: the mutant means something only for versions for which that claim is made.
+    ``only_where`` restricts the mutant to the versions to which that claim applies.
     """
 
     name: str
@@ -95,13 +95,13 @@ class Mutant:
     verdicts: Mapping[str, str]
     only_where: str | None = None
 
-    def fits(self, made: Sequence[str]) -> bool:
-        """Whether it touches one of the claims that are made for a version."""
-        return bool(set(self.verdicts) & set(made)) and self.only_where in (None, *made)
+    def fits(self, claim_ids: Sequence[str]) -> bool:
+        """Return whether the mutant affects one of these claims."""
+        return bool(set(self.verdicts) & set(claim_ids)) and self.only_where in (None, *claim_ids)
 
 
 def mutant_cases(stage: str, mutants: Sequence[Mutant]) -> list[Any]:
-    """Every mutant on every captured version for which it touches a claim that is made there."""
+    """Return a test case for every mutant and captured version in which it affects a claim."""
     return [
         pytest.param(version, mutant, id=f"{version}-{mutant.name}")
         for version in versions(stage)
@@ -117,49 +117,49 @@ def read_tables(stage, observation, labels=None) -> dict[tuple[str, ...], str]:
 
 
 def check_shown(stage: str, version: str, raw: Mapping[str, str]) -> None:
-    """What a person reads of an observation is text, whatever the texts were: nothing of it raises."""
+    """Assert that tables and notes are strings, and that presenting damaged output never raises."""
     observation = judged(stage, version, raw).observation
     if observation is not None:
-        shown = read_tables(by_name[stage], observation, LABELS)
-        assert {type(text) for text in [*shown.values(), *by_name[stage].notes(observation, LABELS)]} <= {str}
+        texts = read_tables(by_name[stage], observation, LABELS)
+        assert {type(text) for text in [*texts.values(), *by_name[stage].notes(observation, LABELS)]} <= {str}
         by_name[stage].values(observation)
 
 
 def check_mutant(stage: str, version: str, mutant: Mutant, raw: Raw | None = None) -> None:
-    """The mutant turns every claim that it touches FALSIFIED or UNKNOWN, as written, and no other."""
+    """Assert that the mutant makes the affected claims FALSIFIED or UNKNOWN, and changes no other."""
     raw = raw or load(version, stage)
     changed = dict(raw)
     mutant.change(changed)
     assert changed != raw, "the mutant changed nothing"
     before, after = outcomes(stage, version, raw), outcomes(stage, version, changed)
-    wanted = {claim: outcome for claim, outcome in mutant.verdicts.items() if claim in before}
-    assert set(wanted.values()) <= {"FALSIFIED", "UNKNOWN"}
-    assert {before[claim] for claim in wanted} <= {"HELD", "MISSED"}
-    assert after == {**before, **wanted}
+    expected = {claim: outcome for claim, outcome in mutant.verdicts.items() if claim in before}
+    assert set(expected.values()) <= {"FALSIFIED", "UNKNOWN"}
+    assert {before[claim] for claim in expected} <= {"HELD", "MISSED"}
+    assert after == {**before, **expected}
     check_shown(stage, version, changed)
 
 
 def edit_text(raw: Raw, name: str, old: str, new: str) -> None:
-    """Replace a text wherever it stands in one file; it must stand there."""
-    assert old in raw[name], f"{name} does not hold {old!r}"
+    """Replace all occurrences of a string in one file. There must be at least one."""
+    assert old in raw[name], f"{name} does not contain {old!r}"
     raw[name] = raw[name].replace(old, new)
 
 
 def edit_json(raw: Raw, name: str, change: Callable[[Any], None]) -> None:
-    """Change one JSON text in place."""
+    """Change one JSON file in place."""
     data = json.loads(raw[name])
     change(data)
     raw[name] = json.dumps(data)
 
 
 def edit_records(raw: Raw, name: str, change: Callable[[Record], Record | None]) -> None:
-    """Change each record of a node program's output; None leaves it out."""
+    """Change each record of a node script's output. If ``change`` returns None, the record is removed."""
     changed = [change(json.loads(line)) for line in raw[name].splitlines()]
     raw[name] = "".join(json.dumps(record, sort_keys=True) + "\n" for record in changed if record is not None)
 
 
 def exchange_words(raw: Raw, name: str, names: Mapping[str, str]) -> None:
-    """Rename consistently and at once, so that names can be exchanged; keys are whole quoted words of the file."""
+    """Replace quoted strings simultaneously, so that names can be swapped."""
     text = raw[name]
     for position, old in enumerate(names):
         assert f'"{old}"' in text, f"{name} does not name {old}"
@@ -170,7 +170,7 @@ def exchange_words(raw: Raw, name: str, names: Mapping[str, str]) -> None:
 
 
 def without(*names: str) -> Callable[[Raw], None]:
-    """Change that takes whole files away."""
+    """Return a change that removes files."""
 
     def change(raw: Raw) -> None:
         for name in names:
@@ -180,7 +180,7 @@ def without(*names: str) -> Callable[[Raw], None]:
 
 
 def cut(name: str, part: float = 0.5) -> Callable[[Raw], None]:
-    """Change that keeps only the beginning of a file."""
+    """Return a change that truncates a file."""
 
     def change(raw: Raw) -> None:
         raw[name] = raw[name][: int(len(raw[name]) * part)]
@@ -189,12 +189,12 @@ def cut(name: str, part: float = 0.5) -> Callable[[Raw], None]:
 
 
 def emptied(name: str) -> Callable[[Raw], None]:
-    """Change that leaves a file without a text, as a read-back that failed does."""
+    """Return a change that empties a file, as a failed read does."""
     return lambda raw: raw.update({name: ""})
 
 
 def gate_unread(component: str, gate: str) -> Callable[[Raw], None]:
-    """Change that takes one gate out of what a component's metrics said."""
+    """Return a change that removes a feature gate from a component's metrics."""
 
     def change(raw: Raw) -> None:
         name = f"gates-{component}.txt"
@@ -204,29 +204,29 @@ def gate_unread(component: str, gate: str) -> Callable[[Raw], None]:
 
 
 def nothing_shows_the_cell(claims: Sequence[str], fixed: str | None = None) -> list[Mutant]:
-    """Mutants of what the components said of themselves, which leave ``claims`` (all of a stage) without a proof.
+    """Return mutants of the reported versions and gates, which make ``claims`` (all of a stage) UNKNOWN.
 
-    ``fixed`` is one that is made only where there is a gate of the fix.
+    ``fixed`` is a claim that applies only to versions that have the fix's feature gate.
     """
     unknown = dict.fromkeys(claims, "UNKNOWN")
     files = ("gates-apiserver.txt", "gates-kubelet.txt", "node-facts.txt", "apiserver-version.json")
-    found = [Mutant(name=f"{name} deleted", change=without(name), verdicts=unknown) for name in files]
-    found += [Mutant(name=f"{name} emptied", change=emptied(name), verdicts=unknown) for name in files]
+    mutants = [Mutant(name=f"{name} deleted", change=without(name), verdicts=unknown) for name in files]
+    mutants += [Mutant(name=f"{name} emptied", change=emptied(name), verdicts=unknown) for name in files]
     for component in GATED_COMPONENTS:
-        found.append(
+        mutants.append(
             Mutant(
-                name=f"PodLevelResources not read of the {component}",
+                name=f"PodLevelResources not reported by the {component}",
                 change=gate_unread(component, "PodLevelResources"),
                 verdicts=unknown,
             )
         )
         if fixed is not None:
-            found.append(
+            mutants.append(
                 Mutant(
-                    name=f"gate of the fix not read of the {component}",
+                    name=f"gate of the fix not reported by the {component}",
                     change=gate_unread(component, "PodLevelResourcesFixKubeletQOSClass"),
                     verdicts=unknown,
                     only_where=fixed,
                 )
             )
-    return found
+    return mutants

@@ -1,4 +1,4 @@
-"""A claim is read wherever Markdown allows a code block, or else it is named."""
+"""A claim is read wherever Markdown allows a code block, or else it is reported."""
 
 import textwrap
 
@@ -40,13 +40,13 @@ def test_a_nested_claim_has_the_same_digest_and_its_own_line(containers, fence, 
 @pytest.mark.parametrize(
     "text", [f"```text\n{body('b')}```", body("b"), f"```\n{body('b').replace('agree', 'a b')}```", "Caf\ufffd"]
 )
-def test_what_is_not_read_is_named_with_its_line(text):
+def test_ignored_text_gives_a_warning_with_its_line(text):
     warnings = []
     assert len(parse_claims(FIRST + text, warnings.append)) == 1
     assert [warning[:15] for warning in warnings] == ["CLAIM.md line 1"]
 
 
-def test_nested_yaml_that_is_no_claim_stays_prose():
+def test_nested_yaml_without_a_claim_is_ignored_silently():
     warnings = []
     assert len(parse_claims(FIRST + "> ```yaml\n> kind: Pod\n> ```\n", warnings.append)) == 1
     assert warnings == []

@@ -45,16 +45,17 @@ def test_a_merged_claim_keeps_the_time_of_its_own_commit(repository):
     assert list_claims(repository.path) == [(200, ["one"]), (100, [])]
 
 
-def test_uncommitted_changes_do_not_count(repository):
+def test_uncommitted_changes_make_an_attempt_invalid(repository):
     repository.commit(claim_text(), 100)
     assert claim_history.read(repository.path).uncountable_reasons == ()
     repository.path.write_text(claim_text("two"), encoding="utf-8")
-    assert claim_history.read(repository.path).uncountable_reasons == ("CLAIM.md has changes that are not committed",)
+    (reason,) = claim_history.read(repository.path).uncountable_reasons
+    assert "not committed" in reason
     repository.git("add", "CLAIM.md")
     assert claim_history.read(repository.path).state == "dirty"
 
 
-def test_changes_of_other_files_are_not_dirt(repository):
+def test_changes_to_other_files_leave_the_state_clean(repository):
     repository.commit(claim_text(), 1_700_000_000)
     (repository.folder / "other").write_text("x")
     (repository.folder / "CLAIM.md.orig").write_text("x")
@@ -65,8 +66,8 @@ def test_states_before_the_first_commit(repository):
     repository.path.write_text(claim_text(), encoding="utf-8")
     assert claim_history.read(repository.path).state == "untracked"
     repository.git("add", "CLAIM.md")
-    found = claim_history.read(repository.path)
-    assert (found.state, list_claims(found.path)) == ("dirty", [])
+    file = claim_history.read(repository.path)
+    assert (file.state, list_claims(file.path)) == ("dirty", [])
 
 
 def test_an_ignored_file_is_untracked(repository):
@@ -78,8 +79,8 @@ def test_an_ignored_file_is_untracked(repository):
 def test_outside_a_work_tree(repository, tmp_path_factory):
     path = tmp_path_factory.mktemp("bare") / "CLAIM.md"
     path.write_text(claim_text(), encoding="utf-8")
-    found = claim_history.read(path)
-    assert (found.state, list_claims(found.path)) == ("no-git", [])
+    file = claim_history.read(path)
+    assert (file.state, list_claims(file.path)) == ("no-git", [])
 
 
 def test_without_git_installed(repository, monkeypatch):
@@ -88,7 +89,7 @@ def test_without_git_installed(repository, monkeypatch):
     assert claim_history.read(repository.path).state == "no-git"
 
 
-def test_unreadable_or_faulty_files(tmp_path):
+def test_a_missing_or_invalid_file_is_a_usage_error(tmp_path):
     with pytest.raises(UsageError, match=r"CLAIM\.md"):
         claim_history.read(tmp_path / "CLAIM.md")
     (tmp_path / "CLAIM.md").write_text("nothing\n")

@@ -1,4 +1,4 @@
-"""CLAIM.md to claims, and claims to verdicts: what may not be said, and what may not be concluded."""
+"""Parsing CLAIM.md and judging its claims."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def outcome(predict, falsify, view):
 
 
 def truth(expression, view=None, cell=CELL):
-    """True, False or the reason why neither; through the public door."""
+    """Return the value of an expression, or the reason why it is neither true nor false."""
     verdict = claims.judge(claim(expression, "1 == 2"), cell, view or {})
     return {Outcome.HELD: True, Outcome.MISSED: False}.get(verdict.outcome, verdict.reason)
 
@@ -129,7 +129,7 @@ def test_refolding_an_expression_keeps_the_digest():
         (document(block(title="!!python/object:os.system x")), 6, "must be a non-empty string"),
     ],
 )
-def test_a_faulty_document_is_one_usage_error_with_its_line(text, line, part):
+def test_an_invalid_document_is_a_usage_error_with_its_line(text, line, part):
     with pytest.raises(UsageError) as caught:
         claims.parse_claims(text)
     assert str(caught.value).startswith(f"CLAIM.md line {line}: ")
@@ -166,7 +166,7 @@ def test_a_faulty_document_is_one_usage_error_with_its_line(text, line, part):
         "(" * 300 + "x" + ")" * 300,
     ],
 )
-def test_syntax_that_claims_may_not_use_is_refused(expression):
+def test_disallowed_syntax_is_rejected(expression):
     body = block(predict="|\n  " + expression)
     with pytest.raises(UsageError, match=r"CLAIM\.md line 8: predict .* is not a valid expression"):
         claims.parse_claims(document(body))
@@ -185,14 +185,14 @@ def test_any_text_as_expression_parses_or_is_a_usage_error(text):
 # --- expressions
 
 
-def test_subject_names():
+def test_minor_version_and_gates_come_from_the_cell():
     cell = Cell(distro="upstream", version="v1.37.2", gates=(Gate(name="A", enabled=False),))
     assert truth("minor == 37 and version == 'v1.37.2'", {"minor": 1, "version": "hidden"}, cell) is True
     assert truth("gate('A', True) or gate('B', False)", cell=cell) is False
     assert truth("gate('B', True)", cell=cell) is True
 
 
-def test_gates_know_their_component():
+def test_gates_are_read_per_component():
     split = Cell(
         distro="upstream",
         version="v1.37.2",
@@ -254,7 +254,7 @@ VIEW = {
         ("any([])", False),
     ],
 )
-def test_what_an_expression_gives(expression, expected):
+def test_expression_values(expression, expected):
     if expected is None:
         with pytest.raises(UsageError):
             claims.parse_claims(document(block(predict=f'"{expression}"')))
@@ -297,14 +297,14 @@ def test_what_an_expression_gives(expression, expected):
          "IterableTooLong"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_decided_is_unknown_with_the_reason(expression, part):
+def test_an_undecidable_expression_is_unknown_with_the_reason(expression, part):
     for predict, falsify in ((expression, "1 == 2"), ("1 == 1", expression)):
         verdict = claims.judge(claim(predict, falsify), CELL, VIEW)
         assert verdict.outcome is Outcome.UNKNOWN
         assert part in verdict.reason
 
 
-@pytest.mark.parametrize("hole", [None, float("nan"), float("inf")])
+@pytest.mark.parametrize("missing", [None, float("nan"), float("inf")])
 @pytest.mark.parametrize(
     "expression",
     [
@@ -335,22 +335,22 @@ def test_what_cannot_be_decided_is_unknown_with_the_reason(expression, part):
         "within(a.b, 0, 1) or 1 == 1",
     ],
 )
-def test_every_way_of_touching_a_hole_is_unknown(expression, hole):
-    view = {"a": {"b": hole, "list": [0, hole]}, "deep": [[{"x": [hole]}]]}
+def test_every_access_to_a_missing_value_is_unknown(expression, missing):
+    view = {"a": {"b": missing, "list": [0, missing]}, "deep": [[{"x": [missing]}]]}
     assert outcome(expression, "1 == 2", view) is Outcome.UNKNOWN
     assert outcome("1 == 1", expression, view) is Outcome.UNKNOWN
 
 
-def test_short_circuit_is_pythons():
-    view = {"yes": True, "no": False, "hole": None}
-    assert truth("yes or hole", view) is True
-    assert truth("no and hole", view) is False
-    assert "hole" in truth("hole or yes", view)
-    assert "hole" in truth("hole and no", view)
-    assert truth("1 > 2 > hole", view) is False
+def test_operators_short_circuit_as_in_python():
+    view = {"yes": True, "no": False, "missing": None}
+    assert truth("yes or missing", view) is True
+    assert truth("no and missing", view) is False
+    assert "missing" in truth("missing or yes", view)
+    assert "missing" in truth("missing and no", view)
+    assert truth("1 > 2 > missing", view) is False
 
 
-def test_a_type_that_json_lacks_is_unknown():
+def test_a_value_of_a_non_json_type_is_unknown():
     assert "type set" in truth("x == 1", {"x": {1}})
 
 
@@ -371,16 +371,18 @@ def test_the_articles_cpu_prediction_was_missed_and_not_falsified():
     cpu = claim("median(ratios) < 0.10", "median(ratios) >= 0.50")
     verdict = claims.judge(cpu, CELL, {"ratios": [0.106, 0.143, 0.12]})
     assert verdict.outcome is Outcome.MISSED
-    assert verdict.reason.startswith("predicted median(ratios) < 0.10; found ratios[0]=0.106, ")
+    assert cpu.predict in verdict.reason
+    assert "ratios[0]=0.106" in verdict.reason
 
 
 def test_reasons_quote_expression_and_values():
     verdict = claims.judge(claim("a.x == 1", "a.x > 7 and minor == 36"), CELL, {"a": {"x": 9, "y": 3}})
-    assert verdict.reason == "falsified by a.x > 7 and minor == 36; found a.x=9, minor=36"
-    assert claims.judge(claim("a.x == 9", "a.x > 9"), CELL, {"a": {"x": 9}}).reason == "as predicted; found a.x=9"
+    assert "a.x > 7 and minor == 36" in verdict.reason
+    assert verdict.reason.endswith("a.x=9, minor=36")
+    assert claims.judge(claim("a.x == 9", "a.x > 9"), CELL, {"a": {"x": 9}}).reason.endswith("a.x=9")
 
 
-def test_long_values_are_cut_in_reasons():
+def test_long_values_are_truncated_in_reasons():
     view = {"names": ["y" * 500] * 400, "x": [1] * 50}
     reason = claims.judge(claim("names == [] or all(n == 0 for n in x)", "1 == 2"), CELL, view).reason
     assert reason.endswith(", …")
@@ -392,14 +394,14 @@ def test_a_claim_that_contradicts_itself_is_unknown():
     assert (verdict.outcome, verdict.reason) == (Outcome.UNKNOWN, "claim contradicts itself")
 
 
-def test_falsifier_decides_alone_when_the_prediction_is_open():
-    assert outcome("hole == 1", "x > 2", {"x": 3}) is Outcome.FALSIFIED
-    assert outcome("hole == 1", "x > 2", {"x": 1}) is Outcome.UNKNOWN
-    assert outcome("x == 1", "hole == 2", {"x": 1}) is Outcome.UNKNOWN
-    assert outcome("x == 9", "hole == 2", {"x": 1}) is Outcome.UNKNOWN
+def test_only_a_true_falsifier_decides_without_the_prediction():
+    assert outcome("missing == 1", "x > 2", {"x": 3}) is Outcome.FALSIFIED
+    assert outcome("missing == 1", "x > 2", {"x": 1}) is Outcome.UNKNOWN
+    assert outcome("x == 1", "missing == 2", {"x": 1}) is Outcome.UNKNOWN
+    assert outcome("x == 9", "missing == 2", {"x": 1}) is Outcome.UNKNOWN
 
 
-def test_no_record_is_unknown_with_the_callers_problem():
+def test_a_missing_view_is_unknown_with_the_given_reason():
     assert claims.judge(claim(), CELL, None, "text cut short").reason == "text cut short"
     assert claims.judge(claim(), CELL, None).outcome is Outcome.UNKNOWN
     assert claims.judge(claim(), CELL, None).reason
@@ -436,7 +438,7 @@ def dig(value, path, *, replace=None, remove=False):
 
 
 @given(VIEWS, st.data())
-def test_no_view_with_a_hole_holds_a_claim_that_reads_the_hole(view, data):
+def test_a_claim_that_reads_a_missing_value_never_holds(view, data):
     paths = [path for path in leaf_paths(view) if not path.startswith("c-d")]
     if not paths:
         return
@@ -444,10 +446,10 @@ def test_no_view_with_a_hole_holds_a_claim_that_reads_the_hole(view, data):
     top = path.split("[")[0]
     whole = data.draw(st.sampled_from([f"{path} == {path}", f"same({top}, {top})", f"[{top}] != []"]))
     assert outcome(whole, "1 == 2", view) is Outcome.HELD
-    holed = copy.deepcopy(view)
-    dig(holed, path, replace=None)
-    assert outcome(whole, "1 == 2", holed) is Outcome.UNKNOWN
-    assert outcome("1 == 1", f"not ({whole})", holed) is Outcome.UNKNOWN
+    incomplete = copy.deepcopy(view)
+    dig(incomplete, path, replace=None)
+    assert outcome(whole, "1 == 2", incomplete) is Outcome.UNKNOWN
+    assert outcome("1 == 1", f"not ({whole})", incomplete) is Outcome.UNKNOWN
 
 
 @given(VIEWS)

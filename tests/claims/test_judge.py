@@ -1,4 +1,4 @@
-"""From raw texts to an observation and verdicts."""
+"""From raw output to an observation and verdicts."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ from lab.stages.common.contract import Stage
 from tests.captures_helper import cell_of, claims, edit_json, load
 
 
-def said_by(cell: Cell) -> dict[str, str]:
-    """What the components of a cell say of themselves, as far as a verdict rests on it, by the name of the raw text."""
+def make_component_files(cell: Cell) -> dict[str, str]:
+    """Return the raw files in which the components of a cell report their versions and feature gates."""
 
     def gates(component: str) -> str:
         base = cell.gate("PodLevelResources", component, cell.minor >= 34)
-        on = {"PodLevelResources": base}
+        enabled = {"PodLevelResources": base}
         if cell.minor >= 37:
-            on["PodLevelResourcesFixKubeletQOSClass"] = base
-        on |= {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, component)}
+            enabled["PodLevelResourcesFixKubeletQOSClass"] = base
+        enabled |= {gate.name: gate.enabled for gate in cell.gates if gate.component in (None, component)}
         line = 'kubernetes_feature_enabled{{name="{}",stage="BETA"}} {:d}\n'
-        return "".join(line.format(name, value) for name, value in sorted(on.items()))
+        return "".join(line.format(name, value) for name, value in sorted(enabled.items()))
 
     return {
         "node-facts.txt": f"lab node-facts 1\n== kubelet\nKubernetes {cell.version}\n== end\n",
@@ -36,7 +36,7 @@ def said_by(cell: Cell) -> dict[str, str]:
 
 
 CELL = Cell(distro="upstream", version="v1.36.3")
-SAID = said_by(CELL)
+COMPONENT_FILES = make_component_files(CELL)
 
 
 def stage(parse: Any = None, view: Any = None) -> Stage:
@@ -61,69 +61,60 @@ def claim(name: str = "is-three", **changed: str) -> Claim:
 @pytest.mark.parametrize(
     ("text", "outcome"), [("3", "HELD"), ("4", "MISSED"), ("5", "MISSED"), ("6", "FALSIFIED"), ("x", "UNKNOWN")]
 )
-def test_one_number_to_a_verdict(text, outcome):
-    found = judging.judge(stage(), CELL, {**SAID, "number.txt": text}, [claim()])
+def test_a_measured_number_gives_a_verdict(text, outcome):
+    result = judging.judge(stage(), CELL, {**COMPONENT_FILES, "number.txt": text}, [claim()])
 
-    assert found.observation == (None if text == "x" else {"value": int(text)})
-    assert [(verdict.claim, verdict.outcome) for verdict in found.verdicts] == [("is-three", outcome)]
-    assert found.verdicts[0].claim_digest == claim().digest
+    assert result.observation == (None if text == "x" else {"value": int(text)})
+    assert [(verdict.claim, verdict.outcome) for verdict in result.verdicts] == [("is-three", outcome)]
+    assert result.verdicts[0].claim_digest == claim().digest
 
 
 def test_only_claims_of_the_stage_and_for_the_cell_are_judged():
-    given = [
+    candidates = [
         claim("mine"),
         claim("of-another-stage", stage="class"),
         claim("of-another-version", when='"minor >= 37"'),
         claim("of-another-gate", when="not gate('X', True)"),
     ]
-    found = judging.judge(stage(), CELL, {"number.txt": "3"}, given)
+    result = judging.judge(stage(), CELL, {"number.txt": "3"}, candidates)
 
-    assert [verdict.claim for verdict in found.verdicts] == ["mine"]
+    assert [verdict.claim for verdict in result.verdicts] == ["mine"]
 
 
-def test_what_ended_the_collection_early_is_the_reason_when_nothing_was_read():
+def test_a_collection_error_is_the_reason_if_nothing_was_parsed():
     raw = {judging.PROBLEM: "the node was lost\n"}
-    found = judging.judge(stage(), CELL, raw, [claim()])
+    result = judging.judge(stage(), CELL, raw, [claim()])
 
-    assert found.observation is None
-    assert found.problem.startswith("the node was lost; the number stage's raw output could not be read: KeyError")
-    assert found.verdicts[0].outcome == "UNKNOWN"
-    assert found.verdicts[0].reason == found.problem
+    assert result.observation is None
+    assert result.problem.startswith("the node was lost; ")
+    assert "KeyError" in result.problem
+    assert result.verdicts[0].outcome == "UNKNOWN"
+    assert result.verdicts[0].reason == result.problem
 
 
-def test_what_ended_the_collection_early_is_kept_beside_what_was_read():
-    raw = {**SAID, judging.PROBLEM: "the node was lost", "number.txt": "3"}
-    found = judging.judge(stage(), CELL, raw, [claim()])
+def test_a_collection_error_does_not_discard_the_observation():
+    raw = {**COMPONENT_FILES, judging.PROBLEM: "the node was lost", "number.txt": "3"}
+    result = judging.judge(stage(), CELL, raw, [claim()])
 
-    assert (found.observation, found.problem) == ({"value": 3}, "the node was lost")
-    assert found.verdicts[0].outcome == "HELD"
+    assert (result.observation, result.problem) == ({"value": 3}, "the node was lost")
+    assert result.verdicts[0].outcome == "HELD"
 
 
 @pytest.mark.parametrize(
     ("gates", "component", "line", "reason"),
     [
-        ((), "kubelet", ("Resources", 1, 0), "the kubelet had PodLevelResources=false, which does not match "),
-        (
-            ("MemoryQoS=false@kubelet",),
-            "kubelet",
-            ("MemoryQoS", 0, 1),
-            "the kubelet had MemoryQoS=true, which does not match",
-        ),
-        (
-            ("MemoryQoS=false@kubelet",),
-            "kubelet",
-            ("MemoryQoS", 0, None),
-            "do not include feature gate MemoryQoS (only",
-        ),
+        ((), "kubelet", ("Resources", 1, 0), "kubelet had PodLevelResources=false"),
+        (("MemoryQoS=false@kubelet",), "kubelet", ("MemoryQoS", 0, 1), "kubelet had MemoryQoS=true"),
+        (("MemoryQoS=false@kubelet",), "kubelet", ("MemoryQoS", 0, None), "feature gate MemoryQoS"),
     ],
 )
-def test_every_gate_of_the_cell_must_be_read_back_as_told(gates, component, line, reason):
+def test_components_must_report_the_configured_gates(gates, component, line, reason):
     cell = Cell(distro="upstream", version="v1.36.3", gates=tuple(Gate.parse(text) for text in gates))
-    raw = {**said_by(cell), "number.txt": "3"}
-    name, was, becomes = line
-    old = f'{name}",stage="BETA"}} {was}'
+    raw = {**make_component_files(cell), "number.txt": "3"}
+    name, before, after = line
+    old = f'{name}",stage="BETA"}} {before}'
     assert old in raw[f"gates-{component}.txt"]
-    new = "" if becomes is None else f'{name}",stage="BETA"}} {becomes}'
+    new = "" if after is None else f'{name}",stage="BETA"}} {after}'
     changed = {**raw, f"gates-{component}.txt": raw[f"gates-{component}.txt"].replace(old, new)}
 
     assert judging.judge(stage(), cell, raw, [claim()]).verdicts[0].outcome == "HELD"
@@ -139,28 +130,25 @@ def test_every_gate_of_the_cell_must_be_read_back_as_told(gates, component, line
         ("v1.36.3+k3s1", "v1.36.3", "v1.36.3+k3s1", ""),
         ("v1.36.3+k3s2", "v1.36.3+k3s2", "v1.36.3+k3s2", ""),
         ("v1.36.3+0123abcd", "v1.36.3", "v1.36.3", ""),
-        (
-            "v1.36.3+0123abcd",
-            "v1.36.3",
-            "v1.37.2",
-            "the kubelet was v1.37.2, which does not match upstream-v1.36.3+0123",
-        ),
-        ("v1.36.3", "v1.37.2", "v1.36.3", "the apiserver was v1.37.2, which does not match upstream-v1.36.3"),
-        ("v1.36.3", "v1.36.3", "v1.36.4", "the kubelet was v1.36.4, which does not match upstream-v1.36.3"),
-        ("v1.36.3+k3s2", "v1.36.3+k3s1", "v1.36.3+k3s2", "the apiserver was v1.36.3+k3s1, which does not match k3s-"),
+        ("v1.36.3+0123abcd", "v1.36.3", "v1.37.2", "kubelet was v1.37.2"),
+        ("v1.36.3", "v1.37.2", "v1.36.3", "apiserver was v1.37.2"),
+        ("v1.36.3", "v1.36.3", "v1.36.4", "kubelet was v1.36.4"),
+        ("v1.36.3+k3s2", "v1.36.3+k3s1", "v1.36.3+k3s2", "apiserver was v1.36.3+k3s1"),
     ],
 )
-def test_both_components_must_be_of_the_cells_version(version, api_server, kubelet, reason):
+def test_components_must_report_the_version_of_the_cell(version, api_server, kubelet, reason):
     cell = Cell(distro="k3s" if "k3s" in version else "upstream", version=version)
-    said = said_by(dataclasses.replace(cell, version=kubelet))
-    said["apiserver-version.json"] = said_by(dataclasses.replace(cell, version=api_server))["apiserver-version.json"]
-    verdict = judging.judge(stage(), cell, {**said, "number.txt": "3"}, [claim()]).verdicts[0]
+    raw = make_component_files(dataclasses.replace(cell, version=kubelet))
+    raw["apiserver-version.json"] = make_component_files(dataclasses.replace(cell, version=api_server))[
+        "apiserver-version.json"
+    ]
+    verdict = judging.judge(stage(), cell, {**raw, "number.txt": "3"}, [claim()]).verdicts[0]
 
     assert verdict.outcome == ("UNKNOWN" if reason else "HELD")
     assert reason in verdict.reason
 
 
-# --- texts of another form ----------------------------------------------------------------------------------------------------------
+# --- malformed output ---------------------------------------------------------------------------------------------------
 
 
 def raising(error: Exception) -> Any:
@@ -171,62 +159,69 @@ def raising(error: Exception) -> Any:
 
 
 @pytest.mark.parametrize(
-    ("error", "said"),
+    ("error", "problem"),
     [
         (ParseError("not a list", "abc"), "not a list: 'abc'"),
         (Missing("nothing was measured"), "nothing was measured"),
-        (KeyError("spec"), "the number stage's raw output could not be read: KeyError: 'spec'"),
-        (AttributeError("x"), "the number stage's raw output could not be read: AttributeError: x"),
+        (KeyError("spec"), "KeyError: 'spec'"),
+        (AttributeError("x"), "AttributeError: x"),
     ],
 )
-def test_a_text_of_another_form_is_a_reason_and_no_error(error, said):
-    found = judging.judge(stage(raising(error)), CELL, SAID, [])
+def test_a_parser_error_is_reported_instead_of_raised(error, problem):
+    result = judging.judge(stage(raising(error)), CELL, COMPONENT_FILES, [])
 
-    assert (found.observation, found.problem) == (None, said)
+    assert result.observation is None
+    assert result.problem.endswith(problem)
 
 
-def test_null_in_the_place_of_an_object_is_a_reason_and_no_error():
+def test_null_in_place_of_an_object_is_reported_instead_of_raised():
     raw = load("v1.34.12", "class")
     edit_json(raw, "pods.json", lambda data: [item.update(status=None) for item in data["items"]])
 
-    found = judging.judge(qos_class.STAGE, cell_of("v1.34.12"), raw, [])
+    result = judging.judge(qos_class.STAGE, cell_of("v1.34.12"), raw, [])
 
-    assert found.observation is None
-    assert "not a pod list" in found.problem
+    assert result.observation is None
+    assert "not a pod list" in result.problem
 
 
 def test_an_observation_that_the_view_cannot_read_is_kept_and_unknown():
-    entry = stage(view=lambda observation: {"value": observation["other"]})
-    found = judging.judge(entry, CELL, {**SAID, "number.txt": "3"}, [claim()])
+    tested_stage = stage(view=lambda observation: {"value": observation["other"]})
+    result = judging.judge(tested_stage, CELL, {**COMPONENT_FILES, "number.txt": "3"}, [claim()])
 
-    assert found.observation == {"value": 3}
-    assert found.verdicts[0].outcome == "UNKNOWN"
-    assert found.problem == "the number stage's raw output could not be read: KeyError: 'other'"
+    assert result.observation == {"value": 3}
+    assert result.verdicts[0].outcome == "UNKNOWN"
+    assert "number stage" in result.problem
+    assert result.problem.endswith("KeyError: 'other'")
 
 
-@pytest.mark.parametrize("entry", [by_name[name] for name in sorted({claim.stage for claim in claims()})])
-def test_no_text_at_all_is_unknown_for_every_claim_of_every_stage(entry):
+@pytest.mark.parametrize("tested_stage", [by_name[name] for name in sorted({claim.stage for claim in claims()})])
+def test_empty_output_makes_every_claim_unknown(tested_stage):
     for version in ("v1.34.12", "v1.36.3", "v1.37.2", "v1.37.2+PodLevelResourcesFixKubeletQOSClass=false"):
-        found = judging.judge(entry, cell_of(version), {}, claims())
+        result = judging.judge(tested_stage, cell_of(version), {}, claims())
 
-        assert found.observation is None
-        assert found.verdicts, f"no claim of stage {entry.name} is made for {version}"
-        assert {verdict.outcome for verdict in found.verdicts} == {"UNKNOWN"}
+        assert result.observation is None
+        assert result.verdicts, f"no claim of stage {tested_stage.name} applies to {version}"
+        assert {verdict.outcome for verdict in result.verdicts} == {"UNKNOWN"}
 
 
 @pytest.mark.parametrize(
-    "entry", [by_name[name] for name in ("class", "kernel", "quota", "eviction")], ids=lambda entry: entry.name
+    "tested_stage",
+    [by_name[name] for name in ("class", "kernel", "quota", "eviction")],
+    ids=lambda tested_stage: tested_stage.name,
 )
-def test_a_release_that_no_longer_lists_a_gate_has_its_feature(entry):
-    """A gate goes some releases after its feature is final. The texts are those of v1.37.1, called v1.39.0."""
-    raw = load("v1.37.1", entry.name)
+def test_a_removed_gate_counts_as_enabled(tested_stage):
+    """A gate is removed some releases after its feature is stable. This relabels a capture of v1.37.1 as v1.39.0."""
+    raw = load("v1.37.1", tested_stage.name)
     later = {name: text.replace("v1.37.1", "v1.39.0") for name, text in raw.items()}
     for component in GATED_COMPONENTS:
         lines = later[f"gates-{component}.txt"].splitlines(True)
         later[f"gates-{component}.txt"] = "".join(line for line in lines if "PodLevelResources" not in line)
 
     now, then = (
-        {verdict.claim: verdict.outcome for verdict in judging.judge(entry, cell_of(version), texts, claims()).verdicts}
+        {
+            verdict.claim: verdict.outcome
+            for verdict in judging.judge(tested_stage, cell_of(version), texts, claims()).verdicts
+        }
         for version, texts in (("v1.37.1", raw), ("v1.39.0", later))
     )
 

@@ -1,4 +1,4 @@
-"""Cells, stamps and exit codes: what decides which results belong together, and what a script is told."""
+"""Cells, stamps and exit codes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ INPUTS = st.dictionaries(st.text(max_size=3), JSON_VALUES, max_size=4)
 
 
 @pytest.mark.parametrize("text", ["", "A", "A=1", "A=false@scheduler", "A=true ", "A=true,B=true"])
-def test_what_is_no_gate_is_refused(text):
+def test_an_invalid_gate_is_rejected(text):
     with pytest.raises(UsageError):
         Gate.parse(text)
 
@@ -40,12 +40,12 @@ def test_what_is_no_gate_is_refused(text):
         (["A=true@apiserver", "A=false@kubelet"], "kubelet", False),
     ],
 )
-def test_what_a_component_was_told(gates, component, expected):
+def test_a_gate_applies_to_its_component(gates, component, expected):
     cell = Cell(distro="upstream", version="v1.37.2", gates=tuple(Gate.parse(text) for text in gates))
     assert cell.gate("A", component, True) is (True if expected is None else expected)
 
 
-def test_a_change_makes_another_cell():
+def test_with_change_replaces_the_version_or_a_gate():
     cell = Cell(distro="upstream", version="v1.36.5", gates=(Gate.parse("A=false"),))
     assert (
         cell.with_change("v1.37.1").with_change("A=true").with_change("B=false").name
@@ -54,33 +54,33 @@ def test_a_change_makes_another_cell():
 
 
 @given(CELLS, CELLS)
-def test_another_cell_has_another_folder(one, other):
+def test_different_cells_have_different_folder_names(one, other):
     assert (one.name == other.name) == (one.as_json() == other.as_json())
     assert Cell.from_json(json.loads(json.dumps(one.as_json()))).name == one.name
 
 
 @pytest.mark.parametrize("text", ["", "1.36.3", "v1.36", "v2.0.0", "v1.36.x", "v1.36.3+rke2r1", "v1.36.3\n"])
-def test_what_is_no_version_is_refused(text):
+def test_an_invalid_version_is_rejected(text):
     with pytest.raises(UsageError):
         _ = Cell(distro="upstream", version=text).minor
 
 
 @given(INPUTS, INPUTS)
-def test_a_difference_is_named_exactly_when_the_digests_differ(one, other):
+def test_stamps_differ_exactly_when_their_digests_do(one, other):
     first, second = Stamp(inputs=one), Stamp(inputs=other)
     assert (first.digest == second.digest) == (first.difference(second) == [])
 
 
 @pytest.mark.parametrize(("one", "other"), [(1, 1.0), (1, True), (1, "1"), ([1, 2], [2, 1])])
-def test_values_that_look_alike_are_another_stamp(one, other):
+def test_similar_values_give_different_stamps(one, other):
     assert Stamp(inputs={"a": one}).difference(Stamp(inputs={"a": other})) == ["a"]
     assert Stamp(inputs={"a": one}).digest != Stamp(inputs={"a": other}).digest
 
 
-def test_exit_codes_are_those_of_the_documents():
+def test_exit_codes_match_the_documentation():
     errors = ("UsageError", "ResultsError", "NodeError", "CleanupError", "Interrupted")
     assert [getattr(model, name).exit_code for name in errors] == [2, 4, 5, 6, 130]
-    assert [model.get_exit_code(word) for word in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
+    assert [model.get_exit_code(outcome) for outcome in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
     assert combine_exit_codes([]) == 0
     assert [combine_exit_codes([0, 3, *more]) for more in ([], [1], [1, 5], [5, 130])] == [3, 1, 5, 130]
 

@@ -137,7 +137,7 @@ def test_an_entry_does_not_apply_to_another_attempt_with_the_same_number(legacy,
 
 
 @pytest.mark.parametrize("text", ["<<<<<<< HEAD", "[]", '{"a": {}}'])
-def test_a_damaged_sidecar_is_named(legacy, summarize, capfd, text):
+def test_a_damaged_sidecar_is_reported(legacy, summarize, capfd, text):
     summarize()
     next(legacy.folder.rglob("claims.json")).write_text(text)
     assert main(["summary"]) == EXIT_RESULTS

@@ -1,4 +1,4 @@
-"""Stored texts are read and judged by today's claims whenever somebody looks."""
+"""Stored output is parsed and judged against the current claims on every read."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def attempt(tmp_path):
 
 
 @pytest.mark.parametrize("state", ["clean", "dirty", "untracked", "no-git"])
-def test_only_an_edited_claim_is_unknown_whatever_git_says(attempt, state):
+def test_only_an_edited_claim_is_unknown_in_every_git_state(attempt, state):
     edited = tuple(
         replace(claim, predict="True") if claim.id == "class-empty-block" else replace(claim, title="New title")
         for claim in claims()

@@ -1,4 +1,4 @@
-"""The results in this repository: whole, judged by today's code and claims, and shown by today's summary."""
+"""The results in this repository: their checksums, verdicts and summaries are current."""
 
 from __future__ import annotations
 
@@ -31,23 +31,23 @@ def experiment(request) -> Path:
 
 @pytest.fixture(scope="module")
 def attempts(experiment) -> list[Attempt]:
-    found = Store(experiment / "results").attempts()
-    assert found
-    return found
+    stored = Store(experiment / "results").attempts()
+    assert stored
+    return stored
 
 
 def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, attempts):
-    """Numbers are those of the summary, which the next test makes again."""
+    """The next test checks the measured values, by regenerating the summary."""
     claims = history.read(experiment / "CLAIM.md")
     problems = []
     for attempt in attempts:
         if not (attempt.path / "verdict.json").exists():
             continue  # Since format 2 nothing that was computed is stored.
         stored = json.loads((attempt.path / "verdict.json").read_text())["verdicts"]
-        found = {verdict.claim: verdict.outcome.value for verdict in read(attempt, claims).verdicts}
+        outcomes = {verdict.claim: verdict.outcome.value for verdict in read(attempt, claims).verdicts}
         # A claim that was written after the attempt is UNKNOWN for it.
-        if found != dict.fromkeys(found, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
-            problems.append((attempt.place, found))
+        if outcomes != dict.fromkeys(outcomes, "UNKNOWN") | {entry["claim"]: entry["outcome"] for entry in stored}:
+            problems.append((attempt.place, outcomes))
     assert problems == []
 
 
@@ -75,8 +75,8 @@ STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/*/steps")
 
 
 @pytest.mark.parametrize("folder", STEPS, ids=lambda folder: folder.name)
-def test_a_step_that_was_not_taken_proves_nothing(folder):
-    """Of every run of steps: cut off before each step, no claim that speaks of it or a later one has a verdict."""
+def test_claims_about_steps_that_did_not_run_are_unknown(folder):
+    """Truncate every attempt before each step, and check the claims about that step and later ones."""
     claims = history.read(folder / "CLAIM.md").claims
     for attempt in Store(folder / "results").attempts(stage="steps"):
         raw = attempt.raw()
@@ -87,5 +87,5 @@ def test_a_step_that_was_not_taken_proves_nothing(folder):
             }
             verdicts = judge(by_name["steps"], attempt.cell, cut, claims).verdicts
             late = {claim.id for claim in claims if find_referenced_keys(claim, "steps") & set(names[number - 1 :])}
-            found = {each.claim: each.outcome for each in verdicts if each.claim in late}
-            assert set(found.values()) <= {"UNKNOWN"}, (attempt.place, number, found)
+            outcomes = {verdict.claim: verdict.outcome for verdict in verdicts if verdict.claim in late}
+            assert set(outcomes.values()) <= {"UNKNOWN"}, (attempt.place, number, outcomes)

@@ -1,4 +1,4 @@
-"""Stored attempts: whole or absent, never overwritten, and a change to them is named."""
+"""Attempts are stored atomically and never overwritten, and changes to them are detected."""
 
 from __future__ import annotations
 
@@ -29,13 +29,13 @@ def begin(store, *, quick=False, shown=(), scratch=None):
     return writer
 
 
-def test_an_attempt_comes_back_as_it_was_and_sha256sum_agrees(store):
+def test_an_attempt_round_trips_and_passes_sha256sum(store):
     sealed = begin(store).seal()
 
-    (found,) = store.attempts(cell=CELL, stage="class")
-    assert found == sealed
-    assert (found.cell, found.number, found.countable, found.raw()) == (CELL, 1, True, RAW)
-    subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=found.path, check=True)
+    (loaded,) = store.attempts(cell=CELL, stage="class")
+    assert loaded == sealed
+    assert (loaded.cell, loaded.number, loaded.countable, loaded.raw()) == (CELL, 1, True, RAW)
+    subprocess.run(["sha256sum", "--check", "--strict", "--quiet", "SHA256SUMS"], cwd=loaded.path, check=True)
 
 
 def test_an_interrupted_attempt_leaves_nothing(store):
@@ -83,7 +83,7 @@ def test_stray_files_are_never_read(store):
     assert begin(store).seal().number == 2
 
 
-def test_quick_tries_and_stand_ins_never_count(store):
+def test_quick_runs_and_stand_ins_are_invalid(store):
     quick = begin(store, quick=True).seal()
     stand_in = begin(store, shown={"k3s": "a stand-in"}).seal()
 
@@ -102,14 +102,14 @@ def test_quick_tries_and_stand_ins_never_count(store):
     ],
     ids=["changed", "removed", "stamp", "unlisted"],
 )
-def test_a_changed_file_is_named(store, name, change):
+def test_a_changed_file_is_reported(store, name, change):
     change(begin(store).seal().path / name)
 
     with pytest.raises(ResultsError, match=f"0001.*{name}"):
         store.attempts()
 
 
-def test_an_attempt_of_a_newer_lab_is_refused_with_what_to_do(store):
+def test_a_newer_format_is_rejected_with_advice(store):
     path = begin(store).seal().path
     stamp = json.loads((path / "stamp.json").read_text())
     (path / "stamp.json").write_text(json.dumps({**stamp, "format": 99, "lab": "9.9.0"}))
@@ -130,7 +130,7 @@ def test_no_secret_is_ever_stored(store):
     assert writer.seal().raw()["journal-2.log"] == "Authorization: ***\n"
 
 
-def test_a_quick_run_writes_nothing_beside_the_folder_that_git_ignores(tmp_path):
+def test_a_quick_run_writes_only_to_the_ignored_folder(tmp_path):
     record = {"cell": "cell", "options": {"quick": True}, "seconds": {"boot": 1.0}}
     Store(tmp_path).write_record("run", "cell", record)
 

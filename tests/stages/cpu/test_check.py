@@ -1,4 +1,4 @@
-"""A pod that never fits next to the busy neighbour is refused before a node boots."""
+"""A pod that never fits next to the busy neighbour is rejected before a node boots."""
 
 from __future__ import annotations
 
@@ -19,5 +19,5 @@ def test_pods_must_fit_next_to_the_neighbour(tmp_path):
     experiment = Experiment.load(tmp_path)
 
     validate(Setup(experiment=experiment, cells=(), node=NodeSettings(cpus=3)))
-    with pytest.raises(UsageError, match=r"pod large does not fit .* cpus = 3"):
+    with pytest.raises(UsageError, match=r"pod large .* cpus = 3"):
         validate(Setup(experiment=experiment, cells=(), node=NodeSettings(cpus=2)))

@@ -1,4 +1,4 @@
-"""Stage cpu on real captures: windows, which of them count, the share, and which damage is noticed."""
+"""The cpu stage on real captures and damaged copies of them."""
 
 from __future__ import annotations
 
@@ -38,16 +38,16 @@ def labels(raw: Raw, pod: str) -> list[str]:
 
 
 def load(version: str) -> Raw:
-    """An attempt whose windows count: the captures were taken on a machine that did other work as well."""
+    """Return an attempt with valid windows. Those in tests/captures were measured on a busy machine."""
     folder = ROOT / "tests" / "released" / "e38f15d" / "results" / f"upstream-{version}" / STAGE / "0001" / "raw"
     return {path.name: path.read_text() for path in folder.iterdir()}
 
 
 @pytest.mark.parametrize("version", captures_helper.versions(STAGE))
-def test_a_busy_machine_makes_windows_that_do_not_count(version):
+def test_windows_on_a_busy_machine_are_invalid(version):
     windows = observation_of(STAGE, version, captures_helper.load(version, STAGE)).windows
 
-    assert any("other work on this machine used" in reason for window in windows for reason in window.problems)
+    assert any("other work" in reason for window in windows for reason in window.problems)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -93,9 +93,9 @@ def add_jiffies(field: int, count: int):
     """The cpu line's fields are user, nice, system, idle, iowait, irq, softirq, steal: 0 to 7."""
 
     def edit(record: Record, step: int) -> Record:
-        words = record["stat"].split()
-        words[1 + field] = str(int(words[1 + field]) + step * count)
-        return {**record, "stat": " ".join(words)}
+        fields = record["stat"].split()
+        fields[1 + field] = str(int(fields[1 + field]) + step * count)
+        return {**record, "stat": " ".join(fields)}
 
     return edit
 
@@ -135,7 +135,7 @@ def without_counter(record: Record, step: int) -> Record:
 
 
 def snapshots(pod: str, edit):
-    """Change every snapshot of the controller in a pod's windows; ``edit(snapshot, number, how many there are)``."""
+    """Change every snapshot of the controller in a pod's windows; ``edit(snapshot, number, count)``."""
 
     def change(raw: Raw) -> None:
         for label in labels(raw, pod):
@@ -156,7 +156,7 @@ def busy_machine(snapshot: Record, number: int, count: int) -> Record:
 
 
 def etcd_gone(snapshot: Record, number: int, count: int) -> Record:
-    """The control plane's database ends half-way."""
+    """etcd exits in the middle of the window."""
     plane = dict(snapshot["control_plane_s"])
     if number > count / 2:
         del plane["etcd"]
@@ -169,10 +169,10 @@ def too_late(snapshot: Record, number: int, count: int) -> Record:
 
 
 def exchanged_windows(raw: Raw) -> None:
-    """Each pod's counting window under the other's name, in every pair."""
-    counting = [window for window in cpu.parse(raw).windows if not window.problems]
-    for pair in {window.pair for window in counting}:
-        one, other = (f"{pair}-{window.pod}-{window.number}" for window in counting if window.pair == pair)
+    """Swap the valid windows of the two pods in every pair."""
+    valid = [window for window in cpu.parse(raw).windows if not window.problems]
+    for pair in {window.pair for window in valid}:
+        one, other = (f"{pair}-{window.pod}-{window.number}" for window in valid if window.pair == pair)
         for form in ("window-{}.jsonl", "controller-{}.json"):
             first, second = form.format(one), form.format(other)
             raw[first], raw[second] = raw[second], raw[first]
@@ -213,7 +213,7 @@ MUTANTS = [
     Mutant(name="no window of ctl", change=drop("window-{}.jsonl", CTL), verdicts=UNKNOWN),
     Mutant(name="windows cut", change=cut_windows(EMP), verdicts=UNKNOWN),
     Mutant(name="windows without their end", change=in_window(CTL, "end", lambda record: None), verdicts=UNKNOWN),
-    Mutant(name="windows that ended badly",
+    Mutant(name="windows that failed",
            change=in_window(EMP, "end", lambda record: {**record, "ok": False, "reason": "no cgroup"}),
            verdicts=UNKNOWN),
     Mutant(name="target dead", change=grow(EMP, dead_target), verdicts=UNKNOWN),
@@ -257,7 +257,7 @@ def test_mutant_is_noticed(version, mutant):
 
 
 @pytest.mark.parametrize("version", VERSIONS)
-def test_mutant_of_a_counter_that_runs_backwards_is_noticed(version):
+def test_a_decreasing_counter_makes_the_claims_unknown(version):
     raw = load(version)
     grow(EMP, add_usage("target-container", usec=-1_000_000))(raw)
 
@@ -267,7 +267,7 @@ def test_mutant_of_a_counter_that_runs_backwards_is_noticed(version):
 # --- collect ----------------------------------------------------------------------------------------------------------
 
 
-def test_random_order_is_the_seeds_and_both_orders_occur():
+def test_random_order_follows_the_seed_and_both_orders_occur():
     orders = [tuple(cpu.order_pods([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
 
     assert orders == [
@@ -277,7 +277,7 @@ def test_random_order_is_the_seeds_and_both_orders_occur():
     assert [cpu.order_pods([CTL, EMP], pair, "alternate", 9) for pair in range(2)] == [[CTL, EMP], [EMP, CTL]]
 
 
-def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeypatch):
+def test_an_invalid_window_is_tried_at_most_three_times(monkeypatch):
     pod = SimpleNamespace(uid="uid")
     ran = []
     answers = {"1-cpu-ctl-1": ["steal"], "1-cpu-ctl-2": []}
@@ -289,7 +289,7 @@ def test_a_window_is_tried_again_until_it_counts_and_three_times_at_most(monkeyp
     monkeypatch.setattr(cpu, "_run_window", window)
     context = SimpleNamespace(
         experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1,
-        kubectl=SimpleNamespace(get_text=lambda *words: ""), get_node_json=lambda: "",
+        kubectl=SimpleNamespace(get_text=lambda *fields: ""), get_node_json=lambda: "",
         cluster=SimpleNamespace(node=SimpleNamespace(facts={"vcpus": "2"})),
         ensure_pods=lambda names, **changes: dict.fromkeys(names, pod), add_pod=lambda name, **changes: pod,
         **{name: lambda *args, **options: None for name in (

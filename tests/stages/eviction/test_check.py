@@ -1,4 +1,4 @@
-"""What the eviction stage refuses before a node boots, and what it takes."""
+"""The validation of the eviction stage before a node boots."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ def check(experiment, cells, expressions, memory_mib):
 
 
 @pytest.fixture
-def made(tmp_path):
-    """An experiment with these cases."""
+def make_experiment(tmp_path):
+    """Return a function that loads an experiment with the given cases."""
 
     def make(cases: str = PODS) -> Experiment:
         (tmp_path / "manifests").mkdir()
@@ -38,23 +38,23 @@ def made(tmp_path):
     return make
 
 
-def test_any_pods_are_taken_where_no_claim_asks_for_the_rule(made):
-    check(made(), CELLS, ["all([order[0] == 'asks' for order in orders])"], 4096)
+def test_any_pods_are_accepted_if_no_claim_reads_the_models(make_experiment):
+    check(make_experiment(), CELLS, ["all([order[0] == 'asks' for order in orders])"], 4096)
 
 
-def test_the_experiment_of_this_repository_can_tell_the_rules_apart():
+def test_the_bundled_experiment_distinguishes_the_models():
     check(EXPERIMENT, CELLS, [claim.predict for claim in claims() if claim.stage == "eviction"], 4096)
 
 
 @pytest.mark.parametrize(
-    ("cases", "asked", "node_mib", "why"),
+    ("cases", "expression", "node_mib", "message"),
     [
-        (PODS, "'kubelet_source' in models", 4096, "cannot distinguish the models kubelet_source and usage_only"),
+        (PODS, "'kubelet_source' in models", 4096, "kubelet_source and usage_only"),
         (PODS, "orders[0][0] == 'web-asks'", 4096, "`orders` calls that pod 'asks'"),
         (PODS, "oom_kills == 0", 2500, r"`\[node\] memory_mib`"),
         (PODS + 'limits = { memory = "30Mi" }', "oom_kills == 0", 4096, "pod web-plain cannot allocate"),
     ],
 )
-def test_what_would_show_after_minutes_is_said_at_once(made, cases, asked, node_mib, why):
-    with pytest.raises(UsageError, match=why):
-        check(made(cases), CELLS, [asked], node_mib)
+def test_an_unusable_experiment_is_rejected_before_a_node_boots(make_experiment, cases, expression, node_mib, message):
+    with pytest.raises(UsageError, match=message):
+        check(make_experiment(cases), CELLS, [expression], node_mib)

@@ -1,4 +1,4 @@
-"""Stage eviction on real captures: order, times and models as read, and which damage is noticed."""
+"""The eviction stage on real captures and damaged copies of them."""
 
 from __future__ import annotations
 
@@ -44,13 +44,13 @@ LOG, HOG, KERNEL = "1-kubelet.log", "1-hog.jsonl", "1-kernel.log"
 
 @pytest.mark.parametrize("version", versions(STAGE))
 def test_every_claim_for_the_version_held(version):
-    made = applicable(STAGE, version)
+    claim_ids = applicable(STAGE, version)
 
-    assert set(made) == set(ALL)
-    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(made, "HELD")
+    assert set(claim_ids) == set(ALL)
+    assert outcomes(STAGE, version, load(version, STAGE)) == dict.fromkeys(claim_ids, "HELD")
 
 
-def test_a_repetition_of_which_nothing_is_known():
+def test_a_repetition_without_output_is_unknown():
     raw = {"plan.json": load(VERSION, STAGE)["plan.json"]}
     observation = observation_of(STAGE, VERSION, raw)
 
@@ -62,16 +62,16 @@ def test_a_repetition_of_which_nothing_is_known():
 # --- several repetitions ----------------------------------------------------------------------------------------------
 
 
-def seen(*changes: dict[str, object]) -> dict[str, object]:
-    """The view of so many repetitions, each with some values changed."""
+def build_view(*changes: dict[str, object]) -> dict[str, object]:
+    """Return the view of one repetition per argument, with those values changed."""
     observation = observation_of(STAGE, VERSION, load(VERSION, STAGE))
     [known] = observation.repetitions
-    found = tuple(dataclasses.replace(known, **changed) for changed in changes)
-    return eviction.view(dataclasses.replace(observation, repetitions=found))
+    repetitions = tuple(dataclasses.replace(known, **changed) for changed in changes)
+    return eviction.view(dataclasses.replace(observation, repetitions=repetitions))
 
 
-def test_view_of_repetitions_keeps_what_fits_all_of_them_and_adds_kills():
-    view = seen(
+def test_the_view_intersects_the_models_and_sums_the_kills():
+    view = build_view(
         {"models": ("kubelet_source", "usage_only"), "oom_kills": 1},
         {"models": ("kubelet_source", "priority_first"), "oom_kills": 2, "critical_last": False},
     )
@@ -93,49 +93,49 @@ def test_view_of_repetitions_keeps_what_fits_all_of_them_and_adds_kills():
         ("held", {"held", "orders", "models"}),
     ],
 )
-def test_view_knows_nothing_that_one_repetition_lacks(field, names):
-    assert {name for name, value in seen({}, {field: None}).items() if value is None} == names
+def test_a_value_missing_in_one_repetition_is_missing_in_the_view(field, names):
+    assert {name for name, value in build_view({}, {field: None}).items() if value is None} == names
 
 
 def test_view_has_no_order_when_the_hog_missed_its_target_once():
-    view = seen({}, {"held": False})
+    view = build_view({}, {"held": False})
 
     assert (view["orders"], view["models"], view["oom_kills"]) == (None, None, 0)
 
 
-def test_view_of_no_repetition_knows_nothing():
-    assert set(seen().values()) == {None}
+def test_the_view_of_no_repetitions_has_no_values():
+    assert set(build_view().values()) == {None}
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
 
 
 def class_order(raw: Raw) -> list[str]:
-    """The pods by stored class, the most dispensable first."""
+    """Return the pods by QoS class, BestEffort first."""
     items = json.loads(raw["1-pods-before.json"])["items"]
-    kinds = {item["metadata"]["name"].removeprefix("evict-"): item["status"]["qosClass"] for item in items}
-    return sorted(PODS, key=lambda name: ("BestEffort", "Burstable", "Guaranteed").index(kinds[name]))
+    classes = {item["metadata"]["name"].removeprefix("evict-"): item["status"]["qosClass"] for item in items}
+    return sorted(PODS, key=lambda name: ("BestEffort", "Burstable", "Guaranteed").index(classes[name]))
 
 
 def log_of_class_order(raw: Raw) -> None:
-    """Rankings and evictions, in every repetition, as a kubelet would write them that goes by class."""
+    """Rewrite the logs as if the kubelet evicted by QoS class."""
     renamed = dict(zip(PODS, class_order(raw), strict=True))
     for name in [name for name in raw if name.endswith("-kubelet.log")]:
         raw[name] = re.sub(r'"lab/evict-([a-z-]+)"', lambda match: f'"lab/evict-{renamed[match[1]]}"', raw[name])
 
 
 OUTCOMES = ("pod is evicted successfully", "pod failed to evict", "pods successfully cleaned up")
-"""What ends an eviction in the log: a kill that was quick, or one that was slow and its clean-up."""
+"""The log messages that end an eviction: a quick kill, or a slow kill and its cleanup."""
 
 
 def outcomes_of_pods(raw: Raw, edit) -> None:
-    """Change the lines that end an eviction; ``edit(line)`` gives None to leave one out."""
+    """Change the lines that end an eviction; ``edit(line)`` returns None to remove one."""
     lines = [edit(line) if any(part in line for part in OUTCOMES) else line for line in raw[LOG].splitlines()]
     raw[LOG] = "\n".join(line for line in lines if line is not None) + "\n"
 
 
 def evictions_exchanged(raw: Raw) -> None:
-    """The names of two pods where evictions end, and only there."""
+    """Swap two pods, but only in the lines that end an eviction."""
     names = {"lab/evict-ctl": "lab/evict-emp", "lab/evict-emp": "lab/evict-ctl"}
     outcomes_of_pods(raw, lambda line: re.sub('lab/evict-(ctl|emp)(?=")', lambda match: names[match[0]], line))
 
@@ -154,7 +154,7 @@ def cut_before_last_eviction(raw: Raw) -> None:
 
 
 def without_lines(name: str, *parts: str, count: int | None = None):
-    """Leave out the lines that hold all parts: all of them, or only the first so many."""
+    """Remove the lines that contain all parts, or only the first ``count`` of them."""
 
     def change(raw: Raw) -> None:
         kept, left = [], count
@@ -169,7 +169,7 @@ def without_lines(name: str, *parts: str, count: int | None = None):
 
 
 def cut_after(part: str, characters: int | None = None):
-    """The log ends with the first line that holds a text, or so many characters into that line's message."""
+    """Truncate the log after the first line that contains ``part``, or ``characters`` after its start."""
 
     def change(raw: Raw) -> None:
         start = raw[LOG].index(part)
@@ -180,7 +180,7 @@ def cut_after(part: str, characters: int | None = None):
 
 
 def with_line(name: str, line: str):
-    """One more line between the hog's two marks."""
+    """Insert a line between the hog's two marks."""
 
     def change(raw: Raw) -> None:
         head, mark, tail = raw[name].partition("\n")
@@ -309,7 +309,7 @@ def test_mutant_is_noticed(version, mutant):
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_pressure_on_another_resource_is_noticed(version):
+def test_pressure_on_another_resource_makes_the_order_unknown(version):
     raw = load(version, STAGE)
     edit_text(raw, LOG, 'resourceName="memory"', 'resourceName="ephemeral-storage"')
 
@@ -317,7 +317,7 @@ def test_mutant_of_pressure_on_another_resource_is_noticed(version):
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_a_watcher_that_died_is_noticed(version):
+def test_a_failed_watcher_makes_a_claim_unknown(version):
     raw = load(version, STAGE)
     hog("release", put(watcher_status=9))(raw)
     hog("watch-end", lambda record: None)(raw)
@@ -326,37 +326,37 @@ def test_mutant_of_a_watcher_that_died_is_noticed(version):
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_class_order_fits_the_class_model_alone(version):
+def test_an_order_by_class_fits_only_the_class_model(version):
     raw = load(version, STAGE)
     log_of_class_order(raw)
-    for found in observation_of(STAGE, version, raw).repetitions:
-        assert found.models == ("class_tiers",)
-        assert found.order == tuple(class_order(raw)) != PODS
+    for repetition in observation_of(STAGE, version, raw).repetitions:
+        assert repetition.models == ("class_tiers",)
+        assert repetition.order == tuple(class_order(raw)) != PODS
 
 
 # --- slow kills: killing a pod took longer than the kubelet waits, on a busy machine ---------------------------------
 
 
-def test_slow_kills_are_evictions_at_the_moment_of_their_cleaning_up():
+def test_slow_kills_are_evictions_at_the_time_of_their_cleanup():
     raw = load(VERSION, STAGE)
-    [found] = observation_of(STAGE, VERSION, raw).repetitions
+    [repetition] = observation_of(STAGE, VERSION, raw).repetitions
 
-    assert found.order == PODS
-    assert found.slow_kills == ("ctl", "gua-ctl", "emp")
+    assert repetition.order == PODS
+    assert repetition.slow_kills == ("ctl", "gua-ctl", "emp")
     lines = raw[LOG].splitlines()
-    ends = [lines[each.line - 1] for each in found.evicted]
+    ends = [lines[event.line - 1] for event in repetition.evicted]
     assert [any(part in line for part in (OUTCOMES[0], OUTCOMES[2])) for line in ends] == [True] * 5
     press = next(record["t"] for record in map(json.loads, raw[HOG].splitlines()) if record["kind"] == "press")
-    assert [each.after_s for each in found.evicted] == [round(float(line[:17]) - press, 1) for line in ends]
+    assert [event.after_s for event in repetition.evicted] == [round(float(line[:17]) - press, 1) for line in ends]
 
 
-def test_a_failure_that_was_never_cleaned_up_stays_one():
+def test_a_failed_kill_without_cleanup_is_not_an_eviction():
     raw = load(VERSION, STAGE)
     without_lines(LOG, "cleaned up", "evict-emp")(raw)
-    [found] = observation_of(STAGE, VERSION, raw).repetitions
+    [repetition] = observation_of(STAGE, VERSION, raw).repetitions
 
-    assert found.order is None
-    assert found.slow_kills == ("ctl", "gua-ctl")
+    assert repetition.order is None
+    assert repetition.slow_kills == ("ctl", "gua-ctl")
 
 
 # --- with one pod of lower priority -----------------------------------------------------------------------------------
@@ -375,7 +375,7 @@ PRIORITY_MUTANTS = [
 
 
 @pytest.mark.parametrize("version", versions(PRIORITY))
-def test_the_pod_of_lower_priority_stands_between(version):
+def test_the_priority_claim_held(version):
     assert outcomes(PRIORITY, version, load(version, PRIORITY)) == {"priority-between": "HELD"}
 
 
@@ -385,5 +385,5 @@ def test_mutant_with_a_pod_of_lower_priority_is_noticed(version, mutant):
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
-def test_mutant_of_the_order_without_low_never_holds(version):
+def test_an_order_without_the_low_priority_pod_falsifies_the_claim(version):
     assert outcomes(PRIORITY, version, load(version, STAGE)) == {"priority-between": "FALSIFIED"}
