@@ -64,7 +64,9 @@ def warn_about_restarts(claim: Claim, pods: Collection[str]) -> str:
     affected = sorted(set(pods) & (names.find_referenced_keys(claim, "pods") or set(pods)))
     if not affected or not names.reads(claim, "restarts"):
         return ""
-    return f"the lab gives {', '.join(affected)} restartPolicy: Never, so it never restarts; set one in the manifest"
+    return (
+        f"the lab gives {', '.join(affected)} restartPolicy: Never, so only sidecars restart; set one in the manifest"
+    )
 
 
 def _add_warning(verdict: Verdict, claim: Claim, raw: Mapping[str, str]) -> Verdict:

@@ -179,7 +179,7 @@ class Report:
         place = count(self.objects, "object") if self.objects else count(self.files, "file")
         text = f"{' and '.join(counts) or 'no pod spec'} in {place}"
         if self.is_incomplete:
-            return f"INCOMPLETE: nothing affected in what could be read ({text}).", "possible"
+            return f"INCOMPLETE: nothing is affected in the readable input ({text}).", "possible"
         if later := self.later_hits:
             verb = "may run" if all(diagnosis.depends for diagnosis in later) else "run"
             return (

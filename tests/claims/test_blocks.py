@@ -57,7 +57,7 @@ def test_nested_yaml_without_a_claim_is_ignored_silently():
     [
         (body("b") + "---\n" + body("c"), "its own block"),
         (body("b").replace("title: ", "title:\u00a0"), "no-break space"),
-        ("a: &a [*a]\n", "repeats nothing"),
+        ("a: &a [*a]\n", "unknown alias"),
     ],
 )
 def test_all_errors_are_reported_with_their_cause(text, hint):

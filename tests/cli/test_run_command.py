@@ -205,3 +205,20 @@ def test_every_option_is_documented(capfd):
     options = set(re.findall(r"--[a-z][a-z-]+", capfd.readouterr().out)) - {"--help"}
     assert len(options) > 30
     assert options <= set(re.findall(r"--[a-z][a-z-]+", (ROOT / "docs/run.md").read_text()))
+
+
+@pytest.mark.parametrize(
+    ("flags", "unused"),
+    [("--seed 3", ["--seed"]), ("--seed 3 --order random", []), ("--quick --reps 5", ["--reps"]), ("--reps 5", [])],
+)
+def test_a_flag_without_effect_gets_a_warning(experiment, node, capfd, flags, unused):
+    assert main([*RUN, "--dry-run", *flags.split()]) == EXIT_OK
+    assert re.findall(r"^warning: (--\w+)", capfd.readouterr().err, re.MULTILINE) == unused
+
+
+@pytest.mark.parametrize("steps", ["", '\n[[steps]]\nname = "a"\nrelease = true\n'])
+def test_an_upgrade_path_warns_that_it_replaces_the_steps(experiment, node, capfd, steps):
+    with (experiment.folder / "manifests" / "cases.toml").open("a") as file:
+        file.write(steps)
+    assert main(["plan", "--path", "v1.36.5,v1.37.1"]) == EXIT_OK
+    assert ("[[steps]]" in capfd.readouterr().err) == bool(steps)

@@ -664,3 +664,12 @@ def test_empty_standard_input_is_an_error(run, monkeypatch):
     monkeypatch.setattr(sys, "stdin", io.TextIOWrapper(io.BytesIO(b"\n")))
 
     assert run("-")[0] == 2
+
+
+def test_an_output_format_that_json_overrides_gets_a_warning(tmp_path, capfd):
+    (tmp_path / "pod.yaml").write_text("{apiVersion: v1, kind: Pod, spec: {containers: [{name: a, image: b}]}}")
+    main(["scan", str(tmp_path), "--json", "-o", "sarif"])
+    out, err = capfd.readouterr()
+
+    assert "runs" not in json.loads(out)
+    assert "-o sarif" in err

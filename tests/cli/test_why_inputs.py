@@ -10,10 +10,10 @@ import yaml
 
 from lab.cli.main import main
 from lab.cli.why_tree import show_caveats
+from lab.cluster.client import ClusterReader, KubectlError
 from lab.explain import inventory, table
 from lab.explain.selection import select_from_files
 from lab.explain.why import explain_workload
-from lab.scan.live import ClusterReader, KubectlError
 from tests.cli.test_why import limit_range, make, pod
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads
@@ -243,7 +243,7 @@ def test_live_selects_pods_and_uses_the_clusters_version(why, monkeypatch):
             raise KubectlError("Forbidden")
         return json.dumps(responses[path]).encode()
 
-    monkeypatch.setattr("lab.scan.live.require_cluster", lambda flags: None)
+    monkeypatch.setattr(ClusterReader, "_require_cluster", lambda reader: None)
     monkeypatch.setattr(ClusterReader, "_request", request)
     live = "--live --context c --kubeconfig k --as u"
     assert "Deployment web, 2 pods" in why(f"{live} -A web")

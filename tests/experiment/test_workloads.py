@@ -87,7 +87,7 @@ def test_all_errors_of_the_manifests_are_reported_at_once(write):
     }
     with pytest.raises(UsageError) as caught:
         Experiment.load(write(files))
-    reasons = ["needs restartPolicy", "must be a quantity", "repeats nothing", "duplicate pod web"]
+    reasons = ["needs restartPolicy", "must be a quantity", "unknown alias", "duplicate pod web"]
     assert all(reason in line for reason, line in zip(reasons, str(caught.value).split("\n"), strict=True))
 
 

@@ -2,9 +2,8 @@
 
 from unittest.mock import Mock
 
-from lab.explain.live import OomKill, inspect_pod
-from lab.explain.live_eviction import MIRROR, predict_order
-from lab.scan.live import ClusterReader, KubectlError
+from lab.cluster.client import ClusterReader, KubectlError
+from lab.explain.live import MIRROR, OomKill, inspect_pod, predict_order
 
 
 def build_pod(name, status=(), **spec):

@@ -8,7 +8,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.kubernetes.api import Api, RejectedError
+from lab.core.model import CommandError
+from lab.kubernetes.api import Api
 
 REFUSAL = {"kind": "Status", "message": 'Pod "web" is invalid: spec: too small'}
 
@@ -71,5 +72,5 @@ def test_unsupported_requests_are_left_to_kubectl(server, api):
 
 def test_a_rejection_has_the_api_servers_message(api):
     assert api.apply("{kind: Namespace, metadata: {name: a}}")
-    with pytest.raises(RejectedError, match="too small"):
+    with pytest.raises(CommandError, match="too small"):
         api.apply("{kind: Pod, metadata: {name: web, namespace: a}}")

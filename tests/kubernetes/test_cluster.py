@@ -10,7 +10,7 @@ import pytest
 from lab.core.model import Cell, Gate, NodeError, UsageError
 from lab.experiment.program import Program
 from lab.kubernetes.contract import KUBELET_URL
-from lab.kubernetes.kubectl import summarize_pod
+from lab.kubernetes.status import read_status
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
 
@@ -37,7 +37,7 @@ def classes(cluster, *names):
 
     def probe():
         pods = [cluster.kubectl.get("pod", name, "-n", "lab") for name in names]
-        states = {summarize_pod(pod) for pod in pods}
+        states = {read_status(pod).summarize() for pod in pods}
         return (pods if states == {"Running"} else None), str(states)
 
     running_pods = wait_until("the pods to run", probe, Deadline.after(300))

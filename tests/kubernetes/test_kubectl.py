@@ -5,7 +5,7 @@ import json
 import pytest
 
 from lab.core.model import Cell, CommandError
-from lab.kubernetes.kubectl import Kubectl, require_response, summarize_pod
+from lab.kubernetes.kubectl import Kubectl, require_response
 from lab.nodes.host import Completed, LocalHost
 from tests.conftest import NEWEST
 
@@ -20,12 +20,6 @@ defaults:
 
 def failed(stderr):
     return Completed(exit_status=1, stdout="", stderr=stderr, seconds=0)
-
-
-@pytest.mark.parametrize(("ready", "state"), [((True, True), "Running"), ((True, False), "not ready")])
-def test_a_pod_runs_when_all_its_containers_are_ready(ready, state):
-    statuses = [{"ready": value, "state": {"running": {}}} for value in ready]
-    assert summarize_pod({"status": {"phase": "Running", "containerStatuses": statuses}}) == state
 
 
 @pytest.mark.parametrize("text", ['Warning: x\nThe Pod "a" is invalid: y', "Error from server (Forbidden): no"])

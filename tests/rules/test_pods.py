@@ -18,9 +18,9 @@ def test_an_earlier_sidecar_supplies_the_limits_of_an_init_container_up_to_1_36(
             "containers": [{"name": "web", "resources": CAPPED}],
         }
     )
-    numbers = compute_pod_cgroup(pod, "Burstable", {}, minor)
+    files = compute_pod_cgroup(pod, "Burstable", {}, minor)
 
-    assert (numbers.cpu_max, numbers.memory_max) == limits
+    assert (files["cpu.max"], files["memory.max"]) == limits
 
 
 def test_pod_level_requests_above_the_containers_are_shared_with_init_containers():

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from lab.core.model import ParseError
-from lab.scan.diagnosis import COMPLETED_BLOCK, EMPTY_BLOCK, NO_EFFECT, POSTED_CLASS, STORED_CLASS
+from lab.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, NO_EFFECT, POSTED_CLASS, STORED_CLASS
 from tests.scan.helper import findings
 
 RESOURCES = {"requests": {"cpu": "500m", "memory": "256Mi"}}

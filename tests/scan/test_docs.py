@@ -5,7 +5,7 @@ from pathlib import Path
 
 import yaml
 
-from lab.scan import live
+from lab.cluster import client as live
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXT = (ROOT / "docs" / "scan.md").read_text()

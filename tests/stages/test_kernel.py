@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from lab.observe.node import COMPARED, list_mismatches
+from lab.observe.node import list_mismatches
 from lab.stages import kernel
 from tests.captures_helper import (
     EXPERIMENT,
@@ -54,7 +54,7 @@ def test_numbers_of_a_capture():
     }
     assert expected == {
         name: (
-            *(pod["pod"][file] for file in COMPARED),
+            *(pod["pod"][file] for file in ("cpu_weight", "cpu_max", "memory_max")),
             pod["container"]["cpu_weight"],
             pod["containers"]["main"]["cpu_max"],
             pod["oom_score_adj"],
@@ -104,7 +104,7 @@ def test_a_cpu_quota_is_unchanged_if_the_experiment_sets_the_period():
     set_file("ctl-burstable", "pod", "cpu.max", "100000 200000")(raw)
     raw["configz.json"] = '{"kubeletconfig":{"cpuCFSQuotaPeriod":"200ms"}}'
 
-    assert observation_of(STAGE, "v1.34.12", raw).pods["ctl-burstable"].files.cpu_max == "100000 200000"
+    assert observation_of(STAGE, "v1.34.12", raw).pods["ctl-burstable"].cgroup.files["cpu.max"] == "100000 200000"
 
 
 def test_tables_show_observed_values_and_notes_show_unexplained_ones():

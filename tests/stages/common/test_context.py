@@ -4,6 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.core.model import CommandError
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.nodes.host import Completed
@@ -12,13 +13,21 @@ from lab.stages.common.context import StageContext
 from tests.conftest import ROOT
 
 
+def make_cluster(*pods):
+    """Return a cluster that lists these pods until their deletion is requested."""
+    cluster, items = Mock(), list(pods)
+    cluster.kubectl.get.return_value = {"items": items}
+    cluster.kubectl.request_deletion.side_effect = lambda namespace, names: items.clear()
+    return cluster
+
+
 def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     monkeypatch.setattr(context, "POLICY_S", 0)
-    cluster, experiment = Mock(), Experiment.load(ROOT / "experiments" / "cure")
-    cluster.kubectl.get.return_value = {"items": [{"metadata": {"name": "web", "uid": "1"}}]}
+    cluster, experiment = make_cluster(), Experiment.load(ROOT / "experiments" / "cure")
     ctx = context.StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
     ctx.apply_objects("cpu")
     cluster.reset_mock()
+    cluster.kubectl.get.return_value["items"].append({"metadata": {"name": "web", "uid": "1"}})
 
     ctx.apply_objects("cpu")
     cluster.kubectl.request_deletion.assert_not_called()
@@ -34,8 +43,7 @@ def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
 def test_a_pod_of_an_earlier_stage_is_reused_only_with_the_same_load(tmp_path, changes, is_replaced):
     experiment = Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
     pod = {"metadata": {"name": "b", "namespace": "lab", "uid": "1"}, "spec": experiment.render_spec("b")}
-    cluster = Mock()
-    cluster.kubectl.get.return_value = {"items": [pod]}
+    cluster = make_cluster(pod)
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
     ctx.create_pods(["b"], **changes)
     assert cluster.kubectl.request_deletion.called == cluster.kubectl.apply.called == is_replaced
@@ -51,3 +59,15 @@ def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
 
     assert ctx.create_pods(["web"]) == {"web": "rejected: spec.x: Forbidden"}
     cluster.kubectl.apply.assert_not_called()
+
+
+@pytest.mark.parametrize(
+    ("error", "is_created"), [('env: duplicate entries for key [name="A"]', True), ("other", False)]
+)
+def test_a_pod_that_only_server_side_apply_rejects_is_created(tmp_path, error, is_created):
+    cluster, experiment = make_cluster(), Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
+    cluster.kubectl.apply.side_effect = CommandError(error)
+    ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
+
+    assert ctx.create_pods(["b"]) == ({} if is_created else {"b": error})
+    assert cluster.kubectl.create.called == is_created

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -113,6 +114,7 @@ def wait_for_writes(raw):
     output = SimpleNamespace(stdout=raw["1-inside.jsonl"])
     kubectl = SimpleNamespace(get_text=lambda *args: raw["1-pods.json"])
     ctx = SimpleNamespace(experiment=make({"write_mib": 1}), kubectl=kubectl, script=lambda *args, **kwargs: output)
+    ctx.cluster = Mock()
     inside.wait_for_writes(ctx, 0)
 
 

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from lab.cluster.kubelet_stats import Throttling, find_cgroup, parse_cgroups, parse_working_sets, recover_weight
 from lab.core.model import ParseError
-from lab.explain.live_stats import Throttling, find_cgroup, parse_cgroups, parse_working_sets, recover_weight
 
 COUNTS = st.integers(1, 1 << 50)
 KEYS = st.sampled_from(["podRef", "uid", "containers", "name", "memory", "workingSetBytes"])

@@ -3,9 +3,9 @@
 import pytest
 
 from lab.cli.main import main
+from lab.cluster import client
+from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import EXIT_NODE, EXIT_USAGE, UsageError
-from lab.scan import kubeconfig
-from lab.scan.live import ClusterReader, KubectlError
 
 KUBECTL = """#!/bin/sh
 case "$*" in *"config view"*) eval "$CONFIG"; exit;; esac
@@ -27,7 +27,7 @@ def requests(tmp_path, monkeypatch):
     monkeypatch.setenv("CONFIG", NO_CONTEXT)
     monkeypatch.setenv("RESPONSE", '{"gitVersion": "v1.36.5"}')
     monkeypatch.delenv("KUBERNETES_MASTER", raising=False)
-    monkeypatch.setattr(kubeconfig, "TOKEN_FILE", str(tmp_path / "token"))
+    monkeypatch.setattr(client, "TOKEN_FILE", str(tmp_path / "token"))
     return tmp_path / "requests"
 
 
@@ -64,3 +64,22 @@ def test_an_unexpected_response_is_an_error(response, monkeypatch):
     monkeypatch.setenv("RESPONSE", response)
     with pytest.raises(KubectlError):
         ClusterReader(None, None).get_node("a")
+
+
+@pytest.mark.parametrize(
+    ("script", "code", "expected"),
+    [
+        ("""echo '{"spec": {"containers": [{"name": "a"}]}, "status": {"qosClass": "BestEffort"}}'""", 0, "BestEffort"),
+        ("echo 'Error from server (Forbidden): exceeded quota' >&2; exit 1", 0, "exceeded quota"),
+        ("echo 'connection refused' >&2; exit 1", EXIT_NODE, "connection refused"),
+    ],
+)
+def test_a_dry_run_distinguishes_a_class_a_rejection_and_a_failure(
+    script, code, expected, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.setenv("CONFIG", "echo https://api.invalid")
+    (tmp_path / "kubectl").write_text(KUBECTL.replace('echo "$RESPONSE"', script))
+
+    assert main(["try", "--live", "pod.yaml"]) == code
+    assert expected in "".join(capsys.readouterr())
+    assert "--dry-run=server" in (tmp_path / "requests").read_text()

@@ -1,0 +1,54 @@
+"""The typed status, on pods that a real API server listed and on damaged copies."""
+
+import copy
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from lab.core.model import ParseError
+from lab.kubernetes.status import read_status
+from tests.conftest import ROOT
+
+CAPTURES = ROOT / "tests" / "captures_timeline"
+PODS = [pod for path in sorted(CAPTURES.glob("*-pods.json")) for pod in json.loads(path.read_text())["items"]]
+
+
+@pytest.mark.parametrize(
+    ("ready", "state"), [((True, True), "Running"), ((True, False), "not ready"), ((), "not ready")]
+)
+def test_a_pod_is_running_when_all_its_containers_are_ready(ready, state):
+    statuses = [{"ready": value, "state": {"running": {}}} for value in ready]
+    assert read_status({"status": {"phase": "Running", "containerStatuses": statuses}}).summarize() == state
+
+
+def test_a_missing_pod_and_a_missing_exit_code_are_not_successes():
+    lost = read_status({"status": {"containerStatuses": [{"name": "a", "state": {"terminated": {"reason": "Error"}}}]}})
+
+    assert lost.containers["a"].last_termination.exit_code is None
+    assert (read_status(None).summarize(), lost.summarize()) == ("absent", "unknown")
+
+
+def test_a_real_node_is_healthy_until_it_has_memory_pressure():
+    node = json.loads((CAPTURES / "1-node.json").read_text())
+    assert read_status(node).is_healthy
+    next(entry for entry in node["status"]["conditions"] if entry["type"] == "MemoryPressure")["status"] = "True"
+    assert not read_status(node).is_healthy
+
+
+@given(st.sampled_from(PODS), st.sampled_from([None, 7, "text", [], {}, [None], True]), st.data())
+def test_a_damaged_status_is_readable_or_a_parse_error(pod, replacement, data):
+    owner = damaged = copy.deepcopy(pod)
+    key = "status"
+    while isinstance(owner[key], dict | list) and owner[key] and data.draw(st.integers(0, 5)):
+        owner = owner[key]
+        key = data.draw(st.sampled_from(list(owner) if isinstance(owner, dict) else range(len(owner))))
+    owner[key] = replacement
+    try:
+        status = read_status(damaged)
+    except ParseError:
+        return
+    assert status.summarize()
+    assert all("//" not in id for container in status.containers.values() for id in container.ids)
+    assert isinstance(status.restarts, int)
