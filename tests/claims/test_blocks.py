@@ -38,12 +38,20 @@ def test_a_nested_claim_has_the_same_digest_and_its_own_line(containers, fence, 
 
 
 @pytest.mark.parametrize(
-    "text", [f"```text\n{body('b')}```", body("b"), f"```\n{body('b').replace('agree', 'a b')}```", "Caf\ufffd"]
+    ("text", "line", "hint"),
+    [
+        (f"```text\n{body('b')}```", 11, "```yaml"),
+        (body("b"), 10, "```yaml"),
+        (f"```\n{body('b').replace('agree', 'a b')}```", 15, "not a valid expression"),
+        ("Caf\ufffd\n\nCaf\ufffd\n", 10, "UTF-8"),
+    ],
 )
-def test_ignored_text_gives_a_warning_with_its_line(text):
+def test_ignored_text_gives_a_warning_with_its_line(text, line, hint):
     warnings = []
     assert len(parse_claims(FIRST + text, warnings.append)) == 1
-    assert [warning[:15] for warning in warnings] == ["CLAIM.md line 1"]
+    (warning,) = warnings
+    assert warning.startswith(f"CLAIM.md line {line}: ")
+    assert hint in warning
 
 
 def test_nested_yaml_without_a_claim_is_ignored_silently():

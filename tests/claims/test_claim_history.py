@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from lab.claims import history as claim_history
-from lab.core.model import UsageError
+from lab.core.model import Cell, UsageError
+from tests.conftest import ROOT
 
 
 def claim_text(name="one", predict="x == 1", stage="cpu", title="t", when="minor >= 34"):
@@ -24,8 +25,11 @@ def test_revisions_follow_renames_and_an_invalid_one_has_no_claims(repository):
     repository.commit(claim_text(), 100)
     repository.commit("```yaml\nid: [\n```\n", 200)
     repository.commit(claim_text("two"), 300)
+    repository.commit("renamed in the same commit", 350, file="A.md")
     (repository.folder / "new café").mkdir()
-    repository.git("mv", "CLAIM.md", "new café")
+    repository.git("mv", "A.md", "CLAIM.md", "new café")
+    (repository.folder / "B.md").write_text("added in the same commit")
+    repository.git("add", "B.md")
     repository.git("commit", "-qm", "x", unix=400)
     assert list_claims(repository.folder / "new café/CLAIM.md") == [
         (400, ["two"]),
@@ -101,3 +105,51 @@ def test_saved_as_utf_16(repository):
     repository.path.write_text(claim_text(), encoding="utf-16")
     repository.squash(100)
     assert list_claims(repository.path) == [(100, ["one"])]
+
+
+def test_digests_are_selected_by_stage_and_cell(repository):
+    text = claim_text() + claim_text("other-stage", stage="class") + claim_text("other-version", when="minor < 34")
+    repository.commit(text, 100)
+    file, (revision,) = claim_history.read(repository.path), claim_history.list_revisions(repository.path)
+    first, _, other_version = (claim.digest for claim in file.claims)
+
+    assert file.select_digests("cpu", Cell(distro="upstream", version="v1.37.1")) == {first}
+    assert revision.select_digests("cpu") == {first, other_version}
+
+
+def test_the_text_and_its_warnings_are_kept(repository):
+    text = claim_text() + claim_text("two").replace("yaml", "text")
+    repository.commit(text, 100)
+    file = claim_history.read(repository.path)
+    assert (file.text, len(file.claims), len(file.warnings)) == (text, 1, 1)
+
+
+@pytest.mark.parametrize(
+    ("is_bundled", "addition", "state"),
+    [(True, "", "clean"), (True, claim_text(), "untracked"), (False, "", "untracked")],
+)
+def test_only_the_released_claims_need_no_commit(repository, monkeypatch, is_bundled, addition, state):
+    repository.path.write_text((ROOT / "CLAIM.md").read_text() + addition)
+    if is_bundled:
+        monkeypatch.setattr(claim_history, "BUNDLED", repository.folder)
+    assert claim_history.read(repository.path).state == state
+
+
+def test_a_shallow_clone_is_recognized(repository):
+    repository.commit(claim_text(), 100)
+    repository.commit(claim_text("two"), 200)
+    repository.git("clone", "-q", "--depth=1", f"file://{repository.folder}", "shallow")
+    assert [claim_history.is_shallow(repository.folder / name) for name in (".", "shallow")] == [False, True]
+
+
+def test_a_file_is_found_in_a_commit_by_its_content(repository):
+    for name in ("results", "experiment"):
+        (repository.folder / name).mkdir()
+    repository.commit(claim_text(), 100)
+    repository.commit("{}", 200, file="results/stamp.json")
+    folder = repository.folder / "experiment"
+    (folder / "copy.json").write_text("{}")
+
+    assert claim_history.is_in_commit(folder, "HEAD", folder / "copy.json")
+    assert not claim_history.is_in_commit(folder, "HEAD^", folder / "copy.json")
+    assert not claim_history.is_in_commit(folder, "HEAD", folder / "missing.json")

@@ -103,7 +103,7 @@ def test_refolding_an_expression_keeps_the_digest():
         ("just prose\n", 1, "no claim found"),
         ("```text\nid: x\n```\n", 1, "no claim found"),
         (document("id: [1"), 4, "invalid YAML"),
-        (document("title: a\nid: b: c"), 5, "invalid YAML"),
+        (document("title: a\nid: b: c"), 5, "quote strings"),
         (document(""), 4, "must be a claim"),
         (document("just words"), 4, "must be a claim"),
         (document("- " + block().replace("\n", "\n  ") + "\n- words"), 10, "must be a claim"),
@@ -111,7 +111,13 @@ def test_refolding_an_expression_keeps_the_digest():
         (document(block(colour="red")), 10, "unknown key 'colour'"),
         (document("1: x\n" + block()), 4, "unknown key '1'"),
         (document(block() + "\nstage: cpu"), 10, "duplicate key"),
-        (document(block(falsify=None)), 4, "missing falsify"),
+        (document(block(falsify=None)), 4, "a-claim: missing falsify"),
+        (document(block(id=None)), 4, "?: missing id"),
+        (document(block(effect="x")), 10, "label and show"),
+        (document(block(effect="{label: L}")), 10, "effect: missing show"),
+        (document(block(effect="{label: L, show: x, bad: x}")), 10, "unknown key 'bad'"),
+        (document(block(effect="{label: L, show: x, good: x <}")), 10, "not a valid expression"),
+        (document(block(title="\x01")), 4, "invalid YAML"),
         (document(block(id="Not_Kebab")), 4, "kebab"),
         (document(block(id="double--dash")), 4, "kebab"),
         (document(block(id="5")), 4, "must be a non-empty string"),
@@ -137,39 +143,40 @@ def test_an_invalid_document_is_a_usage_error_with_its_line(text, line, part):
 
 
 @pytest.mark.parametrize(
-    "expression",
+    ("expression", "cause"),
     [
-        "x is None",
-        "x == None",
-        "2 ** 3",
-        "x << 2",
-        "pods.values()",
-        "'{}'.format(x)",
-        "(lambda: True)()",
-        "open('f')",
-        "sum(x)",
-        "f'{x}'",
-        "{1: 2}",
-        "{1, 2}",
-        "(y := 1)",
-        "len(obj=x)",
-        "gate('A', True, part='kubelet')",
-        "gate(**x)",
-        "max(*x)",
-        "all(a for a, b in x)",
-        "all([a async for a in x])",
-        "x == 1  # note",
-        "x == '\\n'",
-        "b'x' == x",
-        "x; y",
-        "import os",
-        "(" * 300 + "x" + ")" * 300,
+        ("x is None", "Is "),
+        ("x == None", "'max'"),
+        ("2 ** 3", "Pow"),
+        ("x << 2", "LShift"),
+        ("pods.values()", "unknown function"),
+        ("'{}'.format(x)", "unknown function"),
+        ("(lambda: True)()", "unknown function"),
+        ("open('f')", "unknown function"),
+        ("sum(x)", "median"),
+        ("f'{x}'", "JoinedStr"),
+        ("{1: 2}", "Dict"),
+        ("{1, 2}", "Set"),
+        ("(y := 1)", "NamedExpr"),
+        ("len(obj=x)", "keyword"),
+        ("gate('A', True, part='kubelet')", "keyword"),
+        ("gate(**x)", "keyword"),
+        ("max(*x)", "Starred"),
+        ("all(a for a, b in x)", "single name"),
+        ("all([a async for a in x])", "comprehension"),
+        ("x == 1  # note", "comments"),
+        ("x == '\\n'", "backslashes"),
+        ("b'x' == x", "b'x'"),
+        ("x; y", "syntax"),
+        ("import os", "syntax"),
+        pytest.param("(" * 300 + "x" + ")" * 300, "nested", id="deep nesting"),
     ],
 )
-def test_disallowed_syntax_is_rejected(expression):
+def test_disallowed_syntax_is_rejected(expression, cause):
     body = block(predict="|\n  " + expression)
-    with pytest.raises(UsageError, match=r"CLAIM\.md line 8: predict .* is not a valid expression"):
+    with pytest.raises(UsageError, match=r"CLAIM\.md line 8: predict ") as caught:
         claims.parse_claims(document(body))
+    assert cause in str(caught.value).partition("valid expression")[2]
 
 
 @given(st.text(max_size=60))
@@ -230,7 +237,11 @@ VIEW = {
         ("order == ['be', 'emp', 'ctl']", True),
         ("order == ('be', 'emp', 'ctl')", True),
         ("['be', 'emp'] == order[:2] and order[-1] == 'ctl'", True),
-        ("order != ['be']", True),
+        ("order != ['be'] and order[-3] == 'be'", True),
+        ("True and True and False", False),
+        ("False or True or False", True),
+        ("False or False or True", True),
+        ("percent(0.256) == '26%' and within(1, 1, 1)", True),
         ("'emp' in order and 'x' not in order", True),
         ("'emp' in pods", True),
         ("'ma' in limit", True),
@@ -274,7 +285,7 @@ def test_expression_values(expression, expected):
         ("order[-4] == 'x'", "order[-4] was not measured"),
         ("nothing == 1", "nothing was not measured"),
         ("len == 3", "len was not measured"),
-        ("pods.emp.adj.x == 1", "not a record"),
+        ("pods.emp.adj.x == 1", "1000 is not a record"),
         ("order.count == 1", "TypeError"),
         ("pods.emp.adj", "neither true nor false"),
         ("pods", "neither true nor false"),
@@ -283,11 +294,13 @@ def test_expression_values(expression, expected):
         ("limit * 3 == 'x'", "cannot calculate with 'max'"),
         ("True > 0", "is not a number"),
         ("all([])", "proves nothing"),
-        ("all(pods)", "TypeError"),
+        ("all(pods)", "boolean values"),
         ("any(rep.r for rep in reps)", "TypeError"),
         ("median([]) == 0", "median"),
         ("median(order) == 0", "is not a number"),
         ("within(1, 3, 2)", "exceeds upper bound"),
+        ("mib(128) == 128", "got 128"),
+        ("gate('A', 1)", "True or False"),
         ("min([]) == 0", "ValueError"),
         ("max(reps) == 0", "reps[0] is not a number"),
         ("pods[[1]] == 0", "TypeError"),
@@ -350,6 +363,15 @@ def test_operators_short_circuit_as_in_python():
     assert truth("1 > 2 > missing", view) is False
 
 
+def test_the_cause_of_a_missing_value_is_the_reason():
+    assert "the pod was evicted" in truth("pod.adj == 1", {"pod": {"adj": None, "problem": "the pod was evicted"}})
+
+
+def test_records_are_equal_by_key_and_not_by_position():
+    view = {"a": {"x": 1, "y": 2}, "b": {"y": 2, "x": 1}, "c": {"y": 1, "x": 2}, "numbered": {1: "a"}}
+    assert truth("a == b and a != c and all(numbered[key] == 'a' for key in numbered)", view) is True
+
+
 def test_a_value_of_a_non_json_type_is_unknown():
     assert "type set" in truth("x == 1", {"x": {1}})
 
@@ -380,6 +402,19 @@ def test_reasons_quote_expression_and_values():
     assert "a.x > 7 and minor == 36" in verdict.reason
     assert verdict.reason.endswith("a.x=9, minor=36")
     assert claims.judge(claim("a.x == 9", "a.x > 9"), CELL, {"a": {"x": 9}}).reason.endswith("a.x=9")
+
+
+@pytest.mark.parametrize(
+    ("predict", "ending"),
+    [
+        ("True", "predicted"),
+        ("gate('A', True)", "gate A=True"),
+        ("gate('A', True, component='kubelet')", "gate A@kubelet=True"),
+        ("min(n for n in x) > 0", "x[5]=0.333333"),
+    ],
+)
+def test_a_reason_ends_with_the_values_that_were_read(predict, ending):
+    assert claims.judge(claim(predict, "False"), CELL, {"x": [1 / 3] * 6}).reason.endswith(ending)
 
 
 def test_long_values_are_truncated_in_reasons():
@@ -459,3 +494,24 @@ def test_a_verdict_is_a_pure_function(view):
     first = claims.judge(subject, CELL, view)
     assert claims.judge(subject, CELL, copy.deepcopy(view)) == first
     assert view == before
+
+
+# --- effects
+
+
+@pytest.mark.parametrize(
+    ("fields", "view", "expected"),
+    [
+        ("show: x", {"x": 2.0}, ("2", None)),
+        ("show: x", {"x": "Burstable"}, ("Burstable", None)),
+        ("show: x > 1", {"x": 2}, ("True", None)),
+        ("show: x, good: x > 1", {"x": 2}, ("2", True)),
+        ("show: x, good: x > 2", {"x": 2}, ("2", False)),
+        ("show: x, good: y > 1", {"x": 2}, ("2", None)),
+        ("show: x, good: minor > 1", {"x": None}, (claims.NOT_MEASURED, None)),
+        ("show: minor", None, (claims.NOT_MEASURED, None)),
+    ],
+)
+def test_an_effect_shows_its_value_and_whether_it_is_good(fields, view, expected):
+    (parsed,) = claims.parse_claims(document(block(effect=f"{{label: L, {fields}}}")))
+    assert claims.evaluate_effect(parsed.effect, CELL, view) == expected

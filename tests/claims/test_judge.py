@@ -12,8 +12,9 @@ from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
 from lab.core.model import GATED_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
+from lab.stages.common import admission
 from lab.stages.common.contract import Stage
-from tests.captures_helper import cell_of, claims, edit_json, load
+from tests.captures_helper import cell_of, claims, edit_json, edit_text, load
 
 
 def make_component_files(cell: Cell) -> dict[str, str]:
@@ -67,6 +68,42 @@ def test_a_measured_number_gives_a_verdict(text, outcome):
     assert result.observation == (None if text == "x" else {"value": int(text)})
     assert [(verdict.claim, verdict.outcome) for verdict in result.verdicts] == [("is-three", outcome)]
     assert result.verdicts[0].claim_digest == claim().digest
+    assert result.view == result.observation
+
+
+def test_a_claim_written_after_the_measurement_is_unknown():
+    raw = {**COMPONENT_FILES, "number.txt": "3"}
+    early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).verdicts
+
+    assert (early.outcome, late.outcome, late.reason) == ("HELD", "UNKNOWN", judging.LATER)
+
+
+@pytest.mark.parametrize(
+    ("predict", "affected"),
+    [
+        ("pods.web.restarts == 0", ["web"]),
+        ("all(pods[name].restarts == 0 for name in pods)", ["db", "web"]),
+        ("pods.job.restarts == 0", []),
+        ("pods.web.phase == 'Running'", []),
+    ],
+)
+def test_counting_restarts_that_the_lab_prevents_gives_a_warning(predict, affected):
+    def respond(policy):
+        pod = {"spec": {"restartPolicy": policy}, "status": {"qosClass": "BestEffort"}}
+        return {"exit_status": 0, "stdout": json.dumps(pod), "stderr": ""}
+
+    raw = dict(COMPONENT_FILES)
+    for name, policy in {"web": "Always", "db": "Always", "job": "Never"}.items():
+        record = {"pod": name, "substitutions": [], "original": respond(policy), "substituted": respond("Never")}
+        raw[f"{admission.PREFIX}{name}.json"] = json.dumps(record)
+    view = {"pods": {name: {"restarts": 0, "phase": "Running"} for name in ("web", "db", "job")}}
+    subject = claim(predict=predict, falsify='"False"')
+    (verdict,) = judging.judge(stage(lambda raw: view), CELL, raw, [subject]).verdicts
+
+    assert verdict.outcome == "HELD"
+    assert [name for name in ("db", "job", "web") if name in verdict.warning] == affected
+    assert verdict.warning in verdict.reason
+    assert judging.warn_about_restarts(subject, ["web", "db"]) == verdict.warning
 
 
 def test_only_claims_of_the_stage_and_for_the_cell_are_judged():
@@ -130,6 +167,8 @@ def test_components_must_report_the_configured_gates(gates, component, line, rea
         ("v1.36.3+k3s1", "v1.36.3", "v1.36.3+k3s1", ""),
         ("v1.36.3+k3s2", "v1.36.3+k3s2", "v1.36.3+k3s2", ""),
         ("v1.36.3+0123abcd", "v1.36.3", "v1.36.3", ""),
+        ("v1.36.3+0123abcd", "v1.36.3", "v1.36.3-dirty", ""),
+        ("v1.36.3", "v1.36.3", "v1.36.3-dirty", "kubelet was v1.36.3-dirty"),
         ("v1.36.3+0123abcd", "v1.36.3", "v1.37.2", "kubelet was v1.37.2"),
         ("v1.36.3", "v1.37.2", "v1.36.3", "apiserver was v1.37.2"),
         ("v1.36.3", "v1.36.3", "v1.36.4", "kubelet was v1.36.4"),
@@ -138,14 +177,22 @@ def test_components_must_report_the_configured_gates(gates, component, line, rea
 )
 def test_components_must_report_the_version_of_the_cell(version, api_server, kubelet, reason):
     cell = Cell(distro="k3s" if "k3s" in version else "upstream", version=version)
-    raw = make_component_files(dataclasses.replace(cell, version=kubelet))
-    raw["apiserver-version.json"] = make_component_files(dataclasses.replace(cell, version=api_server))[
-        "apiserver-version.json"
-    ]
+    raw = make_component_files(cell)
+    edit_text(raw, "node-facts.txt", version, kubelet)
+    edit_text(raw, "apiserver-version.json", version, api_server)
     verdict = judging.judge(stage(), cell, {**raw, "number.txt": "3"}, [claim()]).verdicts[0]
 
     assert verdict.outcome == ("UNKNOWN" if reason else "HELD")
     assert reason in verdict.reason
+
+
+@pytest.mark.parametrize("name", COMPONENT_FILES)
+def test_a_missing_component_file_is_reported(name):
+    assert name in judging.verify_components(CELL, {key: text for key, text in COMPONENT_FILES.items() if key != name})
+
+
+def test_a_malformed_version_is_reported():
+    assert "KeyError" in judging.verify_components(CELL, {**COMPONENT_FILES, "apiserver-version.json": "{}"})
 
 
 # --- malformed output ---------------------------------------------------------------------------------------------------

@@ -1,9 +1,11 @@
 """`lab plan` checks every name in a claim against shapes that agree with real views."""
 
+from dataclasses import replace
+
 import pytest
 
 from lab.claims import history
-from lab.claims.language import judge, parse_claims
+from lab.claims.language import Effect, judge, parse_claims
 from lab.core.model import Extended, Outcome
 from lab.experiment import Experiment
 from lab.results.store import Store
@@ -41,6 +43,12 @@ def claim(expression, stage="steps"):
 def test_unknown_names_are_all_reported(stage, expression, names):
     errors = find_errors([claim(expression, stage)], GRACE)
     assert [error.partition(";")[0].split()[-1] for error in errors] == names
+
+
+def test_the_names_of_an_effect_are_checked():
+    subject = replace(claim("True", "class"), effect=Effect(label="L", show="colour"))
+    (error,) = find_errors([subject], GRACE)
+    assert "colour" in error
 
 
 def list_undescribed(view, shape, path=""):

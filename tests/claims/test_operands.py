@@ -17,6 +17,7 @@ VIEW = {
     "pids": "65535", "memory": "134217728", "unlimited": "max", "cpu": "max 100000", "pressure": "False",
     "ready": "Unknown", "size_mib": 128, "phase": "Running", "killed": ["web"], "evicted": [], "hangs": "",
     "swap": "0", "cpuset_cpus": "0", "pods": {"1g": 1, "512m": 2, "1000m": 3, "1": 4}, "order": ["512m", "1g"],
+    "numbered": ["10", "9"],
 }  # fmt: skip
 COMPARISONS = {
     "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
@@ -44,6 +45,8 @@ def evaluate(expression, view=VIEW):
         "pids + 1 == 65536 and pids + pids == 131070 and abs(pids) == round(pids) == median([pids])",
         "max('9', '10') == 10 and min(['max', 9]) == 9 and sorted(['10', '9']) == [9, 10]",
         "sorted(['web', 'max', 'app']) == ['app', 'max', 'web']",
+        "sorted([[2, 1], [1, 2]]) == [[1, 2], [2, 1]] and sorted([True, False]) == [False, True]",
+        "sorted(numbered) == ['9', '10'] and numbered[0] + numbered[1] == '109'",
         "'True'",
         "not pressure and not (pressure and True) and (pressure or 5) == 5",
         "(1 if pressure else 2) == 2 and [1 for x in [pressure] if x] == []",
@@ -83,8 +86,13 @@ def test_true_expressions(expression):
         ("phase < '5'", "== 'Running'"),
         ("killed == 'web'", "ITEM in LIST"),
         ("evicted == 0", "len(LIST)"),
+        ("pods == order", "RECORD.name"),
+        ("killed + 1 == 2", "len(LIST)"),
+        ("phase == 5", "'Running' with 5"),
         ("6 in pids", "VALUE in [A, B]"),
+        ("6 in pids", "6 in '65535'"),
         ("median(pids) == 5", "write [A, B]"),
+        ("median(pids) == 5", "'65535'"),
     ],
 )
 def test_an_error_says_what_to_write(expression, advice):
