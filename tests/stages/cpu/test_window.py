@@ -10,7 +10,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.stages.common import contention
 from lab.stages.common.contention import MachineLoad, compute_load
 from lab.stages.cpu import window as cpu_window
 from lab.stages.cpu.window import Usage, find_problems, parse_window
@@ -162,21 +161,22 @@ def test_a_window_within_every_limit_is_valid():
 @pytest.mark.parametrize(
     "changed",
     [
-        {"busy": cpu_window.MIN_BUSY},
-        {"running": {"target": cpu_window.MIN_RUNNING, "neighbour": cpu_window.MIN_RUNNING}},
-        {"steal": cpu_window.MAX_STEAL},
+        {"busy": 0.95},
+        {"running": {"target": 0.95, "neighbour": 0.95}},
+        {"steal": 0.1},
         {"cores": {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5, "kubepods": 2.0199}},
         {"longest_gap_s": 2.0},
         {"seconds": 3.5},
-        {"cores": {**dict.fromkeys(CORES, 0.0), "kubepods": cpu_window.MAX_OTHER_PODS}},
-        {"outside_pods": cpu_window.MAX_OUTSIDE_PODS},
+        {"cores": {**dict.fromkeys(CORES, 0.0), "kubepods": 0.02}},
+        {"outside_pods": 0.5},
         {"outside_pods": 0.0},
-        {"controller": load(other_cores=contention.MAX_OTHER_WORK)},
+        {"controller": load(other_cores=0.1)},
         {"controller": load(other_cores=None)},
-        {"controller": load(other_cores=None, vcpu_wait=contention.MAX_VCPU_WAIT)},
+        {"controller": load(other_cores=None, vcpu_wait=0.1)},
     ],
 )
 def test_a_window_at_a_limit_is_valid(changed):
+    """The limits were fixed in advance, so they are repeated here: changing one must fail a test."""
     assert find_problems(usage(**changed), PARAMS, cpu_window.MAX_OUTSIDE_PODS) == ()
 
 
@@ -184,8 +184,8 @@ def test_a_window_at_a_limit_is_valid(changed):
     ("changed", "reason"),
     [
         ({"busy": 0.9499}, "busy only 95%"),
-        ({"running": {"target": 0.9, "neighbour": 1.0}}, "target was runnable"),
-        ({"running": {"target": 1.0, "neighbour": 0.9}}, "neighbour was runnable"),
+        ({"running": {"target": 0.9499, "neighbour": 1.0}}, "target was runnable"),
+        ({"running": {"target": 1.0, "neighbour": 0.9499}}, "neighbour was runnable"),
         ({"steal": 0.101}, "10.1%"),
         ({"cores": {**CORES, "kubepods": 2.0201}}, "other pods used 0.020"),
         ({"outside_pods": 0.5001}, "0.50 cores outside"),
@@ -335,11 +335,11 @@ def test_the_smallest_possible_clock_offset_is_assumed(first, last, expected):
 
 def test_other_work_excludes_idle_and_stolen_time_the_node_and_its_control_plane():
     first = snapshot(10, node_s=5.0, control_plane_s={"etcd": 1.0}, stat="cpu  1 1 1 1 1 1 1 1 0 0")
-    last = snapshot(13.003, node_s=8.0, control_plane_s={"etcd": 1.5}, stat="cpu  301 41 81 161 21 11 31 71 99 99")
+    last = snapshot(13.014, node_s=8.0, control_plane_s={"etcd": 1.5}, stat="cpu  301 41 81 161 21 11 31 71 99 99")
     result = compute_load([first, last], 10, 13)
 
-    assert (result.seconds, result.control_plane_cores) == (3.0, {"etcd": 0.1665})
-    assert (result.other_cores, result.stolen_cores) == (0.3663, 0.2331)
+    assert (result.seconds, result.control_plane_cores) == (3.01, {"etcd": 0.1659})
+    assert (result.other_cores, result.stolen_cores) == (0.365, 0.2322)
 
 
 def test_a_remote_node_has_no_other_work():
