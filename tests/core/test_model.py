@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 
 import pytest
@@ -9,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from lab.core import model
-from lab.core.model import Cell, Gate, Stamp, UsageError, combine_exit_codes
+from lab.core.model import Cell, Environment, Gate, Stamp, UsageError, combine_exit_codes
 
 NAMES = st.builds(str.__add__, st.sampled_from("AZaz"), st.text("AZaz09", max_size=8))
 GATES = st.builds(Gate, name=NAMES, enabled=st.booleans(), component=st.sampled_from([None, "apiserver", "kubelet"]))
@@ -75,6 +76,19 @@ def test_stamps_differ_exactly_when_their_digests_do(one, other):
 def test_similar_values_give_different_stamps(one, other):
     assert Stamp(inputs={"a": one}).difference(Stamp(inputs={"a": other})) == ["a"]
     assert Stamp(inputs={"a": one}).digest != Stamp(inputs={"a": other}).digest
+
+
+def test_the_digest_is_that_of_compact_sorted_utf_8_json():
+    """Stored attempts record their digests, so this format cannot change."""
+    expected = hashlib.sha256('{"a":[1,"é"],"b":true}'.encode()).hexdigest()
+    assert Stamp(inputs={"b": True, "a": [1, "é"]}).digest == expected
+    with pytest.raises(ValueError, match="JSON"):
+        _ = Stamp(inputs={"a": float("nan")}).digest
+
+
+def test_an_environment_round_trips_through_json():
+    environment = Environment(must_agree={"provider": "local"}, shown={"kernel": "6.12"})
+    assert Environment.from_json(json.loads(json.dumps(environment.as_json()))) == environment
 
 
 def test_exit_codes_match_the_documentation():

@@ -12,12 +12,12 @@ import pytest
 from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
-from lab.report.selection import select
+from lab.report.selection import format_attempt, select
 from lab.results.identity import SOURCES, Difference, compare, identify, identify_plan, list_changes
 from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.runner.records import Lab, Plan
-from lab.runner.schedule import select_pending
+from lab.runner.schedule import compare_newest, select_pending
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from lab.stages.steps.upgrade import add_upgrade_steps
@@ -71,6 +71,10 @@ def measure(lab, cell=NEW, *, stage=CLASS, inputs=(), raw=(), day=1, **changes):
     return writer.seal()
 
 
+def make_plan(stage, options):
+    return Plan(run_id="run", cells=(NEW,), stages=(stage,), options=options, seed=1, only_missing=True)
+
+
 # --- stamps
 
 
@@ -90,7 +94,6 @@ def test_an_edited_input_makes_an_attempt_outdated(make_lab, tmp_path, table, na
     before, after = measure(plain), measure(edited)
 
     assert before.stamp.difference(after.stamp) == [name]
-    assert None not in after.stamp.inputs.values()
     assert list_changes(before, edited.experiment) == list_changes(after, plain.experiment) == (name,)
     assert list_changes(after, edited.experiment) == ()
 
@@ -107,8 +110,29 @@ def test_flags_are_inputs_of_the_stages_that_use_them(make_lab, stage, options, 
     lab = make_lab()
     attempt = measure(lab, stage=stage)
 
-    assert compare(identify(attempt, lab.experiment), lab.identify_plan(stage, NEW, options)) == expected
+    assert compare_newest([attempt], NEW, stage, make_plan(stage, options), lab) == [(attempt, expected)]
     assert list_changes(attempt, lab.experiment) == ()
+
+
+@pytest.mark.parametrize(
+    ("table", "old", "new"),
+    [
+        ("[kubelet]\nmaxPods = 50", "50", "60"),
+        ('[node]\nhugepages = { "2Mi" = 50 }', "50", "60"),
+        ('[node]\nkernel_parameters = ["cgroup_v1_proc=true"]', "true", "false"),
+    ],
+)
+def test_the_value_of_a_setting_is_part_of_the_stamp(make_lab, table, old, new):
+    attempt = measure(make_lab(WEB + table))
+    assert len(list_changes(attempt, make_lab(WEB + table.replace(old, new)).experiment)) == 1
+
+
+def test_an_edited_program_makes_an_attempt_outdated(make_lab, tmp_path):
+    (tmp_path / "driver").touch(mode=0o755)
+    lab = make_lab(WEB + '[node]\nprogram = "driver"')
+    attempt = measure(lab)
+    (tmp_path / "driver").write_text("edited")
+    assert list_changes(attempt, lab.experiment) == ("program/driver",)
 
 
 def test_a_moved_image_tag_is_another_input(make_lab, tmp_path):
@@ -156,6 +180,12 @@ def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, name)
 
     assert list_changes(old, lab.experiment) == ()
     assert compare(identify(old, lab.experiment), identify(new, lab.experiment)) == replace(SAME, release=(name,))
+
+
+def test_other_stages_and_collectors_have_other_stamps(make_lab):
+    lab = make_lab()
+    stamps = [lab.compute_stamp(stage, NEW, Options()) for stage in (CLASS, replace(CLASS, name="other", version=0))]
+    assert stamps[0].difference(stamps[1]) == ["collect_version", "stage"]
 
 
 def test_an_edit_that_does_not_reach_a_pod_keeps_an_attempt_current(make_lab):
@@ -243,6 +273,11 @@ def test_an_outdated_attempt_is_not_comparable_with_a_current_one_of_another_for
     assert compare(legacy, recent).inputs == compare(recent, legacy).inputs == ("manifest/1g",)
 
 
+def test_a_setting_of_a_legacy_attempt_that_was_removed_is_an_edit(released, tmp_path):
+    attempt = replace(released[0], stamp=Stamp(inputs={**released[0].stamp.inputs, "kubelet/maxPods": 9}))
+    assert list_changes(attempt, Experiment.load(tmp_path)) == ("kubelet/maxPods",)
+
+
 def test_only_a_legacy_attempt_may_lack_a_built_in_case(released, tmp_path):
     def list_changes_without(attempt, name):
         inputs = {key: value for key, value in attempt.stamp.inputs.items() if key != name}
@@ -269,7 +304,7 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
     newest, replaced, other_cell = measure(lab, day=2), measure(lab, day=1), measure(lab, OLD)
     other_stage = measure(lab, stage=by_name["quota"])
     measure(lab, day=3, quick=True)
-    measure(lab, day=4, uncountable=["dirty"])
+    invalid = measure(lab, day=4, uncountable=["dirty"])
     selection = select_stored(lab)
 
     (group,) = selection.groups
@@ -278,7 +313,8 @@ def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
     assert list_places(group.comparisons["quota"].attempts) == [other_stage.place]
     assert group.comparisons["class"].identities[NEW.name] == identify(newest, lab.experiment)
     assert list_places(selection.replaced) == [replaced.place]
-    assert {reason: len(names) for reason, names in selection.left_out.items()} == {"a quick run": 1, "dirty": 1}
+    assert selection.left_out.keys() == {"a quick run", "dirty"}
+    assert selection.left_out["dirty"] == [format_attempt(invalid)]
 
 
 @pytest.mark.parametrize("is_edited_again", [False, True])
@@ -326,6 +362,7 @@ CAPTURE = load(NEW.version, "class")
         ([{"environment": Environment(must_agree=LOCAL | {"vcpus": "4"})}], False),
         ([{"day": 2, "raw": {}}, {"day": 1}], False),
         ([{"day": 2}, {"day": 1, "raw": {}}], True),
+        ([{"day": 1}, {"day": 2, "stage": by_name["quota"]}], True),
         ([{"day": 1}, {"day": 2, "environment": Environment()}], True),
     ],
 )
@@ -333,7 +370,7 @@ def test_only_the_newest_attempt_is_reused_and_only_if_current_and_complete(make
     lab = make_lab()
     for changes in attempts:
         measure(lab, **{"raw": CAPTURE} | changes)
-    plan = Plan(run_id="run", cells=(NEW,), stages=(CLASS,), options=Options(), seed=1, only_missing=True)
+    plan = make_plan(CLASS, Options())
 
     assert select_pending(NEW, plan, lab) == (() if is_reused else (CLASS,))
     assert select_pending(NEW, replace(plan, only_missing=False), lab) == (CLASS,)

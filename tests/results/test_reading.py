@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from lab.claims.history import ClaimFile
-from lab.core.model import Environment, Stamp
+from lab.core.model import Environment, Outcome, Stamp, Verdict
 from lab.results.reading import read
 from lab.results.store import Store
 from tests.captures_helper import ROOT, cell_of, claims, load
@@ -37,3 +37,31 @@ def test_only_an_edited_claim_is_unknown_in_every_git_state(attempt, state):
     assert outcomes.pop("class-empty-block") == "UNKNOWN"
     assert set(outcomes.values()) == {"HELD"}
     assert {verdict.outcome for verdict in read(replace(attempt, quick=True), file).verdicts} == {"HELD"}
+
+
+@pytest.mark.parametrize(("is_legacy", "has_claims"), [(False, True), (True, True), (True, False)])
+def test_claims_are_assumed_only_for_a_legacy_attempt_without_history(attempt, tmp_path, is_legacy, has_claims):
+    file = ClaimFile(path=tmp_path / "CLAIM.md", text="", claims=claims() if has_claims else (), state="no-git")
+    reading = read(replace(attempt, claim_digests=None) if is_legacy else attempt, file)
+
+    assert reading.claims_assumed is (is_legacy and has_claims)
+    assert reading.view["pods"].keys() == reading.observation.pods.keys()
+
+
+@pytest.mark.parametrize(
+    ("outcomes", "problem", "is_complete", "exit_code"),
+    [
+        (["HELD", "MISSED"], "", True, 0),
+        (["HELD", "FALSIFIED"], "", True, 1),
+        (["HELD", "UNKNOWN"], "", False, 3),
+        (["FALSIFIED", "UNKNOWN"], "", False, 1),
+        (["HELD"], "the node was lost", False, 3),
+        ([], "the node was lost", False, 3),
+    ],
+)
+def test_an_incomplete_attempt_never_exits_with_0(attempt, outcomes, problem, is_complete, exit_code):
+    reading = read(attempt, ClaimFile(path=ROOT / "CLAIM.md", text="", claims=(), state="clean"))
+    verdicts = tuple(Verdict(claim="c", outcome=Outcome(name), reason="", claim_digest="") for name in outcomes)
+    reading = replace(reading, verdicts=verdicts, problem=problem)
+
+    assert (reading.is_complete, reading.exit_code) == (is_complete, exit_code)
