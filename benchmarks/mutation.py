@@ -81,17 +81,19 @@ def measure(area, modules, tests):
         command = ["nice", Path(sys.executable).with_name("mutmut"), "run", "--max-children=1", *patterns]
         if subprocess.run(command, cwd=work, stdout=log, stderr=log).returncode:
             sys.exit(f"mutmut failed: see {log.name}")
-    total, diffs = 0, []
+    measured, diffs = [], []
     for path in paths:
         codes = json.loads((work / "mutants" / f"{path}.meta").read_text())["exit_code_by_key"]
         mutants = [name for name in codes if any(fnmatch(name, pattern) for pattern in patterns)]
         if any(codes[name] is None for name in mutants):
             sys.exit(f"mutmut was interrupted: see {log.name}")
-        total += len(mutants)
+        measured += mutants
         # Killed means that a test failed (1) or ran into the time limit (SIGXCPU).
         diffs += format_diffs(work / "mutants" / path, [name for name in mutants if codes[name] not in (1, -24)])
+    if stale := [pattern for pattern in patterns if not any(fnmatch(name, pattern) for name in measured)]:
+        sys.exit(f"no mutant matches {', '.join(stale)}: update AREAS")
     (work / "survivors.diff").write_text("".join(diffs))
-    return total, len(diffs)
+    return len(measured), len(diffs)
 
 
 def main(names):
