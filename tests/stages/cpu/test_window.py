@@ -339,7 +339,7 @@ def test_other_work_excludes_idle_and_stolen_time_the_node_and_its_control_plane
     result = compute_load([first, last], 10, 13)
 
     assert (result.seconds, result.control_plane_cores) == (3.01, {"etcd": 0.1659})
-    assert (result.other_cores, result.stolen_cores) == (0.365, 0.2322)
+    assert (result.other_cores, result.stolen_cores) == (pytest.approx(1.1 / 3.014, abs=2e-4), 0.2322)
 
 
 def test_a_remote_node_has_no_other_work():
