@@ -1,80 +1,263 @@
-"""The comparison of the original and the substituted pod."""
+"""Admission with the responses of a real v1.37.1 API server to tests/captures_admission/pods.yaml."""
 
 import json
-from unittest.mock import Mock
+import re
+from dataclasses import replace
+from types import SimpleNamespace
 
 import pytest
+import yaml
 
+from lab.core.model import CommandError, ParseError, WaitTimeout
 from lab.experiment.cases import Case
 from lab.experiment.substitution.table import substitute
-from lab.nodes.host import Completed
+from lab.kubernetes.kubectl import Kubectl
+from lab.nodes.host import Completed, finish_command
 from lab.stages.common import admission
+from tests.captures_helper import ROOT, cut, edit_json
+from tests.raw_helper import ABSENT, read_raw, set_fields
 
-REJECTED = Completed(exit_status=1, stdout="", stderr='The Pod "web" is invalid: spec.x: Forbidden', seconds=0)
+FOLDER = ROOT / "tests/captures_admission"
+RAW = read_raw(FOLDER / "raw")
+RECORDS = {record["pod"]: record for record in map(json.loads, RAW.values())}
+SPECS = {
+    obj["metadata"]["name"]: obj["spec"].get("template", obj)["spec"]
+    for obj in yaml.safe_load_all((FOLDER / "pods.yaml").read_text())
+}
+CREATED = Completed(**json.loads((FOLDER / "create-replicas.json").read_text()))
+UNREACHABLE = Completed(exit_status=1, stdout="", stderr="error: unexpected EOF\n", seconds=0)
+DUPLICATE = 'spec.containers[0].env[1]: hides previous definition of "MODE", which may be dropped when using apply'
+QUOTA = "exceeded quota: budget, requested: requests.cpu={}, used: requests.cpu=200m, limited: requests.cpu=250m"
 
 
-def admitted(qos="Burstable", overhead=None, requests=(), **limits):
-    resources = {"requests": dict(requests), "limits": {"cpu": "1", **limits}}
-    spec = {"overhead": overhead, "containers": [{"name": "a", "resources": resources}]}
-    pod = json.dumps({"spec": spec, "status": {"qosClass": qos}})
-    return Completed(exit_status=0, stdout=pod, stderr="Warning: odd\n", seconds=0)
+def respond(name, key="original", fields=None):
+    """Return a captured response, optionally with changes to its pod."""
+    response = Completed(**RECORDS[name][key])
+    if fields:
+        pod = json.loads(response.stdout)
+        set_fields(pod, fields)
+        return replace(response, stdout=json.dumps(pod))
+    return response
 
 
-def check(*responses, **spec):
-    saved, pod = [], substitute(Case(name="web", spec={"containers": [{"name": "a"}], **spec}), ["sleep"], {}, False)
-    response = admission.check(Mock(call=Mock(side_effect=responses)), pod, Case(), saved.append)
-    return response, admission.list_notes({"admission-001.json": saved[0]}, {})
+class Cluster:
+    """Answers kubectl's dry runs with the given responses, and records all requests."""
+
+    def __init__(self, *responses, residents=(), created=CREATED):
+        self.responses, self.residents, self.created = list(responses), residents, created
+        self.dry_runs, self.applied, self.replicas, self.raw = [], [], [], {}
+
+    def run(self, command):
+        line, body = " ".join(command.argv), json.loads(command.stdin or "null")
+        if " get pods " in line:
+            names = self.residents if " -n home " in line else []
+            stdout = json.dumps({"items": [{"metadata": {"name": name}} for name in names]})
+            return Completed(exit_status=0, stdout=stdout, stderr="", seconds=0)
+        if " apply " in line:
+            self.applied.append(body["kind"])
+            return Completed(exit_status=0, stdout="", stderr="", seconds=0)
+        if f"create --raw /api/v1/namespaces/{body.get('metadata', {}).get('namespace')}/pods?dryRun=All" in line:
+            self.dry_runs.append(body)
+            response = self.responses.pop(0)
+        else:
+            assert (body["apiVersion"], body["kind"]) == ("v1", "List")
+            self.replicas += body["items"]
+            response = self.created
+        return finish_command(
+            "test", command, 0, response.exit_status, response.stdout.encode(), response.stderr.encode()
+        )
+
+    def check(self, name, spec=None, **fields):
+        case = Case(name=name, spec=SPECS[name.partition("-")[0]] | (spec or {}), **fields)
+        kubectl = Kubectl(host=SimpleNamespace(run=self.run), argv=("kubectl",), kubeconfig="config")
+        pod = substitute(case, ["sleep"], {}, False)
+        return admission.check(kubectl, pod, case, lambda text: self.raw.update({"admission-001.json": text}))
+
+
+def accept(name, **options):
+    return Cluster(respond(name), respond(name, "substituted"), **options)
 
 
 @pytest.mark.parametrize(
-    ("substituted", "reason"),
+    ("name", "fields"),
+    [("web-1", {"home": "home", "replicas": 4}), ("large-2", {"home": "home", "replicas": 1}), ("gpu-4", {})],
+)
+def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fields):
+    cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
+    assert replace(cluster.check(name, **fields), seconds=0) == replace(respond(name), seconds=0)
+    [stored] = admission.read_admissions(cluster.raw).items()
+    assert stored == (name, replace(admission.read_admissions(RAW)[name], substitutions=stored[1].substitutions))
+    assert stored[1].substitutions
+    assert cluster.responses == []
+
+
+def test_the_original_is_judged_before_the_substituted_pod():
+    cluster = accept("gpu-4")
+    cluster.check("gpu-4", {"priorityClassName": "high", "priority": 7})
+    assert [pod["spec"].get("nodeSelector") for pod in cluster.dry_runs] == [{"pool": "gpu"}, None]
+    assert cluster.applied == ["PriorityClass"]
+
+
+@pytest.mark.parametrize(
+    ("fields", "difference"),
     [
-        (admitted("BestEffort"), "the QoS class is BestEffort instead of Burstable"),
-        (admitted(memory="1Gi"), "limits.memory of a is 1Gi instead of unset"),
-        (admitted(requests={"cpu": "1"}), "requests.cpu of a is 1 instead of unset"),
-        (admitted(overhead={"cpu": "1"}), "overhead"),
-        (REJECTED, "rejects it: spec.x: Forbidden"),
+        ({"status.qosClass": "BestEffort"}, "QoS class is BestEffort .* Burstable"),
+        ({"spec.priority": 7}, "priority is 7 .* 0"),
+        ({"spec.overhead": {"cpu": "1"}}, "overhead"),
+        ({"spec.resources.limits.memory": "1Gi"}, "limits.memory of the pod .*1Gi .* 256Mi"),
+        ({"spec.resources": ABSENT}, "requests.cpu of the pod .*unset .* 100m"),
+        ({"spec.containers.0.resources.requests.cpu": "50m"}, "requests.cpu of app .*50m .* 100m"),
+        ({"spec.containers.0.resources.limits.memory": "1Gi"}, "limits.memory of app .*1Gi .* unset"),
+        ({"spec.initContainers.0.resources.limits": ABSENT}, "limits.memory of setup .*unset .* 32Mi"),
     ],
 )
-def test_a_pod_that_differs_from_the_original_is_not_measured(substituted, reason):
-    with pytest.raises(admission.SubstitutionError, match=reason):
-        check(admitted(), substituted)
+def test_a_pod_that_differs_from_the_original_is_not_measured(fields, difference):
+    cluster = Cluster(respond("gpu-4"), respond("gpu-4", "substituted", fields))
+    with pytest.raises(admission.SubstitutionError, match=f"gpu-4.*{difference}"):
+        cluster.check("gpu-4")
+    assert "gpu-4" in admission.read_admissions(cluster.raw)
 
 
-def test_the_rejection_of_the_original_is_the_answer():
-    assert check(REJECTED, volumes=["malformed"])[0] == REJECTED
+def test_a_rejection_of_the_substituted_pod_is_an_error_of_the_lab():
+    with pytest.raises(admission.SubstitutionError, match="rejects it: exceeded quota"):
+        Cluster(respond("gpu-4"), respond("large-2")).check("gpu-4")
 
 
-def test_an_incomplete_substitution_is_not_measured():
+def test_an_incomplete_substitution_is_an_error_unless_the_original_is_rejected():
+    assert Cluster(respond("invalid-3")).check("invalid-3", {"volumes": ["malformed"]}).exit_status == 1
     with pytest.raises(admission.SubstitutionError, match="errors remain: volumes"):
-        check(admitted(), admitted(), volumes=["malformed"])
+        accept("gpu-4").check("gpu-4", {"volumes": ["malformed"]})
 
 
-def test_warnings_and_substitutions_are_stored():
-    _, notes = check(admitted(**{"example.com/gpu": "1"}), admitted(), nodeSelector={"a": "b"})
-    assert notes[0] == "web: API server warning: odd"
-    assert notes[-1].startswith("Substituted in web: placement (nodeSelector)")
+@pytest.mark.parametrize(
+    ("responses", "created", "error"),
+    [
+        ([UNREACHABLE], CREATED, CommandError),
+        ([respond("web-1")], UNREACHABLE, CommandError),
+        ([respond("web-1"), UNREACHABLE], CREATED, CommandError),
+        ([respond("web-1"), replace(respond("web-1"), stdout='{"kind":')], CREATED, ParseError),
+    ],
+)
+def test_a_failure_of_kubectl_is_not_a_rejection(responses, created, error):
+    with pytest.raises(error):
+        Cluster(*responses, created=created).check("web-1", home="home", replicas=4)
 
 
-@pytest.mark.parametrize("text", ["", "[]", "{}", '{"pod": "web", "original": {"exit_status": 0, "stdout": "{"}}'])
-def test_an_unreadable_record_does_not_prevent_the_summary(text):
-    assert admission.list_notes({"admission-001.json": text}, {}) == []
+@pytest.mark.parametrize("reason", ["status unknown for quota: budget", 'serviceaccount "default" not found'])
+def test_a_namespace_that_is_not_ready_is_not_a_rejection(monkeypatch, reason):
+    sleeps = []
+    monkeypatch.setattr("time.sleep", sleeps.append)
+    monkeypatch.setattr("time.monotonic", lambda: sum(sleeps))
+    early = replace(respond("large-2"), stderr=respond("large-2").stderr.replace(QUOTA.format("500m"), reason))
+
+    assert Cluster(early, *accept("web-1").responses).check("web-1").exit_status == 0
+    with pytest.raises(WaitTimeout, match=f"namespace.*{reason}"):
+        Cluster(*[early] * 1000).check("web-1")
 
 
-@pytest.mark.parametrize(("residents", "namespace"), [([], "home"), ([{"metadata": {"name": "web-1"}}], "lab")])
-def test_the_original_and_its_replicas_are_admitted_once_in_their_home_namespace(residents, namespace):
-    case = Case(name="web", spec={"containers": [{"name": "a"}], "nodeName": "n"}, home="home", replicas=4)
-    error = 'Error from server (Forbidden): pods "web-3" is forbidden: exceeded quota: budget\n'
-    created = Completed(exit_status=1, stdout="pod/web-1\npod/web-2\n", stderr=error * 2, seconds=0)
-    kubectl = Mock(call=Mock(return_value=admitted()), create=Mock(return_value=created))
-    kubectl.get.return_value, saved = {"items": residents}, []
+@pytest.mark.parametrize(
+    ("residents", "replicas", "namespace", "created"),
+    [([], 4, "home", 4), (["other-1"], 999, "home", 200), ([], 0, "home", 0), (["web-1-1"], 4, "lab", 0)],
+)
+def test_the_original_and_its_replicas_are_admitted_once_in_their_home(residents, replicas, namespace, created):
+    cluster = accept("web-1", residents=residents)
+    cluster.check("web-1", {"nodeName": "node"}, home="home", replicas=replicas)
 
-    admission.check(kubectl, substitute(case, ["sleep"], {}, False), case, saved.append)
+    assert [pod["metadata"]["namespace"] for pod in cluster.dry_runs] == [namespace, "lab"]
+    names = [(pod["metadata"]["namespace"], pod["metadata"]["name"]) for pod in cluster.replicas]
+    assert names == [("home", f"web-1-{number}") for number in range(1, created + 1)]
+    for pod in cluster.replicas:
+        assert (pod["spec"]["schedulerName"], pod["spec"].get("nodeName")) == ("nobody", None)
+        assert pod["spec"]["containers"] == SPECS["web"]["containers"]
 
-    pods = [json.loads(call.kwargs["stdin"]) for call in kubectl.call.call_args_list]
-    assert [pod["metadata"]["namespace"] for pod in pods] == [namespace, "lab"]
-    remarks = admission.read_admissions({"admission-001.json": saved[0]})["web"].remarks
-    assert remarks[1:] == ([] if residents else ["2 of 4 replicas fit: exceeded quota: budget"])
-    for call in kubectl.create.call_args_list:
-        specs = [item["spec"] for item in json.loads(call.args[0])["items"]]
-        assert [(spec["schedulerName"], spec.get("nodeName")) for spec in specs] == [("nobody", None)] * 4
+
+@pytest.mark.parametrize(
+    ("wanted", "created", "pattern"),
+    [
+        (4, CREATED, f"2 of 4 .*: {QUOTA.format('100m')}"),
+        (3, replace(CREATED, stderr=CREATED.stderr.rpartition("Error from")[0]), "2 of 3 .*exceeded quota.*"),
+        (2, replace(CREATED, exit_status=0, stderr=""), "2 of 2 replicas fit"),
+        (999, replace(CREATED, exit_status=0, stderr=""), "2 of 999 .*no more were tried"),
+        (1, replace(CREATED, exit_status=0, stderr="", stdout="pod/web-1-1\n"), ""),
+    ],
+)
+def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
+    cluster = accept("web-1", created=created)
+    cluster.check("web-1", home="home", replicas=wanted)
+    assert re.fullmatch(pattern, "".join(admission.read_admissions(cluster.raw)["web-1"].remarks[1:]))
+
+
+@pytest.mark.parametrize(
+    ("stderr", "reason"),
+    [
+        (respond("large-2").stderr, QUOTA.format("500m")),
+        (respond("web-1").stderr + respond("large-2").stderr, QUOTA.format("500m")),
+        (
+            respond("invalid-3").stderr,
+            'spec.containers[0].resources.requests: Invalid value: "200m": must be less than or equal to cpu limit of '
+            '100m; spec.containers[0].resources.requests: Invalid value: "2Mi": must be less than or equal to memory '
+            "limit of 1Mi",
+        ),
+    ],
+)
+def test_a_rejection_is_reduced_to_its_reasons(stderr, reason):
+    assert admission.format_rejection(stderr) == reason
+
+
+def test_stored_records_have_the_class_and_the_warnings():
+    assert {name: (pod.qos, pod.warnings) for name, pod in admission.read_admissions(RAW).items()} == {
+        "web-1": ("Burstable", [DUPLICATE]),
+        "large-2": (None, []),
+        "invalid-3": (None, []),
+        "gpu-4": ("Burstable", []),
+    }
+
+
+def test_the_last_record_of_a_pod_counts():
+    rejected = RAW["admission-002.json"].replace("large-2", "web-1")
+    raw = {"admission-010.json": rejected, **RAW, "other.json": RAW["admission-001.json"]}
+    assert admission.read_admissions(raw)["web-1"].qos is None
+
+
+def test_only_a_replaced_restart_policy_loses_restarts():
+    admissions = admission.read_admissions(
+        read_raw("tests/captures_timeline") | {"admission-9": RAW["admission-002.json"]}
+    )
+    lost = {name: pod.has_lost_restarts for name, pod in admissions.items()}
+    assert lost == {"scratch": True, "batch": False, "loop": False, "urgent": False, "large-2": False}
+
+
+def test_notes_have_the_warnings_and_group_the_substitutions():
+    patterns = [
+        f"shop: .*warning: {re.escape(DUPLICATE)}",
+        "shop: 2 of 4 .*",
+        ".* all pods: image and command.*",
+        ".* all pods: defaults.*",
+        ".* in gpu-4: placement.*",
+        ".* in gpu-4: devices.*",
+    ]
+    assert re.fullmatch("\n".join(patterns), "\n".join(admission.list_notes(RAW, {"web-1": "shop"})))
+
+
+@pytest.mark.parametrize(
+    ("by_pod", "pattern"),
+    [
+        ({"a": ["x"]}, ".* a:\n  x"),
+        ({"a": ["x"], "b": ["x"]}, ".* all pods:\n  x"),
+        ({"a": ["x", "y"], "b": ["x", "y"], "c": []}, ".* a, b:\n  x\n  y"),
+    ],
+)
+def test_substitutions_are_listed_under_their_pods(by_pod, pattern):
+    assert re.fullmatch(pattern, "\n".join(admission.format_substitutions(by_pod)))
+
+
+@pytest.mark.parametrize(
+    "fields",
+    [{"pod": ABSENT}, {"original": None}, {"original.stdout": "{"}, {"original.stderr": None}, {"substitutions": None}],
+)
+def test_an_unreadable_record_is_skipped(fields):
+    raw = dict(RAW)
+    edit_json(raw, "admission-001.json", lambda record: set_fields(record, fields))
+    cut("admission-002.json")(raw)
+    raw["admission-003.json"] = ""
+    assert list(admission.read_admissions(raw)) == ["gpu-4"]
