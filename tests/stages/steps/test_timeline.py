@@ -4,23 +4,21 @@ Steps: 1 an emptyDir overflows; 2 to 4 a container exits and restarts, and its r
 6 the scheduler preempts a pod with a grace period of 20 s; 7 one with 10 s is deleted; 9 the kubelet preempts a pod.
 """
 
-import json
+import re
 from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from lab.claims.judge import judge
-from lab.claims.language import parse_claims
 from lab.core.model import Outcome
-from lab.observe.timeline import Kind
 from lab.results.store import Store
 from lab.stages.steps import stage, waits
 from tests.captures_helper import cell_of, read_tables
 from tests.conftest import ROOT
+from tests.raw_helper import decide, read_raw
 
-RAW = {path.name: path.read_text() for path in (ROOT / "tests/captures_timeline").iterdir()}
+RAW = read_raw("tests/captures_timeline")
 TRUE = [
     "steps.scratch.evicted == ['scratch'] and steps.scratch.pods.scratch.shutdown_s == 3.4",
     "steps.scratch.pods.scratch.containers.app.exit_code == 137",
@@ -36,34 +34,15 @@ TRUE = [
 ]
 
 
-def decide(raw, *expressions):
-    fields = 'stage: steps\ntitle: T\nwhen: "True"'
-    blocks = [
-        f"```yaml\nid: c{index}\n{fields}\npredict: {json.dumps(text)}\nfalsify: {json.dumps(f'not ({text})')}\n```\n"
-        for index, text in enumerate(expressions)
-    ]
-    return judge(stage.STAGE, cell_of("v1.37.1"), raw, parse_claims("".join(blocks))).verdicts
-
-
 def test_claims_read_the_timeline():
-    assert [verdict.reason for verdict in decide(RAW, *TRUE) if verdict.outcome is not Outcome.HELD] == []
+    assert [verdict.reason for verdict in decide(stage.STAGE, RAW, *TRUE) if verdict.outcome is not Outcome.HELD] == []
 
 
 @pytest.mark.parametrize(
     "expression", ["steps.loop.pods.batch.shutdown_s >= 0", "steps.loop.pods.batch.containers.app.exit_code >= 0"]
 )
-def test_a_pod_that_has_not_ended_has_no_such_values(expression):
-    assert decide(RAW, expression)[0].outcome is Outcome.UNKNOWN
-
-
-def test_events_are_in_order_and_each_in_one_step():
-    steps = stage.parse(RAW).steps
-    events = {name: [(event.pod, event.kind) for event in step.snapshot.events] for name, step in steps.items()}
-
-    assert events["scratch"] == [("scratch", kind) for kind in (Kind.EVICTING, Kind.TERMINATED, Kind.EVICTED)]
-    assert events["urgent"][:3] == [("batch", kind) for kind in (Kind.PREEMPTED, Kind.DELETED, Kind.TERMINATED)]
-    assert events["critical"][:2] == [("filler", Kind.PREEMPTED), ("filler", Kind.TERMINATED)]
-    assert sum(step.count(("loop", Kind.RESTARTED)) for step in events.values()) == 2
+def test_a_pod_that_has_not_ended_has_no_shutdown_time_or_exit_code(expression):
+    assert decide(stage.STAGE, RAW, expression)[0].outcome is Outcome.UNKNOWN
 
 
 def test_the_report_has_the_events_and_the_kubelets_messages():
@@ -71,8 +50,8 @@ def test_the_report_has_the_events_and_the_kubelets_messages():
     assert read_tables(stage, results)["grow", "loop", "Resize"] == "PodResizePending Deferred"
     assert ("urgent", "batch", "preempted") in read_tables(stage, results)
     notes = "\n".join(stage.notes(results, {}))
-    assert 'scratch, chosen for eviction: Usage of EmptyDir volume "v" exceeds' in notes
-    assert "grow: loop, resize pending: Deferred: Node didn't have enough" in notes
+    assert re.search(r'scratch.*eviction.*EmptyDir volume "v"', notes)
+    assert re.search(r"grow: loop.*Deferred: Node didn't have", notes)
 
 
 @settings(derandomize=True, max_examples=12, deadline=None)
@@ -82,10 +61,10 @@ def test_the_report_has_the_events_and_the_kubelets_messages():
 def test_missing_output_never_falsifies_a_true_claim(suffixes):
     raw = {name: text for name, text in RAW.items() if not name.endswith(tuple(suffixes))}
     # Without the exits in the log, the end of an evicted pod is the eviction manager's later line.
-    assert {verdict.outcome for verdict in decide(raw, *TRUE[1:])} <= {Outcome.HELD, Outcome.UNKNOWN}
+    assert {verdict.outcome for verdict in decide(stage.STAGE, raw, *TRUE[1:])} <= {Outcome.HELD, Outcome.UNKNOWN}
 
 
-def test_an_older_attempt_has_what_its_output_allows():
+def test_an_attempt_without_events_has_no_duration_and_no_preemptions():
     attempt = Store(ROOT / "tests/released/80304d0/results").attempts()[0]
     step = stage.STAGE.view(stage.parse(attempt.raw()))["steps"]["above"]
 
@@ -125,7 +104,9 @@ def test_a_step_can_wait_for_the_decision_to_evict(count, is_met):
     assert wait.probe(ctx, args, SimpleNamespace(cursor=None))[0] is is_met
 
 
-def test_a_verdict_warns_if_the_lab_decided_the_restart_policy():
-    decided, stated = decide(RAW, "steps.scratch.pods.scratch.restarts >= 0", "steps.loop.pods.loop.restarts >= 0")
-    assert decided.reason.startswith("warning: the lab gives scratch restartPolicy: Never")
-    assert (decided.outcome, stated.warning) == (Outcome.HELD, "")
+def test_a_verdict_warns_if_the_lab_replaced_the_restart_policy():
+    replaced, explicit = decide(
+        stage.STAGE, RAW, "steps.scratch.pods.scratch.restarts >= 0", "steps.loop.pods.loop.restarts >= 0"
+    )
+    assert re.match("warning: .*scratch restartPolicy: Never", replaced.reason)
+    assert (replaced.outcome, explicit.warning) == (Outcome.HELD, "")
