@@ -1,4 +1,4 @@
-"""The eviction manager's lines of a kubelet's log: read whole, or refused."""
+"""The parser for the eviction manager's lines in the kubelet log."""
 
 from __future__ import annotations
 
@@ -12,21 +12,21 @@ HEAD = "1796024550.5 node kubelet[454]: I1130 07:42:30.5     454 eviction_manage
 RANKED = HEAD + '"Eviction manager: pods ranked for eviction" pods=["lab/a","lab/b"]'
 
 
-def test_a_ranking_with_its_time_and_line():
+def test_a_ranking_has_its_time_and_line():
     [event] = parse_events(f"some other line\n{RANKED}\n")
 
     assert (event.kind, event.pods, event.time_s, event.line) == ("ranked", ("lab/a", "lab/b"), 1796024550.5, 2)
 
 
-def test_escaped_quotation_marks_end_no_value():
+def test_an_escaped_quotation_mark_does_not_end_a_value():
     text = HEAD + r'"Eviction manager: pod failed to evict" err="a \"b\" pod=x" pod="lab/a"'
 
     assert parse_events(text)[0].pods == ("lab/a",)
 
 
 @pytest.mark.parametrize("version", versions("eviction"))
-def test_a_log_cut_inside_a_ranking_is_refused(version):
-    """An order must never be read from a part."""
+def test_a_truncated_ranking_is_rejected(version):
+    """A partial ranking would give a wrong eviction order."""
     log = load(version, "eviction")["1-kubelet.log"]
     start = log.index('"Eviction manager: pods ranked')
     for end in range(start + 2, log.index("\n", start) - 1):
