@@ -273,6 +273,28 @@ def test_a_late_deletion_line_is_not_about_the_new_pod_of_that_name():
     assert [event.uid for event in deletions] == [find_uid(raw, 1, "web")]
 
 
+def test_an_eviction_is_about_the_new_pod_of_that_name():
+    raw = load("resize")
+    uid, evictions = find_uid(raw, 6, "web"), load("timeline")
+    log = evictions["1-evictions.log"].replace(find_uid(evictions, 1, "scratch"), uid)
+    raw["6-evictions.log"] = log.replace("lab/scratch", "lab/web")
+    assert [event.uid for event in select(replay(raw, 6)[1], Kind.EVICTING)] == [uid]
+
+
+def test_every_decision_to_evict_is_reported():
+    raw = load("timeline")
+    raw["1-evictions.log"] *= 2
+    events = replay(raw, 1)[1]
+    assert (len(select(events, Kind.EVICTING)), len(select(events, Kind.EVICTED))) == (2, 1)
+
+
+def test_deleted_pods_with_unknown_uids_are_not_merged():
+    raw = load("resize")
+    line = raw["5-lifecycle.log"].splitlines(keepends=True)[0]
+    raw["2-lifecycle.log"] = line.replace("lab/web", "lab/a") + line.replace("lab/web", "lab/b")
+    assert [event.pod for event in select(replay(raw, 2)[1], Kind.DELETED)] == ["a", "b"]
+
+
 def test_the_log_identifies_a_pod_that_no_list_has():
     raw = load("timeline")
     uid, raw["1-pods.json"] = find_uid(raw, 1, "scratch"), load("resize")["5-pods.json"]
@@ -335,6 +357,12 @@ def test_a_pod_is_no_longer_ready_if_the_condition_changed_after_its_start(trans
     assert [event.pod for event in select(timeline.add(read_evidence(raw, 1)), Kind.UNREADY)] == ["was-ready-8"] * count
 
 
+def test_a_pod_is_no_longer_ready_even_if_its_last_container_has_started_since():
+    raw = load("steps")
+    edit_condition(raw, 1, "Ready", status="False", lastTransitionTime="2026-12-21T03:08:10Z")
+    assert [event.pod for event in select(replay(raw, 1)[1], Kind.UNREADY)] == ["web"]
+
+
 OLDER_ID = {f"{STATUS}.lastState.terminated.containerID": "containerd://other"}
 
 
@@ -371,6 +399,13 @@ def test_an_oom_kill_is_reported_even_without_its_pod_or_time(old, new, expected
     edit_text(raw, "2-kernel.log", old, new)
     [event] = replay(raw, 2)[1]
     assert (summarize([event]), event.source) == ([f"{expected} OOM_KILL"], "2-kernel.log:115")
+
+
+def test_a_victim_outside_a_container_is_not_attributed_to_one():
+    raw = load("oom")
+    edit_pod(raw, "1-pods.json", "by-default", {f"{STATUS}.restartCount": 5})
+    edit_text(raw, "1-kernel.log", "/cri-containerd-22d33b", "/other-")
+    assert select(replay(raw, 1)[1], Kind.OOM_KILL)[0].container == "?"
 
 
 def test_without_a_kernel_log_the_status_reports_every_oom_kill():

@@ -57,6 +57,8 @@ class Cluster:
             self.applied.append(body["kind"])
             return Completed(exit_status=0, stdout="", stderr="", seconds=0)
         if f"create --raw /api/v1/namespaces/{body.get('metadata', {}).get('namespace')}/pods?dryRun=All" in line:
+            assert line.endswith(" -f -")
+            assert command.repeatable
             self.dry_runs.append(body)
             response = self.responses.pop(0)
         else:
