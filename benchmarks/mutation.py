@@ -8,6 +8,7 @@ The changes that no test noticed are written to build/mutation/AREA/survivors.di
 import ast
 import difflib
 import json
+import os
 import re
 import shutil
 import subprocess
@@ -78,7 +79,13 @@ def measure(area, modules, tests):
     patterns = [f"{module}.x?{name}__mutmut_*" for module, names in modules.items() for name in names]
     prepare(work, paths, tests)
     with (work / "mutmut.log").open("w") as log:
-        command = ["nice", Path(sys.executable).with_name("mutmut"), "run", "--max-children=1", *patterns]
+        command = [
+            "nice",
+            Path(sys.executable).with_name("mutmut"),
+            "run",
+            f"--max-children={os.cpu_count()}",
+            *patterns,
+        ]
         if subprocess.run(command, cwd=work, stdout=log, stderr=log).returncode:
             sys.exit(f"mutmut failed: see {log.name}")
     measured, diffs = [], []

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Collection, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
@@ -105,7 +106,7 @@ def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
     for component, version in versions.items():
         # A custom build (verified by its hash) may report a -dirty suffix.
         # A component of a distribution may omit the distribution's suffix.
-        is_same = version in (cell.version, plain) if is_release else version.startswith(plain)
+        is_same = version in (cell.version, plain) if is_release else re.match(rf"{re.escape(plain)}(?!\d)", version)
         if not is_same:
             return f"the {component} was {version}, which does not match {cell.name}"
     return ""

@@ -50,14 +50,14 @@ class ContainerState(_Record, frozen=True):
     terminated: StateDetails | None = None
 
 
-class ContainerStatus(_Record, frozen=True):
-    """The status of a container."""
+class ContainerStatus(_Record, frozen=True, kw_only=True):
+    """The status of a container. The API server always sends the fields without a default."""
 
     name: str = ""
     ready: bool | None = None
-    restart_count: int = 0
+    restart_count: int
     container_id: str = field(default="", name="containerID")
-    state: ContainerState = ContainerState()
+    state: ContainerState
     last_state: ContainerState = ContainerState()
     resources: JSON = {}
 
@@ -85,6 +85,10 @@ class ContainerStatus(_Record, frozen=True):
     def last_termination(self) -> StateDetails:
         """The newest termination; an empty one if there is none."""
         return next(iter(self.terminations), StateDetails())
+
+
+NOT_CREATED = ContainerStatus(restart_count=0, state=ContainerState())
+"""Stands for a container that has no status yet."""
 
 
 class Status(_Record, frozen=True):

@@ -14,8 +14,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-import psutil
-
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError
 from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
@@ -326,6 +324,9 @@ class Installation:
 
     def cpu_s(self) -> dict[str, float]:
         """Return the user and system CPU seconds used by each running component."""
+        # Reading results does not need it.
+        import psutil
+
         used = {}
         for name, process in self._processes.items():
             if process.poll() is not None:

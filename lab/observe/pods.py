@@ -11,7 +11,7 @@ from typing import Any
 import yaml
 
 from lab.core.model import JSON, ParseError
-from lab.kubernetes.status import ContainerStatus, Status, read_status
+from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
@@ -104,7 +104,7 @@ def parse_pod_list(text: str, name: str = "pods.json") -> list[ListedPod]:
     lines = PodLines(name, text)
     try:
         return [_parse_pod(item, position, lines) for position, item in enumerate(json.loads(text)["items"])]
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
+    except (ParseError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
 
@@ -145,6 +145,6 @@ def _join_statuses(spec: Mapping[str, Any], prefix: str, statuses: Sequence[Cont
             name=entry["name"],
             kind=CONTAINER if prefix == "container" else SIDECAR if entry.get("restartPolicy") == "Always" else INIT,
             spec=entry,
-            status=ContainerStatus() if position is None else statuses[position],
+            status=NOT_CREATED if position is None else statuses[position],
             path=() if position is None else ("status", f"{prefix}Statuses", position),
         )

@@ -14,6 +14,7 @@ from datetime import datetime
 from enum import StrEnum
 from functools import partial
 
+from lab.core.model import JSON
 from lab.kubernetes.status import StateDetails, strip_runtime
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
@@ -23,6 +24,10 @@ File = tuple[str, str]
 NO_POD, UNKNOWN_CONTAINER = "node", "?"
 VICTIM = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
 _PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
+_UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
+_RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
+PROBE_KILL_S = 10
+"""The longest time between a failed probe and a kill that is attributed to it."""
 
 
 class Kind(StrEnum):
@@ -73,7 +78,7 @@ class Timeline:
 
     def __init__(self) -> None:
         self.events: list[Event] = []
-        self._seen = set[Hashable]()
+        self._seen = set[tuple[Hashable, ...]]()
         self._names: dict[str, str] = {}
         self._uids: dict[str, str] = {}
         self._containers: dict[str, tuple[str, str]] = {}
@@ -92,14 +97,14 @@ class Timeline:
         candidates = [
             *self._read_kubelet_log(lines, earlier),
             *self._read_terminations(pods, lines, infers_oom=evidence.kernel_log is None),
-            *(_read_api_events(evidence.events[1]) if evidence.events else ()),
+            *(_read_api_events(evidence.events[1], pods) if evidence.events else ()),
             # The status comes last: it reports a preemption or an eviction only after the containers have ended.
             *(entry for pod in pods for entry in _read_status(pod)),
         ]
         new = list(self._read_kernel_log(evidence.kernel_log, pods)) if evidence.kernel_log else []
         for key, event in candidates:
-            if (key := (event.kind, event.uid, event.container, key)) not in self._seen:
-                self._seen.add(key)
+            if (identity := (event.kind, event.uid, event.container, key)) not in self._seen:
+                self._seen.add(identity)
                 new.append(event)
         new.sort(key=lambda event: (int(event.time_s or sys.maxsize), list(Kind).index(event.kind)))
         self.events += new
@@ -164,7 +169,7 @@ class Timeline:
             elif line.kind == "finished":
                 times.setdefault(_get_id(line), line.time_s)
                 codes.setdefault(_get_id(line), int(line.detail["exitCode"]))
-        known = {key[-1] for key in self._seen if isinstance(key, tuple) and key[0] is Kind.TERMINATED}
+        known = {key[-1] for key in self._seen if key[0] is Kind.TERMINATED}
         for id in (id for id in times if id in self._containers):
             (uid, name), code, reason = self._containers[id], codes.get(id), states.get(id, StateDetails()).reason
             event = partial(Event, time_s=times[id], pod=self._names[uid], uid=uid, container=name)
@@ -219,13 +224,16 @@ def _read_status(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
         elif name == "PodResizePending":
             yield key, event(kind=Kind.RESIZE_PENDING, time_s=time, message=message)
         elif name == "PodResizeInProgress" and reason:
-            yield key, event(kind=Kind.RESIZE_FAILED, time_s=time, message=message)
+            yield condition.observed_generation or key, event(kind=Kind.RESIZE_FAILED, time_s=time, message=message)
         elif name == "DisruptionTarget" and (reason == "PreemptionByScheduler" or status.reason == "Preempting"):
             yield None, event(kind=Kind.PREEMPTED, time_s=time, message=status.message or condition.message)
 
 
-def _read_api_events(text: str) -> Iterator[tuple[Hashable, Event]]:
-    for item in json.loads(text)["items"]:
+def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[tuple[Hashable, Event]]:
+    items = json.loads(text)["items"]
+    for pod in pods:
+        yield from _infer_probe_kills(pod, [item for item in items if item["involvedObject"].get("uid") == pod.uid])
+    for item in items:
         subject, reason, message = item["involvedObject"], item["reason"], item.get("message", "")
         time = _parse_time(item.get("lastTimestamp") or item.get("eventTime"))
         event = partial(Event, time_s=time, pod=subject.get("name", ""), uid=subject.get("uid", ""))
@@ -235,6 +243,26 @@ def _read_api_events(text: str) -> Iterator[tuple[Hashable, Event]]:
             yield item.get("count"), event(kind=Kind.PROBE_KILL, container=match[1], message=match[2])
         elif reason == "ResizeCompleted":
             yield (message, item.get("count")), event(kind=Kind.RESIZED)
+        elif reason == "ResizeError" and (match := _RESIZE_ERROR.search(message)):
+            # The condition reports the same error later, under the same generation.
+            yield int(match[1]), event(kind=Kind.RESIZE_FAILED, message="Error: " + match[2].replace('\\"', '"'))
+
+
+def _infer_probe_kills(pod: ListedPod, items: Sequence[JSON]) -> Iterator[tuple[Hashable, Event]]:
+    """Find a probe that killed the last container of a pod with ``restartPolicy: Never``.
+
+    The kubelet then stops the whole pod, and its Killing event does not name the probe.
+    """
+    if pod.spec.get("restartPolicy") != "Never" or pod.status.reason or "deletionTimestamp" in pod.item["metadata"]:
+        return
+    for name in (container.name for container in pod.containers):
+        own = [item for item in items if item["involvedObject"].get("fieldPath") == f"spec.containers{{{name}}}"]
+        times = {item.get("message", ""): _parse_time(item.get("lastTimestamp")) for item in own}
+        stopped = times.get(f"Stopping container {name}")
+        for message, failed in times.items():
+            if (match := _UNHEALTHY.match(message)) and stopped and failed and 0 <= stopped - failed <= PROBE_KILL_S:
+                event = Event(kind=Kind.PROBE_KILL, time_s=stopped, pod=pod.name, uid=pod.uid, container=name)
+                yield 1, replace(event, message=match[1].lower())
 
 
 def strip_namespace(pod: str) -> str:

@@ -274,3 +274,11 @@ def test_a_removed_gate_counts_as_enabled(tested_stage):
 
     assert "HELD" in now.values()
     assert then == now
+
+
+@pytest.mark.parametrize(("reported", "is_accepted"), [("v1.37.1-dirty", True), ("v1.37.10", False)])
+def test_a_custom_build_must_report_its_own_patch_version(reported, is_accepted):
+    raw = load("v1.37.1", "class")
+    edit_json(raw, "apiserver-version.json", lambda data: data.update(gitVersion=reported))
+
+    assert (judging.verify_components(Cell(distro="upstream", version="v1.37.1+0123abcd"), raw) == "") == is_accepted

@@ -130,6 +130,6 @@ def test_help_lists_all_subcommands_and_imports_none():
     out, modules = run_fresh("--help")
     assert "Binary-search" in out
     for commands in COMMANDS.values():
-        for name, place in commands.items():
+        for name, (place, _) in commands.items():
             assert f" {name} " in out
             assert f"lab.cli.{place.partition(':')[0]}" not in modules

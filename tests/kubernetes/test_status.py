@@ -19,12 +19,18 @@ PODS = [pod for path in sorted(CAPTURES.glob("*-pods.json")) for pod in json.loa
     ("ready", "state"), [((True, True), "Running"), ((True, False), "not ready"), ((), "not ready")]
 )
 def test_a_pod_is_running_when_all_its_containers_are_ready(ready, state):
-    statuses = [{"ready": value, "state": {"running": {}}} for value in ready]
+    statuses = [{"ready": value, "restartCount": 0, "state": {"running": {}}} for value in ready]
     assert read_status({"status": {"phase": "Running", "containerStatuses": statuses}}).summarize() == state
 
 
 def test_a_missing_pod_and_a_missing_exit_code_are_not_successes():
-    lost = read_status({"status": {"containerStatuses": [{"name": "a", "state": {"terminated": {"reason": "Error"}}}]}})
+    lost = read_status(
+        {
+            "status": {
+                "containerStatuses": [{"name": "a", "restartCount": 0, "state": {"terminated": {"reason": "Error"}}}]
+            }
+        }
+    )
 
     assert lost.containers["a"].last_termination.exit_code is None
     assert (read_status(None).summarize(), lost.summarize()) == ("absent", "unknown")

@@ -236,8 +236,22 @@ def test_try_live_reports_a_missing_cluster(cluster, monkeypatch, capsys):
             "Insufficient",
         ),
         ({"phase": "Failed", "reason": "OutOfmemory", "message": "not enough"}, "not enough"),
-        ({"initContainerStatuses": [{"name": "a", "state": {"waiting": {"reason": "RunContainerError"}}}]}, "RunCont"),
-        ({"containerStatuses": [{"name": "a", "state": {"waiting": {"reason": "ContainerCreating"}}}]}, ""),
+        (
+            {
+                "initContainerStatuses": [
+                    {"name": "a", "restartCount": 0, "state": {"waiting": {"reason": "RunContainerError"}}}
+                ]
+            },
+            "RunCont",
+        ),
+        (
+            {
+                "containerStatuses": [
+                    {"name": "a", "restartCount": 0, "state": {"waiting": {"reason": "ContainerCreating"}}}
+                ]
+            },
+            "",
+        ),
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):

@@ -108,12 +108,7 @@ def edit_condition(raw, step, kind, **fields):
         ),
         ("resize", 2, "00:42 web RESIZED"),
         ("resize", 3, "00:48 web RESIZED"),
-        pytest.param(
-            *("resize", 4, "00:52 web RESIZE_FAILED"),
-            marks=pytest.mark.xfail(
-                reason="only a ResizeError event reports it; the condition has no reason", strict=True
-            ),
-        ),
+        ("resize", 4, "00:52 web RESIZE_FAILED"),
         ("resize", 5, "01:02 web DELETED, 01:09 web/main TERMINATED 137"),
         ("resize", 6, "01:46 web/main STARTED, 01:47 web READY"),
         # The eviction manager did not log the end of the first eviction.
@@ -180,7 +175,13 @@ def test_the_events_of_a_pod_without_logs(pod, expected):
         ("timeline", 5, Kind.DELETED, "", "5-lifecycle.log:1"),
         ("timeline", 5, Kind.TERMINATED, "", ""),
         ("timeline", 9, Kind.PREEMPTED, "Preempted in order to admit critical pod", ""),
-        ("watch", 1, Kind.PROBE_KILL, "liveness probe", ""),
+        (
+            "resize",
+            4,
+            Kind.RESIZE_FAILED,
+            'Error: cannot decrease memory limits: [attempting to set pod memory limit (20971520) below current usage (53297152), attempting to set container "main" memory limit (20971520) below current usage (53297152)]',
+            "",
+        ),
         ("oom", 2, Kind.OOM_KILL, "", "2-kernel.log:115"),
     ],
 )
@@ -437,3 +438,41 @@ def test_truncated_output_is_an_error(file):
     cut(file, 0.9)(raw)
     with pytest.raises((ParseError, json.JSONDecodeError)):
         replay(raw, 1)
+
+
+@pytest.mark.parametrize(
+    ("fields", "delay_s", "is_killed"),
+    [
+        ({}, 0, True),
+        ({}, 10, True),
+        ({}, 11, False),
+        ({}, -1, False),
+        ({"spec.restartPolicy": "OnFailure"}, 0, False),
+        ({"status.reason": "Evicted"}, 0, False),
+        ({"metadata.deletionTimestamp": "2026-12-26T02:58:33Z"}, 0, False),
+    ],
+)
+def test_a_stop_is_attributed_to_a_failed_probe_only_if_nothing_else_explains_it(fields, delay_s, is_killed):
+    raw = load("watch")
+    edit_pod(raw, "1-pods.json", "probe-once-6", fields)
+
+    def delay(events):
+        for event in events["items"]:
+            if (event["involvedObject"]["name"], event["reason"]) == ("probe-once-6", "Killing"):
+                event["lastTimestamp"] = f"2026-12-26T02:58:{33 + delay_s}Z"
+
+    edit_json(raw, "1-events.json", delay)
+    kills = select(replay(raw, 1)[1], Kind.PROBE_KILL)
+
+    expected = [f"58:{33 + delay_s} probe-once-6/app PROBE_KILL"] * is_killed + ["59:18 probe-5/app PROBE_KILL"]
+    assert summarize(kills) == expected
+    assert {event.message for event in kills} == {"liveness probe"}
+
+
+def test_a_failed_resize_is_reported_once_if_its_condition_repeats_the_event():
+    raw = load("resize")
+    pod = json.loads(raw["4-pods.json"])["items"][0]
+    index = [condition["type"] for condition in pod["status"]["conditions"]].index("PodResizeInProgress")
+    edit_pod(raw, "4-pods.json", "web", {f"status.conditions.{index}.reason": "Error"})
+
+    assert len(select(replay(raw, 4)[1], Kind.RESIZE_FAILED)) == 1

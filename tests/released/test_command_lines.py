@@ -99,7 +99,7 @@ lab run --versions v1.36.3 --stages cpu --node ID
 def received_args(monkeypatch):
     """Replace every command with a stub. Return the dictionary that receives the parsed arguments."""
     arguments = {}
-    for place in [entry for commands in COMMANDS.values() for entry in commands.values()]:
+    for place, _ in [entry for commands in COMMANDS.values() for entry in commands.values()]:
         module, _, name = place.partition(":")
         command = getattr(import_module(f"lab.cli.{module}"), name)
         monkeypatch.setattr(

@@ -155,10 +155,19 @@ class StageContext:
                 if rejection := self._admit(name, changes):
                     failures[name] = REJECTED + admission.format_rejection(rejection.stderr)
                 else:
-                    self.kubectl.apply(self.experiment.render(name, **changes))
+                    self._apply_pod(self.experiment.render(name, **changes))
             except (admission.SubstitutionError, CommandError) as error:
                 failures[name] = str(error)
         return failures
+
+    def _apply_pod(self, manifest: str) -> None:
+        try:
+            self.kubectl.apply(manifest)
+        except CommandError as error:
+            # A pod may repeat an environment variable or a port, but server-side apply rejects that.
+            if "duplicate entries for key" not in str(error):
+                raise
+            self.kubectl.create(_get_last_object(manifest))
 
     def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
         """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
@@ -179,8 +188,7 @@ class StageContext:
         """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
         if rejection := self._admit(name, changes):
             return rejection
-        # The admission check has applied the objects that precede the pod.
-        manifest = self.experiment.render(name, **changes).rpartition("\n---\n")[2]
+        manifest = _get_last_object(self.experiment.render(name, **changes))
         return require_response(self.kubectl.create(manifest, dry_run=dry_run, check=False))
 
     def _admit(self, name: str, changes: Mapping[str, Any]) -> Completed | None:
@@ -334,6 +342,11 @@ def poll(
 def describe_failures(failures: Mapping[str, str]) -> str:
     """Join the reasons why pods are not running."""
     return "; ".join(f"pod {name}: {reason}" for name, reason in failures.items())
+
+
+def _get_last_object(manifest: str) -> str:
+    """Return the pod. The admission check has applied the objects that precede it."""
+    return manifest.rpartition("\n---\n")[2]
 
 
 def _get_command(spec: JSON) -> object:

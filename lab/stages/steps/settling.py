@@ -6,7 +6,7 @@ import time
 
 from lab.core.model import JSON, NodeError
 from lab.experiment import NODE
-from lab.kubernetes.status import Condition, ContainerStatus, StateDetails, Status, read_status
+from lab.kubernetes.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
 from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
@@ -90,7 +90,7 @@ def get_transient_state(pod: JSON) -> str:
 def _compare_with_spec(pod: JSON, status: Status) -> str:
     spec, statuses = pod["spec"], status.containers
     sidecars = [entry for entry in spec.get("initContainers", ()) if entry.get("restartPolicy") == "Always"]
-    if not all(statuses.get(entry["name"], ContainerStatus()).is_running for entry in sidecars):
+    if not all(statuses.get(entry["name"], NOT_CREATED).is_running for entry in sidecars):
         return "has a sidecar that is not running"
     if pod["metadata"].get("generation") == 1:
         return ""

@@ -74,7 +74,7 @@ def test_a_step_observes_the_effect_of_its_own_action(tmp_path):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "cases.toml").write_text(CASES)
     experiment = Experiment.load(tmp_path)
-    status = {"name": "main", "restartCount": 0}
+    status = {"name": "main", "restartCount": 0, "state": {}}
     pod = {
         "metadata": {"name": "web"},
         "spec": {"containers": [{"name": "main"}]},

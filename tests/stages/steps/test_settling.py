@@ -16,7 +16,9 @@ UNSCHEDULABLE = [{"type": "PodScheduled", "reason": "Unschedulable"}]
 
 
 def container(name, resources=NEW, **state):
-    return [{"name": name, "ready": not state, "state": state or {"running": {}}, "resources": resources}]
+    return [
+        {"name": name, "ready": not state, "restartCount": 0, "state": state or {"running": {}}, "resources": resources}
+    ]
 
 
 def pod(**status):

@@ -114,12 +114,7 @@ def test_log_values_are_those_of_the_last_termination(watched, pod, log):
         ("crash-loop-3", "app exited with code 3", 1),
         ("oom-4", "app was OOM-killed.*31.8 of 32 MiB", 1),
         ("probe-5", "app was killed.*liveness probe", 1),
-        pytest.param(
-            *("probe-once-6", "app was killed.*liveness probe", 1),
-            marks=pytest.mark.xfail(
-                reason="with restartPolicy: Never, only the Unhealthy event names the probe", strict=True
-            ),
-        ),
+        ("probe-once-6", "app was killed.*liveness probe", 1),
         ("never-ready-7", "app never became ready", 3),
         ("was-ready-8", "app is no longer ready", 3),
         ("init-fails-9", "setup exited with code 2", 1),
@@ -291,11 +286,7 @@ def test_a_missing_empty_or_truncated_file_makes_claims_unknown(file, change):
         (0, set_pod("ready-1", {"status": ABSENT})),
         (1, set_line(47)),
         (1, set_line(62)),
-        pytest.param(
-            2,
-            set_pod("restarted-2", {f"{STATUS}.restartCount": ABSENT}),
-            marks=pytest.mark.xfail(reason="it is read as 0", strict=True),
-        ),
+        (0, set_pod("ready-1", {f"{STATUS}.restartCount": ABSENT})),
         (3, set_line(22, oom_kill=ABSENT)),
         (3, set_line(5, final=ABSENT)),
         (4, set_pod("init-fails-9", {"status.initContainerStatuses.0.state.terminated.exitCode": ABSENT})),
