@@ -7,11 +7,7 @@ from collections.abc import Mapping, Sequence
 from lab.cli import console
 from lab.cli.why_tree import show_caveats, show_tree
 from lab.core.formatting import MIB, format_gib
-from lab.core.model import (
-    EXIT_OK,
-    EXIT_UNKNOWN,
-    combine_exit_codes,
-)
+from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.explain import tree
 from lab.explain.why import explain

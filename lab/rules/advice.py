@@ -10,13 +10,7 @@ from typing import Any
 
 from lab.core.formatting import MIB
 from lab.rules.cgroups import BEST_EFFORT
-from lab.rules.defaults import (
-    COMPUTE,
-    PodResources,
-    Requirements,
-    aggregate,
-    read_pod,
-)
+from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import Constraint
 from lab.rules.notation import KINDS, POD_LEVEL, Notation

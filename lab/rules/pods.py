@@ -7,15 +7,7 @@ from collections.abc import Mapping
 from fractions import Fraction
 
 from lab.rules import cgroups
-from lab.rules.cgroups import (
-    BEST_EFFORT,
-    CPU_MAX,
-    GUARANTEED,
-    MEMORY_MAX,
-    WEIGHT,
-    Files,
-    WeightFormula,
-)
+from lab.rules.cgroups import BEST_EFFORT, CPU_MAX, GUARANTEED, MEMORY_MAX, WEIGHT, Files, WeightFormula
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, is_pod_level_resource
 
 Overhead = Mapping[str, Fraction]

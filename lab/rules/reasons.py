@@ -9,13 +9,7 @@ from typing import Any
 
 from lab.rules.advice import Change, apply_changes, spell_out, suggest_budget, suggest_changes
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
-from lab.rules.defaults import (
-    COMPUTE,
-    PodResources,
-    Requirements,
-    apply_defaults,
-    read_pod,
-)
+from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
 from lab.rules.expected import iter_containers
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.notation import KINDS, POD_LEVEL, Notation, format_resource

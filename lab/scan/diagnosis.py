@@ -23,11 +23,7 @@ from lab.rules.validation import is_windows
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority
-from lab.scan.facts import (
-    Situation,
-    gather_facts,
-    to_text,
-)
+from lab.scan.facts import Situation, gather_facts, to_text
 from lab.scan.producers import Producer
 
 # The values of Diagnosis.reason for what is not a pod spec.

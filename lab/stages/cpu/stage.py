@@ -21,12 +21,7 @@ from lab.rules import cgroups
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.common.contention import (
-    NEIGHBOURS,
-    order_pods,
-    sample_load,
-    summarize_load,
-)
+from lab.stages.common.contention import NEIGHBOURS, order_pods, sample_load, summarize_load
 from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import (
     Columns,

@@ -11,13 +11,7 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import (
-    NEIGHBOURS,
-    TICKS,
-    MachineLoad,
-    compute_load,
-    find_load_problems,
-)
+from lab.stages.common.contention import NEIGHBOURS, TICKS, MachineLoad, compute_load, find_load_problems
 
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""

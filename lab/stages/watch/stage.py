@@ -145,8 +145,8 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
     for (pod, quantity), texts in points.items():
         container, _, name = quantity.partition(" ")
         mark = " (unrepresentative)" if watched.is_user_mode and name in ("run_s", "throttled_periods") else ""
-        found = [run[pod].containers.get(container) for run in watched.runs if pod in run]
-        has_failed = any(item.has_failed for item in found if item)
+        containers = [run[pod].containers.get(container) for run in watched.runs if pod in run]
+        has_failed = any(item.has_failed for item in containers if item)
         text, column = ", ".join(texts) if len(set(texts)) > 1 else texts[0], f"{labels.get(pod, pod)}: {container}"
         entries.append(Entry((name + mark,), text, column, "bad" if has_failed else ""))
     return [Table(("Value",), entries), Table.from_diagnostics(summarize_load(watched.loads))]
@@ -174,10 +174,10 @@ def values(watched: Watched) -> list[Value]:
     measurements = []
     for number, run in enumerate(watched.runs, start=1):
         for name, pod in run.items():
-            seen = pod.view()
-            entries = [("(pod)", "peak_mib", seen["peak_mib"], pod.usage.source)] if pod.usage.limit_mib else []
+            pod_view = pod.view()
+            entries = [("(pod)", "peak_mib", pod_view["peak_mib"], pod.usage.source)] if pod.usage.limit_mib else []
             for owner, container in pod.containers.items():
-                flat = _flatten(seen["containers"][owner])
+                flat = _flatten(pod_view["containers"][owner])
                 entries += [(owner, key, value, container.sources.get(key, "")) for key, value in flat.items()]
             for owner, key, value, source in entries:
                 entry = Value(pod=name, quantity=f"{owner} {key}", value=value, repetition=number, source=source)
