@@ -99,7 +99,7 @@ class Timeline:
             *self._read_terminations(pods, lines, infers_oom=evidence.kernel_log is None),
             *(_read_api_events(evidence.events[1], pods) if evidence.events else ()),
             # The status comes last: it reports a preemption or an eviction only after the containers have ended.
-            *(entry for pod in pods for entry in _read_status(pod)),
+            *(entry for pod in pods for entry in _read_status_events(pod)),
         ]
         new = list(self._read_kernel_log(evidence.kernel_log, pods)) if evidence.kernel_log else []
         for key, event in candidates:
@@ -201,7 +201,7 @@ class Timeline:
                 yield event(pod=NO_POD, uid="", source=f"{log[0]}:{number}")
 
 
-def _read_status(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
+def _read_status_events(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
     event, status, starts = partial(Event, pod=pod.name, uid=pod.uid), pod.status, []
     for container in status.containers.values():
         instances = [state.running or state.terminated for state in (container.state, container.last_state)]

@@ -23,8 +23,8 @@ def build_args(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:
     """Return the `lab run` arguments that measure one cell of a plan."""
     options = plan.options
     args = [*cell.flags, "--stages", ",".join(stage.name for stage in stages)]
-    args += ["--reps", str(options.reps), "--order", options.order, "--seed", str(plan.seed)]
-    return [*args, *(["--quick"] if options.quick else [])]
+    args += ["--order", options.order, *(["--seed", str(plan.seed)] if options.order == "random" else [])]
+    return [*args, *(["--quick"] if options.quick else ["--reps", str(options.reps)])]
 
 
 def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:

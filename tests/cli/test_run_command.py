@@ -17,9 +17,14 @@ from lab.core.model import (
     EXIT_OK,
     EXIT_UNKNOWN,
     EXIT_USAGE,
+    Cell,
     CleanupError,
     NodeError,
 )
+from lab.runner.machines import build_args
+from lab.runner.records import Plan
+from lab.stages import by_name
+from lab.stages.common.contract import Options
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
 from tests.conftest import ROOT
 
@@ -222,3 +227,13 @@ def test_an_upgrade_path_warns_that_it_replaces_the_steps(experiment, node, capf
         file.write(steps)
     assert main(["plan", "--path", "v1.36.5,v1.37.1"]) == EXIT_OK
     assert ("[[steps]]" in capfd.readouterr().err) == bool(steps)
+
+
+@pytest.mark.parametrize("options", [Options(reps=5), Options(quick=True), Options(order="random")])
+def test_the_command_of_a_remote_worker_gets_no_warning(experiment, node, capfd, options):
+    cell, stages = Cell(distro="upstream", version="v1.37.1"), (by_name["class"],)
+    args = build_args(cell, Plan(run_id="a", cells=(cell,), stages=stages, options=options, seed=7), stages)
+
+    assert main(["plan", *args]) == EXIT_OK
+    assert "warning" not in capfd.readouterr().err
+    assert ("7" in args, "5" in args) == (options.order == "random", options.reps == 5)

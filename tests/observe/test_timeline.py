@@ -476,3 +476,16 @@ def test_a_failed_resize_is_reported_once_if_its_condition_repeats_the_event():
     edit_pod(raw, "4-pods.json", "web", {f"status.conditions.{index}.reason": "Error"})
 
     assert len(select(replay(raw, 4)[1], Kind.RESIZE_FAILED)) == 1
+
+
+def test_a_probe_kill_that_is_both_reported_and_inferred_counts_once():
+    raw = load("watch")
+
+    def report(events):
+        own = (event for event in events["items"] if event["involvedObject"]["name"] == "probe-once-6")
+        stop = next(event for event in own if event["reason"] == "Killing")
+        events["items"].append({**stop, "message": "Container app failed liveness probe"})
+
+    edit_json(raw, "1-events.json", report)
+
+    assert [event.pod for event in select(replay(raw, 1)[1], Kind.PROBE_KILL)] == ["probe-once-6", "probe-5"]

@@ -218,10 +218,8 @@ class _Window:
         waits_for_node = is_starting or any(fault in state for fault in NODE_FAULTS)
         instance_id = ended.id if status.terminations else status.id
         instance = next(iter(self._select("instance", id=instance_id)), None)
-        lines, usage = (
-            self._select("log", id=instance_id),
-            self._read_usage(pod, container.spec, status.restart_count + 1),
-        )
+        lines = self._select("log", id=instance_id)
+        usage = self._read_usage(pod, container.spec, status.restart_count + 1)
         sources = {
             "ready": pod.source(*path, "ready"),
             "restarts": pod.source(*path, "restartCount"),
