@@ -11,12 +11,13 @@ from lab.stages import kernel, qos_class, quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import stage as cpu
 from lab.stages.eviction import stage as eviction
+from lab.stages.eviction.observation import Evictions
 from lab.stages.steps import stage as steps
 from lab.stages.steps.observation import StepResults
 from lab.stages.watch import stage as watch
 from lab.stages.watch.observation import Watched
 
-Observation = NodeSnapshot | quota.Answers | cpu.Shares | eviction.Evictions | StepResults | Watched
+Observation = NodeSnapshot | quota.Answers | cpu.Shares | Evictions | StepResults | Watched
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,
