@@ -12,6 +12,7 @@ from lab.experiment import Experiment, isolation
 from lab.experiment.images import list_sources
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
+from lab.nodes.digitalocean.provider import DropletProvider
 from lab.results.store import Attempt
 from lab.runner import claim_check
 from lab.runner.records import Lab, Plan
@@ -130,7 +131,10 @@ def validate(plan: Plan, lab: Lab) -> None:
 def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     """List what the user should know before a node boots."""
     about_claims = [*lab.claims.warnings, *claim_check.list_warnings(lab.claims.claims, lab.experiment)]
-    return [*lab.experiment.warnings, *about_claims, *explain_conflicts(plan, lab)]
+    warnings = [*lab.experiment.warnings, *about_claims, *explain_conflicts(plan, lab)]
+    if plan.cells and isinstance(lab.provider, DropletProvider):
+        warnings += lab.provider.list_size_warnings()
+    return warnings
 
 
 def prepare_images(plan: Plan, lab: Lab) -> None:

@@ -120,8 +120,12 @@ class DropletProvider(folders.FolderProvider):
         size = self._find_size()
         return {"provider": self.name, **NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"]).describe_size()}
 
+    def list_size_warnings(self) -> list[str]:
+        """See :meth:`lab.nodes.digitalocean.sizes.Catalog.list_warnings`."""
+        return self._catalog.list_warnings(self._options.size)
+
     def _build_preflight_client(self) -> Client:
-        return self._build_client(timeout_s=PREFLIGHT_S, retries=0)
+        return self._build_client(timeout_s=PREFLIGHT_S, retries=1)
 
     @cached_property
     def _catalog(self) -> Catalog:

@@ -8,7 +8,9 @@ from dataclasses import dataclass
 from lab.core.model import JSON, UsageError
 from lab.nodes.contract import NodeOptions
 
-DEFAULT_SIZES = ("s-2vcpu-4gb", "s-4vcpu-8gb")
+ARTICLE_SIZE = "s-2vcpu-4gb"
+ARTICLE_NODE = NodeOptions(vcpus=2, memory_mib=4096)
+DEFAULT_SIZES = (ARTICLE_SIZE, "s-4vcpu-8gb")
 """The article's size, and a larger one for experiments that need it. A new account may create both."""
 TIER_ADVICE = f"a new account may be limited to Basic sizes up to `--size {DEFAULT_SIZES[-1]}`"
 
@@ -36,6 +38,20 @@ class Catalog:
             raise UsageError(f"--region {self.region}: {slug} is available in {', '.join(size['regions'])}; {others}")
         needs = f"{self.required.vcpus} CPUs and {self.required.memory_mib} MiB"
         raise UsageError(f"--size {slug}: the experiment needs {needs}; {others}")
+
+    def list_warnings(self, slug: str | None) -> list[str]:
+        """Name the size if it is not the article's, unless the experiment itself needs a larger one."""
+        size = self.find(slug)
+        needs_more = self.required.vcpus > ARTICLE_NODE.vcpus or self.required.memory_mib > ARTICLE_NODE.memory_mib
+        if size["slug"] == ARTICLE_SIZE or needs_more:
+            return []
+        warning = (
+            f"the droplets are {size['slug']} ({size['vcpus']} CPUs, {size['memory']} MiB), not the article's "
+            f"{ARTICLE_SIZE}, so CPU shares and OOM scores can differ from the article's"
+        )
+        if slug is None:
+            warning += f"; this account cannot create {ARTICLE_SIZE} in {self.region}, so try another --region"
+        return [warning]
 
     def _list_suitable(self) -> list[JSON]:
         """List the available sizes that are large enough, cheapest first."""
