@@ -5,15 +5,10 @@ file=$1
 shift
 unit=lab-kubelet
 image=/run/lab-image
-failed() {
-    journalctl -u "$unit" -o cat --no-pager | grep -E -m 1 -A 11 '^(panic|fatal error): ' >&2 ||
-        journalctl -u "$unit" -u containerd -n 12 -o cat --no-pager >&2
-    exit 1
-}
 # In user mode the threads of a process take turns on one CPU anyway: more of them only cost switches.
 [ "$(systemd-detect-virt)" != uml ] || systemctl set-environment GOMAXPROCS=1
 sh /opt/lab/node-scripts/uml_topology.sh || exit
-systemctl start containerd || failed
+systemctl start containerd || exit
 if [ ! -e "$image" ]; then
     python3 /opt/lab/node-scripts/oci_image.py >"$image" 2>&1 &
 fi
@@ -22,6 +17,6 @@ mkdir -p /opt/lab/bin
 ln -sfn "$file" /opt/lab/bin/kubelet
 date -u +%Y-%m-%dT%H:%M:%SZ
 systemd-run --quiet --unit="$unit" --service-type=notify --property=OOMScoreAdjust=-999 /opt/lab/bin/kubelet \
-    --config=/etc/lab/kubelet.json --kubeconfig=/etc/lab/kubelet.kubeconfig --hostname-override=node "$@" || failed
+    --config=/etc/lab/kubelet.json --kubeconfig=/etc/lab/kubelet.kubeconfig --hostname-override=node "$@" || exit
 wait
 grep -q '"ok": true' "$image" || { cat "$image" >&2; exit 1; }

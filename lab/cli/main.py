@@ -117,7 +117,14 @@ def kubectl_plugin() -> None:
 
 def main(argv: list[str] | None = None) -> int:
     """Run a command line and return its exit code. Bugs exit with 70, so that they never look like a result."""
-    args = sys.argv[1:] if argv is None else argv
+    console.set_quiet(False)
+    try:
+        return _run_command(sys.argv[1:] if argv is None else argv)
+    finally:
+        console.progress_display.print_closing_line()
+
+
+def _run_command(args: list[str]) -> int:
     if args[:1] == ["help"]:
         args = [*args[1:], "--help"]
     try:

@@ -77,6 +77,7 @@ class TerminalDisplay(Display):
         self._started = time.monotonic()
         self._channel: socket.socket | None = None
         self._build_row = ""
+        self._closing_line = ""
         self._last_line = self._started
         self._activity = Task()
 
@@ -85,6 +86,23 @@ class TerminalDisplay(Display):
         is_status = self._build_row and not text.startswith("warning:")
         if self.quiet or (is_status and self._send("update", self._build_row, text)):
             return
+        self._print_line(text)
+
+    def report_error(self, text: str) -> None:
+        """See :class:`lab.core.progress.Display`."""
+        self._print_line(f"error: {text}")
+
+    def end_with(self, text: str) -> None:
+        """See :class:`lab.core.progress.Display`."""
+        self._closing_line = text
+
+    def print_closing_line(self) -> None:
+        """Print the line from :meth:`end_with`, if there is one."""
+        if self._closing_line:
+            write_stderr(f"{sanitize(self._closing_line)}\n")
+        self._closing_line = ""
+
+    def _print_line(self, text: str) -> None:
         line = f"[{_format_duration(time.monotonic() - self._started):>6}] {text}"
         self._last_line = time.monotonic()
         if not self._send("line", "", line):

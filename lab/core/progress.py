@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import sys
 from contextlib import AbstractContextManager, nullcontext
 
 
@@ -13,7 +14,7 @@ def configure_logging(level: int) -> None:
 
 
 class Display:
-    """A display that shows nothing; the CLI subclasses it. Safe to use from child processes."""
+    """A display that shows only errors; the CLI subclasses it. Safe to use from child processes."""
 
     def live(self, *, fork: bool = False) -> AbstractContextManager[None]:
         """Show the rows while the block runs. For ``fork``, see :class:`lab.core.children.Child`."""
@@ -21,6 +22,13 @@ class Display:
 
     def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
         """Report what a row is doing. Without ``seconds_left``, its countdown continues."""
+
+    def report_error(self, text: str) -> None:
+        """Show an error after which the run continues, even if progress is switched off."""
+        print(text, file=sys.stderr)
+
+    def end_with(self, text: str) -> None:
+        """Show a line after all other output of the command. Only the main process may call this."""
 
     def heartbeat(self) -> AbstractContextManager[None]:
         """Where rows are not shown live, repeat this process's last update whenever it has been silent for long."""

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
-from functools import partial
+from collections.abc import Callable, Iterator, Mapping
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import LabError, UsageError, mask_secrets
-from lab.nodes.host import Command
+from lab.core.model import UsageError
 
 if TYPE_CHECKING:
     from lab.core.model import Cell
@@ -86,25 +84,8 @@ class Kubernetes:
 
         start(program, cluster)
 
-    def save_logs(self, node: Node, cluster: Cluster | None, folder: Path, mask: Callable[[str], str] = str) -> None:
-        """Save diagnostic logs. If a log cannot be collected, its file contains the error."""
-        folder.mkdir(parents=True, exist_ok=True)
-        for path in (node.folder / "console.log", *(node.folder / "control-plane").glob("*.log")):
-            if path.exists():
-                (folder / path.name).write_text(mask(mask_secrets(path.read_text(errors="replace"))))
-        commands = {
-            "journal.log": ("journalctl", "-b", "-n", "20000", "-o", "short-unix", "--no-pager"),
-            "cgroups.txt": ("systemd-cgls", "--no-pager", "--full"),
-        }
-        collectors = {name: partial(node.host.run, Command(argv=argv)) for name, argv in commands.items()}
-        if cluster is not None:
-            for kind in ("pods", "events", "nodes"):
-                collectors[f"{kind}.json"] = partial(
-                    cluster.kubectl.call, "get", kind, "-A", "-o", "json", timeout_s=20
-                )
-        for name, collect in collectors.items():
-            try:
-                text = collect().stdout
-            except LabError as error:
-                text = f"{error}\n"
-            (folder / name).write_text(mask(mask_secrets(text)))
+    def collect_logs(self, node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str]]:
+        """See :func:`lab.kubernetes.logs.collect_logs`."""
+        from lab.kubernetes.logs import collect_logs
+
+        return collect_logs(node, cluster)

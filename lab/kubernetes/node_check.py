@@ -3,23 +3,22 @@
 from __future__ import annotations
 
 import math
-import re
 import time
 from collections.abc import Callable, Collection, Sequence
 
 from lab.core.model import JSON, CommandError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.substitution.table import NO_SCHEDULER
+from lab.kubernetes.component_log import explain_delay, explain_exit, find_last_error
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.status import read_status
 from lab.nodes import disk, journal
 from lab.nodes.host import Command, Deadline, Host
 
 INTERVAL_S = 3.0
-LOG_LINES = 12
 STAGE_DISK_MIB = 200
-CRASH = re.compile(r"^(panic: |fatal error: |SIG[A-Z]+: |F\d{4} )")
-"""The first line that the Go runtime or klog prints before a goroutine dump."""
+K3S_CONTAINERD_LOG = "/var/lib/rancher/k3s/agent/containerd/containerd.log"
+"""The containerd of k3s logs only to this file."""
 
 
 class NodeCheck:
@@ -64,11 +63,10 @@ class NodeCheck:
         if not force and time.monotonic() - self._checked_at < INTERVAL_S:
             return
         self._checked_at = -math.inf
-        states = self._run("systemctl", "show", "--property=ActiveState", "--value", *self._units).split()
+        states = _run(self._host, "systemctl", "show", "--property=ActiveState", "--value", *self._units).split()
         for unit, state in zip(self._units, states, strict=True):
             if state != "active":
-                log = self._run("journalctl", "-u", unit, "-n", "20000", "-o", "cat", "--no-pager", "-q")
-                raise build_exit_fault(unit.removeprefix("lab-"), log)
+                raise NodeFault(_explain_unit_exit(self._host, unit))
         self._checked_at = time.monotonic()
 
     def wait_ready(self, since: str, deadline: Deadline) -> None:
@@ -76,14 +74,49 @@ class NodeCheck:
         while True:
             try:
                 return self._kubectl.wait_ready(since, Deadline.after(5))
-            except (CommandError, WaitTimeout):
+            except (CommandError, WaitTimeout) as error:
                 self.check_processes(force=True)
                 if not deadline.remaining_s():
-                    raise
+                    unit = self._units[0]
+                    cause = explain_delay(_name_component(unit), _read_log(self._host, unit))
+                    raise WaitTimeout(f"{cause}\n{error}") from error
                 time.sleep(1)
 
-    def _run(self, *argv: str) -> str:
-        return self._host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout
+
+def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
+    """Run a command that starts systemd units and return its output. If a unit fails, raise NodeFault with its log."""
+    try:
+        return host.run(command).stdout
+    except CommandError as error:
+        for unit in units:
+            # A unit that was never started, or was stopped, has no failure to explain.
+            if _run(host, "systemctl", "show", "--property=Result", "--value", unit).strip() != "success":
+                raise NodeFault(_explain_unit_exit(host, unit)) from error
+        raise
+
+
+def _explain_unit_exit(host: Host, unit: str) -> str:
+    message = explain_exit(_name_component(unit), _read_log(host, unit))
+    if unit != "k3s" or "containerd" not in message:
+        return message
+    log = host.run(Command(argv=("tail", "--lines=2000", K3S_CONTAINERD_LOG), repeatable=True, check=False)).stdout
+    if error := find_last_error(log):
+        return f"{message}\nThe last error of its containerd: {error}"
+    return message
+
+
+def _name_component(unit: str) -> str:
+    return unit.removeprefix("lab-")
+
+
+def _read_log(host: Host, unit: str) -> str:
+    # The last lines of a unit that has just exited may not have been written yet.
+    host.run(Command(argv=("journalctl", "--sync"), timeout_s=90, repeatable=True, check=False))
+    return _run(host, "journalctl", "--unit", unit, "--lines=20000", "--output=cat", "--all", "--no-pager", "--quiet")
+
+
+def _run(host: Host, *argv: str) -> str:
+    return host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout
 
 
 def find_foreign_pods(pods: Sequence[JSON], objects: Collection[tuple[str, str]]) -> list[str]:
@@ -104,13 +137,3 @@ def find_foreign_pods(pods: Sequence[JSON], objects: Collection[tuple[str, str]]
         and not is_own(pod["metadata"])
         and pod.get("spec", {}).get("schedulerName") != NO_SCHEDULER
     ]
-
-
-def build_exit_fault(component: str, log: str) -> NodeFault:
-    """Return the error for a component that exited, with the first lines of a panic or else the end of its log."""
-    lines = [line[:300] for line in log.splitlines() if line.strip()]
-    start = next((index for index, line in enumerate(lines) if CRASH.match(line)), -LOG_LINES)
-    excerpt = "\n".join(lines[start:][:LOG_LINES]) or "(empty)"
-    return NodeFault(
-        f"{component} exited. Repeat the run; if it exits again, check the free memory and its log:\n{excerpt}"
-    )

@@ -14,12 +14,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import GATED_COMPONENTS, Cell, CommandError
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault
 from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
+from lab.kubernetes.component_log import explain_exit
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.node_check import NodeCheck, build_exit_fault
+from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
@@ -249,7 +250,8 @@ class Installation:
         """Write the kubelet configuration and the files in ``texts``, then start or restart the kubelet."""
         put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._build_config()), 0o600)})
         argv = ("sh", f"{PROJECT_FOLDER}/node-scripts/kubelet_start.sh", locate_kubelet(self.cells["kubelet"]))
-        self._since = self.node.host.run(Command(argv=(*argv, *self._kubelet_flags), timeout_s=START_S)).stdout.strip()
+        command = Command(argv=(*argv, *self._kubelet_flags), timeout_s=START_S)
+        self._since = start_units(self.node.host, command, ("containerd", KUBELET_UNIT)).strip()
 
     def restart_kubelet(self, check: NodeCheck, flags: Sequence[str]) -> None:
         """See :class:`lab.kubernetes.contract.Cluster`."""
@@ -317,10 +319,11 @@ class Installation:
         )
 
     def check_alive(self) -> None:
-        """Raise NodeFault with the log tail if a control plane component has exited."""
+        """Raise NodeFault with the cause if a control plane component has exited."""
         for name, process in self._processes.items():
             if process.poll() is not None:
-                raise build_exit_fault(name, (self._folder / f"{name}.log").read_text(errors="replace"))
+                log = (self._folder / f"{name}.log").read_text(errors="replace")
+                raise NodeFault(explain_exit(name, log, process.returncode))
 
     def cpu_s(self) -> dict[str, float]:
         """Return the user and system CPU seconds used by each running component."""

@@ -13,6 +13,8 @@ from typing import ClassVar
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 from lab.nodes.ssh import SshHost
 
+CLOUD_INIT_LOG = "/var/log/cloud-init-output.log"
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeOptions:
@@ -41,6 +43,9 @@ class Node:
     ``folder`` holds its local state. ``facts`` has engine (kvm, user-mode or the output of systemd-detect-virt), vcpus,
     memory_mib and image. A local node reaches this machine's loopback at ``controller_address``, and ``cpu_s`` returns
     the host CPU seconds it has used. Both are None for remote nodes.
+
+    ``set_up`` finishes the provisioning, and must be called first. It is separate so that the caller can save the logs
+    or keep the node if it fails. ``explain_exit`` returns why the machine has stopped, if that is known.
     """
 
     id: str
@@ -50,6 +55,8 @@ class Node:
     facts: Mapping[str, str]
     controller_address: str | None = None
     cpu_s: Callable[[], float | None] = lambda: None
+    set_up: Callable[[], None] = lambda: None
+    explain_exit: Callable[[], str] = lambda: ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -136,6 +143,7 @@ class Provider(ABC):
     ) -> AbstractContextManager[Node]:
         """Provision a node with ``files``, which maps paths on the node to local executables.
 
+        Whatever can fail once SSH works belongs in :attr:`Node.set_up`.
         On exit the node is deleted, or kept until the Unix time ``expires_s`` if ``keep()`` is true.
         Raise CleanupError if deletion fails.
         """

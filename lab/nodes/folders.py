@@ -1,6 +1,7 @@
 """Local node state: one folder per node, locked by the process that uses it.
 
-The kernel releases the lock when the process dies. `lab gc` deletes unlocked nodes unless they are kept and unexpired.
+The kernel releases the lock when the process dies. `lab gc` deletes unlocked nodes unless they are kept,
+unexpired and running.
 """
 
 from __future__ import annotations
@@ -36,7 +37,21 @@ class FolderProvider(Provider):
 
     def list_nodes(self) -> list[NodeRecord]:
         """List the nodes created from this machine."""
-        return [_describe(folder, self.name) for folder in _list_folders(self._folders)]
+        return [self._describe(folder) for folder in _list_folders(self._folders)]
+
+    def _describe(self, folder: Path) -> NodeRecord:
+        remaining_s = _read_expiry(folder) - time.time()
+        if is_in_use(folder):
+            state = "in use"
+        elif remaining_s <= 0 or self._has_stopped(folder):
+            state = LEFT_OVER
+        else:
+            state = f"kept for {remaining_s / 3600:.1f} h more"
+        return NodeRecord(id=folder.name, provider=self.name, state=state, is_left_over=state == LEFT_OVER)
+
+    def _has_stopped(self, folder: Path) -> bool:
+        """Report whether a kept node is known to have stopped, as after a reboot of this machine."""
+        return False
 
     def ssh_argv(self, node_id: str) -> list[str]:
         """Return the ssh command line for a node created from this machine."""
@@ -105,11 +120,10 @@ def find(parent: Path, node_id: str) -> Path:
     return known[node_id]
 
 
-def _describe(folder: Path, provider: str) -> NodeRecord:
-    remaining_s = float((folder / KEPT).read_text()) - time.time() if (folder / KEPT).exists() else 0.0
-    is_left_over = remaining_s <= 0 and not is_in_use(folder)
-    state = LEFT_OVER if is_left_over else f"kept for {remaining_s / 3600:.1f} h more" if remaining_s > 0 else "in use"
-    return NodeRecord(id=folder.name, provider=provider, state=state, is_left_over=is_left_over)
+def _read_expiry(folder: Path) -> float:
+    """Return the Unix time until which a node is kept, or 0 if it is not kept."""
+    file = folder / KEPT
+    return float(file.read_text()) if file.exists() else 0.0
 
 
 def _list_folders(parent: Path) -> list[Path]:

@@ -23,6 +23,7 @@ from lab.core.model import CommandError, NodeError, WaitTimeout
 
 NOT_FOUND, NOT_EXECUTABLE = 127, 126
 """Shell exit statuses for a missing or non-executable command (POSIX, Shell Command Language, 2.8.2)."""
+ERROR_LINES = 20
 
 log = logging.getLogger(__name__)
 
@@ -110,9 +111,14 @@ def finish_command(host: str, command: Command, started: float, status: int, out
     log.debug("%s: exit %d in %.2f s: %s", host, status, seconds, command.format())
     streams = {"stdout": out.decode(errors="replace"), "stderr": err.decode(errors="replace")}
     if command.check and status != 0:
-        tails = [f"{name}: {text.strip()[-2000:]}" for name, text in streams.items() if text.strip()]
+        tails = [f"{name}: {_select_end(text)}" for name, text in streams.items() if text.strip()]
         raise CommandError("\n".join([f"{host}: exit {status}: {command.format()}", *tails]))
     return Completed(exit_status=status, seconds=seconds, **streams)
+
+
+def _select_end(output: str) -> str:
+    """Return the last lines of a command's output. None is cut, because an error may end with its remedy."""
+    return "\n".join(output.strip().splitlines()[-ERROR_LINES:])
 
 
 class LocalHost:

@@ -7,6 +7,7 @@ import socket
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Annotated
 
@@ -87,11 +88,12 @@ class OwnHostProvider(folders.FolderProvider):
         )
         host = _connect(address)
         _require_no_kubernetes(host)
+        facts = _read_facts(host)
+        upload = partial(host.put, files, mode=0o755, timeout_s=UPLOAD_S)
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             folders.save_address(folder, address)
             try:
-                host.put(files, mode=0o755, timeout_s=UPLOAD_S)
-                yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=_read_facts(host))
+                yield Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts, set_up=upload)
             finally:
                 with uninterrupted(self._progress):
                     host.close()

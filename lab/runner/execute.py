@@ -8,7 +8,7 @@ from lab.core.model import EXIT_OK
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
-from lab.runner import machines, run
+from lab.runner import bug_report, machines, run
 from lab.runner.records import Lab, Plan
 
 
@@ -19,8 +19,13 @@ def measure(plan: Plan, lab: Lab, dask: str | None = None) -> int:
     lab.store.require_writable(plan.cells, [stage.name for stage in plan.stages], quick=plan.options.quick)
     if not dask:
         lab.provider.require_ready()
-    with interrupt_on_signal():
-        return machines.run_on_dask(dask, plan, lab) if dask else run.run(plan, lab)
+    try:
+        with interrupt_on_signal():
+            return machines.run_on_dask(dask, plan, lab) if dask else run.run(plan, lab)
+    finally:
+        logs = bug_report.locate_folder(plan, lab)
+        if logs.exists():
+            lab.display.end_with(bug_report.describe_folder(logs))
 
 
 def read_results(plan: Plan, lab: Lab, reused: Sequence[Attempt]) -> list[Reading]:

@@ -47,7 +47,7 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
         for task in as_completed(tasks):  # type: ignore[no-untyped-call]
             if task.status != "finished":
                 lost = "the connection to the scheduler was lost"
-                lab.log(f"{tasks[task].label}: {task.exception() if task.status == 'error' else lost}")
+                lab.display.report_error(f"{tasks[task].label}: {task.exception() if task.status == 'error' else lost}")
                 codes.append(NodeError.exit_code)
                 continue
             results, left_behind = task.result()
@@ -56,7 +56,9 @@ def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
                 import_results(Path(folder), lab.store, lab.claims, plan.run_id)
             lab.log(f"{tasks[task].label}: results received")
             if left_behind:
-                lab.log(f"{tasks[task].label}: resources were left behind on the worker: {left_behind}")
+                lab.display.report_error(
+                    f"{tasks[task].label}: resources were left behind on the worker: {left_behind}"
+                )
                 codes.append(CleanupError.exit_code)
     return combine_exit_codes([EXIT_OK, *codes])
 

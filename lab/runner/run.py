@@ -6,8 +6,6 @@ A failed stage becomes an attempt with UNKNOWN verdicts, and the next stage runs
 from __future__ import annotations
 
 import os
-import shlex
-import shutil
 import time
 import traceback
 from collections.abc import Mapping, Sequence
@@ -34,14 +32,14 @@ from lab.core.model import (
 )
 from lab.core.progress import Display
 from lab.core.signals import ignore_signals, interrupt_on_signal
-from lab.experiment import NAMESPACE
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.results.identity import SOURCES
 from lab.results.reading import Reading, read
-from lab.runner import cores
+from lab.runner import cores, keeping
+from lab.runner.bug_report import BugReport
 from lab.runner.plan import prepare_images
 from lab.runner.prebuild import build_missing
 from lab.runner.records import Lab, Plan, new_run_id
@@ -71,7 +69,7 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
         lab.log(f"{cell.label}: nothing is missing")
         return
     phases = estimate_phases(cell, plan, lab)
-    progress = CellRun(cell, plan, lab.display, phases)
+    progress = CellRun(cell, plan, lab.display, phases, BugReport(cell, [stage.name for stage in stages], plan, lab))
     progress.report("install", "starting the node")
     has_steps = any(stage.name == steps.STAGE.name for stage in stages)
     cells = [cell, *(upgrade.list_targets(lab.experiment, cell) if has_steps else ())]
@@ -82,9 +80,8 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     expected_s = max(sum(phases.values()), sum(stage.seconds(lab.experiment, plan.options) for stage in stages))
     expires_s = time.time() + max(SPARE_S + 3 * expected_s, 0 if plan.keep == "never" else expected_s + KEPT_S)
     try:
-        with lab.provider.node(cell.version, expires_s=expires_s, files=files, keep=progress.keeps_node) as node:
-            progress.end("boot")
-            _measure_on(node, stages, progress, lab)
+        with lab.provider.node(cell.version, expires_s=expires_s, files=files, keep=lambda: progress.is_kept) as node:
+            _use_node(node, stages, progress, lab)
         progress.end("removal")
     finally:
         # The record only feeds estimates, so a failure to write it must not replace the outcome.
@@ -93,66 +90,73 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
             lab.store.write_record(plan.run_id, f"{cell.name}.{stages[0].name}", record | progress.to_json())
 
 
-def _measure_on(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab) -> None:
-    """Install Kubernetes and run the stages. After a failure, save the logs before the node is deleted."""
-    cell, plan = progress.cell, progress.plan
-    cluster = None
+def _use_node(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab) -> None:
+    """Measure on a node. However that ends, decide whether to keep the node, and save its logs after a failure."""
     try:
-        hugepages.reserve(node.host, lab.experiment.node.hugepages)
-        cluster = lab.kubernetes.install(
-            node,
-            cell,
-            lab.experiment.kubelet,
-            user_access=plan.keep != "never",
-            isolated=lab.experiment.node.real_images,
-        )
-        if own_images := lab.fetch_images():
-            progress.report("install", "importing images")
-            import_images(node.host, own_images)
-        if lab.experiment.program:
-            lab.kubernetes.start_program(lab.experiment.program, cluster)
-        cluster.check_node(lab.experiment, is_fresh=True)
-        progress.end("install")
-        lab.log(f"{cell.label}: Kubernetes is ready on {node.id}")
-        for stage in stages:
-            problem = collect(stage, cluster, progress, lab).problem
-            progress.end(stage.name)
-            progress.has_failed = progress.has_failed or bool(problem)
+        _install(node, progress, lab)
+        _run_stages(stages, progress, lab)
     except OSError:
         # This machine failed, so the node's logs explain nothing.
         raise
+    except LabError as error:
+        if isinstance(error, NodeError) and (cause := node.explain_exit()):
+            progress.failures.errors.append(cause)
+            raise NodeFault(cause) from error
+        progress.failures.errors.append(str(error))
+        raise
     except Exception:
-        progress.has_failed = True
+        progress.failures.errors.append(traceback.format_exc())
         raise
     finally:
-        if progress.has_failed:
-            logs = lab.logs / plan.run_id / f"{cell.name}.{stages[0].name}"
+        _release_node(node, progress, lab)
+
+
+def _install(node: Node, progress: CellRun, lab: Lab) -> None:
+    node.set_up()
+    progress.end("boot")
+    hugepages.reserve(node.host, lab.experiment.node.hugepages)
+    progress.cluster = lab.kubernetes.install(
+        node,
+        progress.cell,
+        lab.experiment.kubelet,
+        user_access=progress.plan.keep != "never",
+        isolated=lab.experiment.node.real_images,
+    )
+    if own_images := lab.fetch_images():
+        progress.report("install", "importing images")
+        import_images(node.host, own_images)
+    if lab.experiment.program:
+        lab.kubernetes.start_program(lab.experiment.program, progress.cluster)
+    progress.cluster.check_node(lab.experiment, is_fresh=True)
+    progress.end("install")
+    lab.log(f"{progress.cell.label}: Kubernetes is ready on {node.id}")
+
+
+def _run_stages(stages: Sequence[Stage], progress: CellRun, lab: Lab) -> None:
+    assert progress.cluster is not None
+    for stage in stages:
+        reading = collect(stage, progress.cluster, progress, lab)
+        progress.end(stage.name)
+        if reading.problem:
+            progress.failures.errors.append(f"{stage.name}: {reading.problem}")
+            progress.failures.raw_folders[stage.name] = reading.path / "raw"
+
+
+def _release_node(node: Node, progress: CellRun, lab: Lab) -> None:
+    """Save the logs of a failure, and announce the node if it is to be kept. Only an announced node is kept."""
+    try:
+        if progress.failures.errors:
             with suppress(OSError):
-                lab.kubernetes.save_logs(node, cluster, logs, lab.mask)
-                lab.log(f"{cell.label}: logs are in {logs}")
-        if cluster and progress.keeps_node():
-            _hand_over(cluster, lab)
+                progress.failures.save(node, progress.cluster)
+    finally:
         ignore_signals()
-
-
-def _hand_over(cluster: Cluster, lab: Lab) -> None:
-    """Prepare a kept cluster for the user's own work, and say how to reach it."""
-    node, kubectl = cluster.node, cluster.kubectl
-    with suppress(LabError):
-        if homes := sorted({case.home for case in lab.experiment.cases.values()} - {""}):
-            kubectl.call("delete", "namespace", *homes, "--wait=false", "--ignore-not-found")
-    cluster.start_workload_controllers()
-    lines = [f"{cluster.cell.label} is kept for eight hours. The lab's pods are in namespace {NAMESPACE}."]
-    if node.controller_address is None:
-        lines.append(f"  lab ssh {node.id} {shlex.join(kubectl.argv)} --kubeconfig={kubectl.kubeconfig} get pods -A")
-    else:
-        lines.append(f"  export KUBECONFIG={shlex.quote(kubectl.kubeconfig)}")
-        if shutil.which("kubectl") is None:
-            lines.append(f"  alias kubectl={shlex.quote(shlex.quote(kubectl.argv[0]))}")
-    if node.facts.get("engine") == "user-mode":
-        lines.append("Run only images that you trust: without KVM, a node is not a security boundary.")
-    lines.append(f"Open a shell: lab ssh {node.id}\nDelete it:    lab down {node.id}")
-    lab.kept.append("\n".join(lines))
+        if progress.should_keep_node():
+            lab.kept.append(keeping.describe_kept_node(progress.cell, node, progress.cluster, lab))
+            # The closing lines are lost if the main process is killed.
+            lab.log(f"{progress.cell.label}: the node is kept until `lab down {node.id}`")
+            progress.is_kept = True
+    if progress.is_kept and progress.cluster:
+        keeping.hand_over(progress.cluster, lab)
 
 
 def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Reading:
@@ -194,6 +198,7 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
             _collect_and_check(stage, context, lab)
         except NodeFault:
             lab.log(f"{cell.label}: {stage.name} was not stored; its raw output is in {attempt.path}")
+            progress.failures.raw_folders[stage.name] = attempt.path / "raw"
             raise
         if context.problems:
             attempt.save(PROBLEM, "; ".join(context.problems) + "\n")
@@ -244,7 +249,7 @@ def run(plan: Plan, lab: Lab) -> int:
             error = ProviderRefusal(refusals[0])
             error.exit_code = code
             raise error
-        lab.log(f"the remaining cells were not measured: {refusals[0]}")
+        lab.display.report_error(f"the remaining cells were not measured: {refusals[0]}")
     return code
 
 
@@ -269,7 +274,8 @@ def run_in_parallel(plan: Plan, lab: Lab) -> list[CellExit]:
             ended = connection.wait([child.process.sentinel for child in running])
             for child in [child for child in running if child.process.sentinel in ended]:
                 if (result := child.join()) is None:
-                    lab.log(f"{running[child].label}: its process ended unexpectedly; run `lab gc` to delete its node")
+                    problem = "its process ended unexpectedly; run `lab gc` to delete its node"
+                    _report_leak(running[child], problem, lab)
                     result = CellExit(NodeError.exit_code if (child.process.exitcode or 0) < 0 else EXIT_BUG)
                 exits.append(result)
                 if cpus := pinned.get(running.pop(child)):
@@ -311,30 +317,49 @@ def _measure_and_catch(cell: Cell, plan: Plan, lab: Lab, cpus: frozenset[int] | 
     except OSError as error:
         # A full or read-only disk would fail every further cell.
         return CellExit(NodeError.exit_code, explain_os_error(error))
-    except (LabError, Interrupted) as error:
-        lab.log(f"{cell.label}: {lab.mask(str(error))}")
+    except CleanupError as error:
+        _report_leak(cell, lab.mask(str(error)), lab)
+        return CellExit(error.exit_code)
+    except LabError as error:
+        lab.display.report_error(f"{cell.label}: {lab.mask(str(error))}")
+        return CellExit(error.exit_code)
+    except Interrupted as error:
+        lab.log(f"{cell.label}: {error}")
         return CellExit(error.exit_code)
     except Exception:
-        lab.log(f"{cell.label}: {traceback.format_exc()}")
+        lab.display.report_error(f"{cell.label}: {traceback.format_exc()}")
         return CellExit(EXIT_BUG)
     finally:
         lab.display.pause(cell.label, status)
 
 
-class CellRun:
-    """The progress, failure state, applied objects and phase timings of a cell."""
+def _report_leak(cell: Cell, problem: str, lab: Lab) -> None:
+    """Report a node that may have outlived its run."""
+    lab.display.report_error(f"{cell.label}: {problem}. {keeping.describe_price(lab)}".strip())
 
-    def __init__(self, cell: Cell, plan: Plan, display: Display, expected: Mapping[str, float]) -> None:
-        self.cell, self.plan = cell, plan
-        self._display, self._expected = display, expected
-        self.has_failed = False
+
+class CellRun:
+    """The progress, cluster, failures, applied objects and phase timings of a cell."""
+
+    def __init__(
+        self, cell: Cell, plan: Plan, display: Display, expected: Mapping[str, float], failures: BugReport
+    ) -> None:
+        self.cell = cell
+        self.plan = plan
+        self.failures = failures
+        self.cluster: Cluster | None = None
+        self.is_kept = False
         self.applied: dict[str, set[str]] = {}
+        self._display = display
+        self._expected = expected
         self._seconds: dict[str, float] = {}
         self._since = time.monotonic()
 
-    def keeps_node(self) -> bool:
-        """Return whether to keep the node after the run."""
-        return self.plan.keep == "always" or (self.plan.keep == "failed" and self.has_failed)
+    def should_keep_node(self) -> bool:
+        """Return whether ``--keep`` applies. A node that was interrupted before it was ready is of no use."""
+        if self.failures.errors:
+            return self.plan.keep != "never"
+        return self.plan.keep == "always" and "install" in self._seconds
 
     def report(self, phase: str, status: str, done: float = 0.0) -> None:
         """Show the current activity; ``done`` is the completed fraction of the phase."""

@@ -91,6 +91,9 @@ def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
     quiet = tuple(stage for stage in plan.stages if stage.quiet)
     if not lab.provider.is_local or (quiet and len(plan.cpu_sets) >= parallel):
         return [replace(plan, parallel=parallel)]
+    if quiet and plan.keep == "always":
+        # A second batch would keep a second node for every cell.
+        return [replace(plan, parallel=len(plan.cpu_sets) or 1)]
     others = tuple(stage for stage in plan.stages if not stage.quiet)
     shared = replace(plan, stages=others, parallel=parallel, cpu_sets=())
     exclusive = replace(plan, stages=quiet, parallel=len(plan.cpu_sets) or 1)

@@ -147,8 +147,8 @@ class FakeBackend:
             texts={name: text.replace("v1.37.1", cell.version) for name, text in self.texts.items() if name not in BY_STAGE},
         )  # fmt: skip
 
-    def save_logs(self, node, cluster, folder, mask):
-        pass
+    def collect_logs(self, node, cluster):
+        yield "journal.log", "the node's journal"
 
 
 @pytest.fixture

@@ -96,10 +96,12 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
         with pytest.raises(NodeError, match=r"(?s)driver\.sh .*not .*ready.*no device for node"):
             kubernetes.start_program(driver, cluster)
 
-        kubernetes.save_logs(node, cluster, tmp_path)
-        assert "eviction_manager" in (tmp_path / "journal.log").read_text()
-        assert "kubepods" in (tmp_path / "cgroups.txt").read_text()
-        assert (tmp_path / "apiserver.log").exists()
+        logs = dict(kubernetes.collect_logs(node, cluster))
+        assert "eviction_manager" in logs["journal.log"]
+        assert "kubepods" in logs["cgroups.txt"]
+        assert "RunPodSandbox" in logs["containerd.log"]
+        assert "apiserver.log" in logs
+        assert "cloud-init-output.log" not in logs
 
 
 def test_two_cells_in_parallel_and_a_feature_gate_for_one_component(kubernetes, node_with):

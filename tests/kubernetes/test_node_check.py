@@ -9,7 +9,7 @@ from unittest.mock import MagicMock
 import psutil
 import pytest
 
-from lab.core.model import CommandError, NodeFault
+from lab.core.model import CommandError, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.kubernetes import node_check
@@ -29,22 +29,47 @@ def make_pod(namespace, name, phase="Running", **metadata):
     return {"metadata": {"namespace": namespace, "name": name, **metadata}, "status": {"phase": phase}}
 
 
-def test_a_panic_is_shown_from_its_first_line(monkeypatch):
+def make_host(states, log, containerd_log=""):
+    """Return a node whose units report ``states`` in turn."""
+    remaining = iter(states)
+
+    def run(command):
+        if command.argv[0] == "sh":
+            raise CommandError("exit 1: the start script")
+        if command.argv[0] == "systemctl":
+            return MagicMock(stdout=next(remaining))
+        return MagicMock(stdout=containerd_log if command.argv[0] == "tail" else log)
+
+    return MagicMock(run=run)
+
+
+def test_the_processes_are_checked_at_intervals_unless_forced(monkeypatch):
     monkeypatch.setattr(node_check, "INTERVAL_S", 1e9)
-    host = MagicMock()
-    log = "I0101 sync\n" * 50 + "panic: nil pointer\n\ngenerateCPUTopologyHints\n" + "goroutine\n" * 500
-    host.run.side_effect = [MagicMock(stdout=text) for text in ("active\n", "failed\n", log)]
-    check = node_check.NodeCheck(host, MagicMock(), ["lab-kubelet"])
+    check = node_check.NodeCheck(make_host(["active", "failed"], "panic: nil"), MagicMock(), ["lab-kubelet"])
     check.check_processes(force=True)
     check.check_processes()
-    with pytest.raises(NodeFault, match=r"^kubelet exited.*log:\npanic: nil pointer\ngenerateCPUTopologyHints"):
+    with pytest.raises(NodeFault, match=r"^kubelet exited: panic: nil"):
         check.check_processes(force=True)
 
 
-def test_without_a_panic_the_last_lines_are_shown():
-    assert str(node_check.build_exit_fault("etcd", "sync\n" * 50 + "killed\n")).endswith(
-        ":" + "\nsync" * 11 + "\nkilled"
-    )
+def test_a_failed_start_of_k3s_quotes_the_error_of_its_containerd():
+    log = 'level=error msg="Shutdown request received: containerd exited"'
+    host = make_host(["exit-code"], log, "level=info msg=starting\ncontainerd: invalid plugin config")
+    with pytest.raises(NodeFault, match=r"^k3s exited: level=error .*\n.*containerd: invalid plugin config$"):
+        node_check.start_units(host, Command(argv=("sh", "start")), ["k3s"])
+
+
+def test_a_start_script_that_fails_by_itself_keeps_its_error():
+    with pytest.raises(CommandError, match="the start script"):
+        node_check.start_units(make_host(["success"], "E0101 unrelated"), Command(argv=("sh", "start")), ["k3s"])
+
+
+def test_a_node_that_stays_unready_quotes_the_last_error_of_the_kubelet():
+    kubectl = MagicMock()
+    kubectl.wait_ready.side_effect = WaitTimeout("Ready is False")
+    check = node_check.NodeCheck(make_host(["active"], "E0101 cni plugin not initialized"), kubectl, ["lab-kubelet"])
+    with pytest.raises(WaitTimeout, match=r"^kubelet did not become ready.*cni plugin not initialized\nReady is False"):
+        check.wait_ready("", Deadline.after(0))
 
 
 @pytest.mark.parametrize(
@@ -128,4 +153,4 @@ def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
         wait_until(
             "the scheduler to exit", lambda: ("scheduler" not in cluster.plane_cpu_s() or None, ""), Deadline.after(30)
         )
-        expect_fault("^scheduler exited")
+        expect_fault("^scheduler was killed by SIGKILL")

@@ -18,4 +18,5 @@ def provider(cache, artifacts):
 @pytest.fixture(scope="session")
 def node(provider):
     with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
+        shared_node.set_up()
         yield shared_node

@@ -13,6 +13,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, CleanupError
 from lab.nodes import folders
 from lab.nodes.digitalocean.provider import TOKENS
+from lab.nodes.local import processes
 from lab.nodes.local.provider import LocalProvider
 
 
@@ -27,7 +28,25 @@ def nodes(tmp_path, monkeypatch):
         for name, kept_s in (("kept", 3600), ("left", -1)):
             with folders.create_locked(parent, name) as folder:
                 folders.keep(folder, time.time() + kept_s)
+        start_process(parent / "kept", "console.log")
         yield lambda: sorted(folder.name for folder in parent.iterdir())
+    processes.kill_all(parent / "kept")
+
+
+def start_process(folder, log):
+    return processes.start(["sleep", "600"], folder=folder, log=folder / log)
+
+
+@pytest.mark.parametrize("has_control_plane", [False, True])
+def test_a_kept_node_whose_machine_is_gone_is_left_over(nodes, tmp_path, capsys, has_control_plane):
+    folder = tmp_path / "nodes" / "kept"
+    processes.kill_all(folder)
+    if has_control_plane:
+        start_process(folder, "etcd.log")
+    assert main(["nodes"]) == EXIT_OK
+    assert "kept for" not in capsys.readouterr().out
+    assert main(["gc"]) == EXIT_OK
+    assert nodes() == ["used"]
 
 
 def test_gc_removes_only_leftover_nodes_and_a_dry_run_removes_none(nodes, capsys):

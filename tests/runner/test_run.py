@@ -9,6 +9,7 @@ import time
 from collections import Counter
 from contextlib import contextmanager
 from dataclasses import replace
+from decimal import Decimal
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -32,9 +33,9 @@ from lab.core.model import (
 from lab.core.signals import interrupt_on_signal
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.kubernetes import Kubernetes as RealKubernetes
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.logs import collect_logs
 from lab.nodes.contract import Node
 from lab.nodes.host import LocalHost
 from lab.results.reading import read
@@ -74,6 +75,10 @@ class Provider:
     name = "local"
     is_local = True
     engine_name = None
+    price = Decimal(0)
+
+    def hourly_price(self):
+        return self.price
 
     def builds(self):
         return []
@@ -87,12 +92,15 @@ class Provider:
     def __init__(self, notes: Notes) -> None:
         self.notes = notes
         self.removing = lambda: None
+        self.node_changes = {}
 
     @contextmanager
     def node(self, name, *, expires_s, files, keep):
         self.notes.add("made" if expires_s > time.time() + 600 else "made-but-expired")
         try:
-            yield Node(id=name, provider="local", host=None, folder=self.notes.path.parent, facts={})
+            yield Node(
+                id=name, provider="local", host=None, folder=self.notes.path.parent, facts={}, **self.node_changes
+            )
         finally:
             self.removing()
             self.notes.add("kept" if keep() else "gone")
@@ -112,8 +120,8 @@ class Kubernetes:
             environment=Environment(must_agree={"provider": "local", "engine": "none"}), texts=texts, swap=None,
         )  # fmt: skip
 
-    def save_logs(self, node, cluster, folder, mask):
-        pass
+    def collect_logs(self, node, cluster):
+        yield "journal.log", "the node's journal"
 
 
 OWN = ("pods.json", "cgroups.jsonl")
@@ -215,7 +223,7 @@ def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab,
     assert lifecycle.run(plan(replaying("class", symptom), replaying("kernel")), lab) == EXIT_NODE
     assert len(lab.store.attempts()) == 1
     assert outcomes(lab) == {(OLD, "class"): {"HELD"}}
-    assert "scheduler exited" in capfd.readouterr().out
+    assert "scheduler exited" in capfd.readouterr().err
 
 
 def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_path):
@@ -224,7 +232,7 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
     lab = replace(lab, experiment=Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases))
     node = Mock(folder=tmp_path)
     node.host.run.return_value.stdout = "line\n" * 500 + "probe output: hunter2"
-    lab.kubernetes.save_logs = lambda _, __, *args: RealKubernetes.save_logs(None, node, None, *args)
+    lab.kubernetes.collect_logs = lambda *_: collect_logs(node, None)
 
     lifecycle.run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)
 
@@ -263,7 +271,7 @@ def test_a_refusal_does_not_hide_a_leaked_node(lab, notes):
 
 def test_a_killed_cell_is_reported(lab, capfd):
     assert lifecycle.run(plan(replaying("class", lambda: os.kill(os.getpid(), signal.SIGKILL))), lab) == EXIT_NODE
-    assert "lab gc" in capfd.readouterr().out
+    assert "lab gc" in capfd.readouterr().err
 
 
 def test_missing_measures_only_stages_without_results(lab, notes):

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from decimal import Decimal
-from functools import cached_property
+from functools import cached_property, partial
 from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
@@ -33,6 +33,7 @@ from lab.core.model import (
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord
+from lab.nodes.digitalocean.first_boot import finish_boot, user_data
 from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog
 from lab.nodes.host import Command, Deadline, wait_until
 from lab.nodes.names import CloudName
@@ -47,12 +48,11 @@ TOKENS = ("DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN")
 PREFLIGHT_S = 5.0
 """The request timeout before any resource exists. It is short to fail fast if the API is unreachable."""
 RESOURCES = "resources.json"
-CREATE_S, SSH_S, BOOT_S = 300.0, 300.0, 600.0
+CREATE_S = 300.0
+SSH_S = 300.0
 POLL_S = 3.0
 PUBLIC_IP_SERVICES = ("https://api.ipify.org", "https://checkip.amazonaws.com", "https://ipv4.icanhazip.com")
 EVERYWHERE = {"addresses": ["0.0.0.0/0", "::/0"]}
-BACKGROUND_UNITS = ("*.timer", "cron.service", "snapd.socket", "snapd.service")
-"""Stopped after the first boot. User data cannot mask snapd safely: cloud-init may wait for it."""
 MAX_NAME_LENGTH = 39
 """Keeps the droplet's name, which becomes its host name, within 63 characters."""
 MIN_PREFIX_LENGTH = 8
@@ -199,8 +199,7 @@ class DropletProvider(folders.FolderProvider):
             node = None
             try:
                 node = self._create(folder, cloud_name)
-                node.host.put(files, mode=0o755, timeout_s=UPLOAD_S)
-                yield node
+                yield replace(node, set_up=partial(_set_up, node.host, files))
             finally:
                 with uninterrupted(self._progress):
                     if node is not None:
@@ -257,13 +256,6 @@ class DropletProvider(folders.FolderProvider):
                 f"{error}. The firewall allows only {allowed}. Behind a proxy, VPN or NAT, SSH may come from "
                 "another address; set it with --allow-from"
             ) from error
-        argv = ("cloud-init", "status", "--wait", "--long")
-        booted = host.run(Command(argv=argv, timeout_s=BOOT_S, repeatable=True, check=False))
-        # Status 2 means that cloud-init finished with recoverable errors.
-        if booted.exit_status not in (0, 2):
-            raise NodeError(f"{host.name}: cloud-init failed: {booted.stdout[-600:]}")
-        # Another image may lack some of the units. systemctl then fails, but stops the others.
-        host.run(Command(argv=("systemctl", "stop", *BACKGROUND_UNITS), repeatable=True, check=False))
         engine = host.run(Command(argv=("systemd-detect-virt", "--vm"), repeatable=True, check=False)).stdout.strip()
         facts = {
             "engine": engine,
@@ -333,6 +325,13 @@ class DropletProvider(folders.FolderProvider):
             )
         return records
 
+    def _has_stopped(self, folder: Path) -> bool:
+        """Report whether the droplet was deleted without the lab, which leaves its firewall, key and tag."""
+        if not _read_token():
+            return False
+        cloud_name = names.parse(json.loads((folder / RESOURCES).read_text())["name"])
+        return cloud_name is not None and self._load_resources(cloud_name).is_droplet_deleted()
+
     def delete_node(self, node_id: str) -> None:
         """See :class:`lab.nodes.contract.Provider`."""
         known = set()
@@ -342,6 +341,11 @@ class DropletProvider(folders.FolderProvider):
                 return
             known.add(cloud_name.node_id)
         raise UsageError(f"droplet {node_id!r} not found; known droplets: {', '.join(sorted(known)) or 'none'}")
+
+
+def _set_up(host: SshHost, files: Mapping[str, Path]) -> None:
+    finish_boot(host)
+    host.put(files, mode=0o755, timeout_s=UPLOAD_S)
 
 
 def _wait_for_address(resources: Resources, droplet_id: str | int) -> str:
@@ -355,26 +359,6 @@ def _wait_for_address(resources: Resources, droplet_id: str | int) -> str:
         return (ip if status == "active" else None), f"{status}, {ip or 'no public address'}"
 
     return wait_until(f"droplet {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
-
-
-def user_data(host_key: KeyPair) -> str:
-    """Return cloud-init user data that sets the host key, so that it is known before the first connection.
-
-    User data stays readable on the droplet, but the key is used for this droplet only.
-    """
-    import yaml
-
-    # Automatic upgrades would use CPU and restart services during a measurement.
-    upgrades = ("apt-daily.timer", "apt-daily-upgrade.timer", "unattended-upgrades.service")
-    config: JSON = {
-        "ssh_keys": {"ed25519_private": host_key.private, "ed25519_public": host_key.public},
-        "disable_root": False,
-        "ssh_pwauth": False,
-        "package_update": False,
-        "package_upgrade": False,
-        "bootcmd": [["systemctl", "mask", "--now", *upgrades]],
-    }
-    return "#cloud-config\n" + yaml.safe_dump(config)
 
 
 def _read_token() -> str:

@@ -115,6 +115,13 @@ class Resources:
         resource_id: str | int = resource.get("id", self.name)
         return resource_id
 
+    def is_droplet_deleted(self) -> bool:
+        """Report whether the API no longer knows a droplet that it must know by now."""
+        droplet_id, requested_s = self.requested.get(DROPLET.path, (None, 0.0))
+        if droplet_id is None or time.time() - requested_s <= LAG_S:
+            return False
+        return self.client.find(f"{DROPLET.path}/{droplet_id}", DROPLET.entry) is None
+
     def remove(self) -> None:
         """Delete all resources, starting with the droplet. Raise CleanupError if any remain."""
         failures = []

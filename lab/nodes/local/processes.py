@@ -60,6 +60,15 @@ def kill_all(folder: Path) -> None:
         raise CleanupError(f"node {folder.name}: {error}") from error
 
 
+def is_logging_to(folder: Path, log: Path) -> bool:
+    """Report whether the process of a node that writes to ``log`` still runs."""
+    for pid in _find_pids(folder):
+        with contextlib.suppress(OSError):
+            if log.samefile(f"/proc/{pid}/fd/1"):
+                return True
+    return False
+
+
 def _find_pids(folder: Path) -> list[int]:
     marker = os.fsencode(f"{MARK}={folder.resolve()}")
     pids = []

@@ -6,10 +6,12 @@ import lzma
 import os
 import secrets
 import shutil
+import signal
 import socket
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from lab.core.formatting import count
@@ -188,8 +190,6 @@ class LocalProvider(folders.FolderProvider):
         host = SshHost(address, folder.name, wait_booted=lambda: wait_booted(folder, running, deadline))
         if options.kernel_parameters:
             kernel_parameters.check_accepted(host, options.kernel_parameters)
-        if options.swap_mib:
-            host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=options.swap_mib))))
         return Node(
             id=folder.name,
             provider=self.name,
@@ -204,7 +204,13 @@ class LocalProvider(folders.FolderProvider):
             },
             controller_address=network.CONTROLLER_ADDRESS,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
+            set_up=partial(_add_swap, host, options.swap_mib),
+            explain_exit=partial(_explain_exit, folder, running),
         )
+
+    def _has_stopped(self, folder: Path) -> bool:
+        """Report whether the machine has exited. The control plane alone is of no use."""
+        return not processes.is_logging_to(folder, folder / "console.log")
 
     def delete_node(self, node_id: str) -> None:
         """See :class:`lab.nodes.contract.Provider`."""
@@ -239,6 +245,28 @@ class LocalProvider(folders.FolderProvider):
         if untested := [line for file in files for line in debian.list_untested(file)]:
             return [Check("versions", f"the node has untested packages: {', '.join(untested)}", is_warning=True)]
         return [Check("versions", "the image has the tested packages")] if files[0].exists() else []
+
+
+def _add_swap(host: SshHost, swap_mib: int) -> None:
+    if swap_mib:
+        host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=swap_mib))))
+
+
+def _explain_exit(folder: Path, running: Sequence[subprocess.Popen[bytes]]) -> str:
+    """Return which of a node's processes has ended, and how; empty if all of them run."""
+    for part, process in zip(("virtual machine", "network process"), running, strict=False):
+        status = process.poll()
+        if status is None:
+            continue
+        if status == -signal.SIGKILL:
+            return f"the {part} of {folder.name} was killed by SIGKILL; check the free memory of this machine"
+        return f"the {part} of {folder.name} exited with status {status}; console output:\n{_read_console_end(folder)}"
+    return ""
+
+
+def _read_console_end(folder: Path) -> str:
+    lines = (folder / "console.log").read_text(errors="replace").splitlines()
+    return "\n".join(line for line in lines[-40:] if line.strip())
 
 
 def _remove(folder: Path) -> None:
@@ -374,7 +402,7 @@ def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadli
 
     def probe() -> tuple[bool, str]:
         console = (folder / "console.log").read_text(errors="replace")
-        tail = "\n".join(line for line in console.splitlines()[-40:] if line.strip())
+        tail = _read_console_end(folder)
         if any(process.poll() is not None for process in running):
             raise NodeError(f"{folder.name} exited during boot; console output:\n{tail}")
         return "Started ssh.service" in console, f"console output:\n{tail}"

@@ -159,7 +159,8 @@ def test_background_jobs_are_stopped_after_cloud_init(tmp_path, cloud, monkeypat
     # DigitalOcean's Ubuntu 24.04 image finishes with status 2 (digitalocean/marketplace-partners#186).
     monkeypatch.setattr(Machine, "cloud_init", 2)
     with open_node(make(tmp_path)) as node:
-        wait, stop, *_ = node.host.commands
+        node.set_up()
+        wait, stop = node.host.commands[-2:]
     assert wait[:3] == ("cloud-init", "status", "--wait")
     assert stop[:2] == ("systemctl", "stop")
     assert {"*.timer", "snapd.socket", "snapd.service"} <= set(stop)
@@ -172,14 +173,30 @@ def test_the_droplet_name_is_a_valid_host_name(tmp_path, cloud):
         assert len(cloud.resources["droplets"]["104"]["name"]) <= 63
 
 
-@pytest.mark.parametrize("fault", ["cloud-init", "user-data"])
-def test_a_droplet_that_failed_to_start_is_deleted(tmp_path, cloud, monkeypatch, fault):
-    if fault == "cloud-init":
-        monkeypatch.setattr(Machine, "cloud_init", 1)
-    else:
-        monkeypatch.setattr(droplet, "user_data", lambda *_: 1 / 0)
-    with pytest.raises((NodeError, ZeroDivisionError)), open_node(make(tmp_path), keep=True):
+def test_a_droplet_that_failed_before_ssh_worked_is_deleted(tmp_path, cloud, monkeypatch):
+    monkeypatch.setattr(droplet, "user_data", lambda *_: 1 / 0)
+    with pytest.raises(ZeroDivisionError), open_node(make(tmp_path), keep=True):
         pytest.fail("the node must not start")
+    assert is_empty(cloud)
+
+
+@pytest.mark.parametrize("keep", [True, False])
+def test_a_droplet_whose_first_boot_failed_is_kept_on_request(tmp_path, cloud, monkeypatch, keep):
+    monkeypatch.setattr(Machine, "cloud_init", 1)
+    with open_node(make(tmp_path), keep=keep) as node, pytest.raises(NodeError, match=r"^cloud-init failed"):
+        node.set_up()
+    assert is_empty(cloud) is not keep
+
+
+def test_a_kept_droplet_that_was_deleted_elsewhere_is_left_over(tmp_path, cloud, monkeypatch):
+    provider = make(tmp_path)
+    with open_node(provider, keep=True) as node:
+        pass
+    monkeypatch.setattr(resources, "LAG_S", 0)
+    assert [record.is_left_over for record in provider.list_nodes()] == [False]
+    cloud.resources["droplets"].clear()
+    assert [record.is_left_over for record in provider.list_nodes()] == [True]
+    provider.delete_node(node.id)
     assert is_empty(cloud)
 
 

@@ -53,6 +53,7 @@ def test_two_nodes_run_programs_in_parallel_and_leave_nothing_behind(provider, c
     options = {"expires_s": time.time() + 60, "files": {"/usr/local/bin/program": program}, "keep": lambda: False}
     with provider.node("v1.36.5+Gate=false", **options) as first, provider.node("two", **options) as second:
         for node in (first, second):
+            node.set_up()
             assert node.host.run(Command(argv=("program",))).stdout == "node\n"
             assert node.cpu_s() > 0.1
             assert node.host.run(Command(argv=("swapon", "--show=SIZE", "--noheadings"))).stdout.strip() == "64M"

@@ -1,0 +1,67 @@
+"""Write what is known about a failure to one folder, without credentials, so that it can be shared."""
+
+from __future__ import annotations
+
+import platform
+import re
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab import __version__
+from lab.core.model import Cell, mask_secrets
+from lab.kubernetes.contract import Cluster
+from lab.nodes.contract import Node
+from lab.results.store import read_text
+from lab.runner.records import Lab, Plan
+
+CREDENTIALS = re.compile(
+    # A private key, also with a prefix on each line as in a journal, or cut off.
+    r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:.{0,10000}?-----END [A-Z ]*PRIVATE KEY-----|[\w+/=\s\\]*)"
+    # A private key in a kubeconfig or a Secret: "-----BEGIN" in Base64.
+    r"|LS0tLS1CRUdJTi[\w+/=]+"
+    # A service account token, a k3s token and a DigitalOcean token.
+    r"|eyJ[\w-]{8,}\.eyJ[\w-]{8,}\.[\w-]+|K10[0-9a-f]{64}::[\w.:-]+|do[opr]_v1_[0-9a-f]{64}",
+    re.DOTALL,
+)
+"""Credentials that a node creates, so that the lab does not know their values."""
+
+
+def locate_folder(plan: Plan, lab: Lab) -> Path:
+    """Return the folder for the failures of a run. It exists only after a failure."""
+    return lab.logs / plan.run_id
+
+
+def describe_folder(folder: Path) -> str:
+    """Return the last line of a run that had a failure."""
+    return f"For a bug report, attach this folder of logs (tokens and keys are masked): {folder}"
+
+
+class BugReport:
+    """The errors of one node, and the raw output of the stages in which they happened."""
+
+    def __init__(self, cell: Cell, stages: Sequence[str], plan: Plan, lab: Lab) -> None:
+        self.errors: list[str] = []
+        self.raw_folders: dict[str, Path] = {}
+        self._folder = locate_folder(plan, lab) / f"{cell.name}.{stages[0]}"
+        self._lab = lab
+        self._header = [
+            f"node lab {__version__}, Python {platform.python_version()}, {platform.platform()}",
+            f"lab run {' '.join(cell.flags)} --stages {','.join(stages)}",
+            f"{plan.options}",
+        ]
+
+    def save(self, node: Node, cluster: Cluster | None) -> None:
+        """Write the errors first, because collecting the logs of a broken node can take long and be interrupted."""
+        description = f"node {node.id} ({node.provider}): {dict(node.facts)}"
+        self._write("error.txt", "\n".join([*self.errors, "", *self._header, description, ""]))
+        for stage, folder in self.raw_folders.items():
+            for file in folder.iterdir():
+                self._write(f"{stage}/{file.name}", read_text(file))
+        for name, text in self._lab.kubernetes.collect_logs(node, cluster):
+            self._write(name, text)
+
+    def _write(self, name: str, text: str) -> None:
+        masked = CREDENTIALS.sub("***", self._lab.mask(mask_secrets(text)))
+        file = self._folder / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(masked, encoding="utf-8", errors="replace")

@@ -1,0 +1,123 @@
+"""After a failure, one folder has the cause; and a node outlives its run only if the run says so."""
+
+import os
+import signal
+from dataclasses import replace
+from decimal import Decimal
+
+import pytest
+
+from lab.core.model import EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_NODE, CleanupError, NodeError, TransportError
+from lab.nodes.ssh import KeyPair
+from lab.runner import run as lifecycle
+from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, usual_signals  # noqa: F401
+
+# ruff: noqa: F811
+PHASES = ["set-up", "install", "stage"]
+
+
+def act_during(phase, action, lab):
+    """Return a stage for a run in which ``action`` is called during a phase."""
+    if phase == "set-up":
+        lab.provider.node_changes["set_up"] = action
+    if phase == "install":
+        lab.kubernetes.install = lambda *_, **__: action()
+    return replaying("class", action if phase == "stage" else lambda: None)
+
+
+def interrupt():
+    os.kill(os.getpid(), signal.SIGINT)
+
+
+def read_bug_report(lab):
+    return {file.name: file.read_text() for file in (lab.logs / "run").rglob("*") if file.is_file()}
+
+
+@pytest.mark.parametrize("phase", PHASES)
+@pytest.mark.parametrize("keep", ["never", "failed", "always"])
+@pytest.mark.parametrize("error", [NodeError("the cause"), ZeroDivisionError("the cause")], ids=repr)
+def test_a_failure_saves_the_logs_and_a_kept_node_is_announced(lab, notes, phase, keep, error):
+    lab.provider.price = Decimal("0.03571")
+    lifecycle.run(plan(act_during(phase, raising(error), lab), keep=keep), lab)
+
+    files = read_bug_report(lab)
+    assert "the cause" in files["error.txt"]
+    assert files["journal.log"] == "the node's journal"
+    if keep == "never":
+        assert (notes.read(), lab.kept) == (["made", "gone"], [])
+    else:
+        assert notes.read() == ["made", "kept"]
+        assert "lab down v1.34.12" in lab.kept[0]
+        assert "$0.036 an hour" in lab.kept[0]
+
+
+@pytest.mark.parametrize("error", [NodeError("stored"), TransportError("not stored")], ids=str)
+def test_the_folder_has_the_raw_output_of_the_failed_stage(lab, error):
+    lifecycle.run(plan(replaying("class", raising(error))), lab)
+    assert "node-facts.txt" in read_bug_report(lab)
+
+
+def test_a_run_without_a_failure_leaves_no_folder(lab):
+    lifecycle.run(plan(replaying("class")), lab)
+    assert not (lab.logs / "run").exists()
+
+
+@pytest.mark.parametrize(("phase", "end"), [("set-up", "gone"), ("install", "gone"), ("stage", "kept")])
+def test_ctrl_c_keeps_only_a_node_that_was_ready(lab, notes, phase, end):
+    assert lifecycle.run(plan(act_during(phase, interrupt, lab), keep="always"), lab) == EXIT_INTERRUPTED
+    assert notes.read() == ["made", end]
+    assert bool(lab.kept) == (end == "kept")
+
+
+def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
+    install = lab.kubernetes.install
+    fail = raising(NodeError("no controllers"))
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), start_workload_controllers=fail)
+
+    assert lifecycle.run(plan(replaying("class"), keep="always"), lab) == EXIT_NODE
+    assert notes.read() == ["made", "kept"]
+    assert "lab down" in lab.kept[0]
+
+
+def test_keep_always_keeps_one_node_per_cell_with_all_its_stages(lab, notes):
+    stages = replaying("class"), replaying("kernel", quiet=True)
+    lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=2, keep="always"), lab)
+
+    assert notes.read() == ["made", "kept"] * 2
+    assert len(lab.kept) == 2
+    assert len(lab.store.attempts()) == 4
+
+
+def test_a_node_that_could_not_be_deleted_is_reported_with_its_price(lab, capfd):
+    lab.provider.price = Decimal("0.03571")
+    lab.provider.removing = raising(CleanupError("droplet 104"))
+
+    assert lifecycle.run(plan(replaying("class")), lab) == EXIT_LEFT_BEHIND
+    assert "$0.036 an hour" in capfd.readouterr().err
+
+
+def test_a_machine_that_exited_is_the_cause_of_a_lost_connection(lab, capfd):
+    lab.provider.node_changes["explain_exit"] = lambda: "the machine was killed"
+    lifecycle.run(plan(replaying("class", raising(TransportError("Connection refused")))), lab)
+
+    assert capfd.readouterr().err == "v1.34.12: the machine was killed\n"
+
+
+def test_the_folder_holds_no_token_or_key(lab):
+    key_lines = KeyPair.make().private.splitlines()
+    tokens = [
+        "dop_v1_" + "ab" * 32,
+        "K10" + "cd" * 32 + "::server:password",
+        "eyJhbGciOiJSUzI1.eyJzdWIiOiJsYWIi.c2lnbmVk",
+    ]
+    lines = [*key_lines, *tokens, "client-key-data: LS0tLS1CRUdJTiBFQyBQUklWQVRF", "the last line"]
+    journal = "".join(f"1798268400.1 node cloud-init[7]: {line}\n" for line in lines)
+    cut_off = "\n".join(key_lines[:-2])
+    lab.kubernetes.collect_logs = lambda *_: [("journal.log", journal), ("cut-off.log", cut_off)]
+
+    lifecycle.run(plan(replaying("class", raising(NodeError(tokens[0])))), lab)
+
+    files = read_bug_report(lab)
+    assert files["journal.log"].endswith("the last line\n")
+    for secret in [*key_lines[1:-1], *tokens, "QUklWQVRF"]:
+        assert not any(secret in text for text in files.values())
