@@ -14,24 +14,13 @@ import typer
 
 from lab.cli import console, installed, setup
 from lab.cli.provider_options import NodeFlags, with_provider_options
-from lab.cli.results import (
-    FolderArgument,
-    JunitOption,
-    ResultsOption,
-    format_upgrades,
-    serialize_verdicts,
-    write_summary,
-)
+from lab.cli.results import FolderArgument, JunitOption, ResultsOption
 from lab.cli.setup import Distro, VerboseOption, is_verbose, make_lab, open_releases, set_verbose
-from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count
-from lab.core.model import EXIT_NODE, EXIT_OK, ResultsError, UsageError, combine_exit_codes
+from lab.core.model import EXIT_OK, UsageError, combine_exit_codes
 from lab.nodes import preflight
 
 if TYPE_CHECKING:
-    from lab.report.finding import Finding
-    from lab.results.reading import Reading
-    from lab.results.store import Attempt
     from lab.runner.plan import Estimate
     from lab.runner.run import Lab, Plan
 
@@ -157,6 +146,7 @@ def plan(flags: Flags, nodes: NodeFlags) -> int:
 
 
 def _execute(flags: Flags, nodes: NodeFlags) -> int:
+    from lab.cli.run_report import RunReport, write_junit
     from lab.runner.execute import measure
     from lab.runner.plan import (
         check_cost,
@@ -200,20 +190,11 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     if uncommitted:
         raise UsageError(uncommitted)
     # If the run ends abruptly, the report of an earlier one must not pass for its result.
-    _write_junit([], requested, flags.junit)
+    write_junit([], requested, flags.junit)
     with console.closing_lines(lab.kept, to_stderr=flags.as_json):
-        return _report_run(measure(plan, lab, flags.dask), plan, requested, reused, lab, flags)
-
-
-def _report_run(code: int, plan: Plan, requested: Plan, reused: Sequence[Attempt], lab: Lab, flags: Flags) -> int:
-    from lab.runner.execute import read_results
-
-    try:
-        return combine_exit_codes([code, _report(read_results(plan, lab, reused), requested, lab, flags)])
-    except (ResultsError, OSError) as error:
-        # Damaged results must not hide the exit code of a node that was left behind.
-        console.print_error(explain_os_error(error) if isinstance(error, OSError) else str(error))
-        return combine_exit_codes([code, getattr(error, "exit_code", EXIT_NODE)])
+        code = measure(plan, lab, flags.dask)
+        report = RunReport(plan=requested, lab=lab, as_json=flags.as_json, junit=flags.junit)
+        return combine_exit_codes([code, report.show(reused)])
 
 
 def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
@@ -344,94 +325,3 @@ def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[s
         "minutes": cost.minutes,
         "dollars": cost.dollars,
     }
-
-
-def _report(readings: Sequence[Reading], plan: Plan, lab: Lab, flags: Flags) -> int:
-    """Print the results and write the summary; return the exit code of the verdicts."""
-    from lab.report.finding import build_findings
-    from lab.report.selection import group_attempts
-
-    emit = console.say if flags.as_json else console.show
-    if flags.as_json:
-        console.show_json(serialize_verdicts(readings))
-    claims = [claim for claim in lab.claims.claims if any(claim.stage == stage.name for stage in plan.stages)]
-    findings = build_findings(group_attempts(readings, lab.experiment), lab.claims.claims, lab.experiment)
-    _write_junit(findings, plan, flags.junit)
-    for finding in (replace(finding, claims=claims) for finding in findings):
-        if flags.as_json:
-            emit(f"{finding.count()}.")
-        else:
-            _show_finding(finding, lab, quick=flags.quick)
-    if not readings:
-        emit("Nothing was measured.")
-    if flags.quick:
-        emit(f"A quick run does not count. Raw output: {lab.store.root / '_smoke'}")
-    else:
-        for reason in dict.fromkeys(reason for reading in readings for reason in reading.uncountable_reasons):
-            emit(f"Not counted: {reason}.")
-        for finding in write_summary(lab.experiment, lab.store):
-            if finding.group.is_superseded:
-                emit(finding.describe_release())
-        emit(f"Summary: {lab.store.root / 'summary.md'}")
-    emit(f"Next: {_suggest_next_step(readings, plan, lab)}")
-    return combine_exit_codes(reading.exit_code for reading in readings)
-
-
-def _write_junit(findings: Sequence[Finding], plan: Plan, file: Path | None) -> None:
-    """Write the verdicts of a run, and an error for every stage of its plan that has no result."""
-    if file:
-        from lab.report.ci import render_junit
-
-        stored = {(attempt.cell, attempt.stage) for finding in findings for attempt in finding.group.attempts}
-        lost = [(cell, stage.name) for cell in plan.cells for stage in plan.stages if (cell, stage.name) not in stored]
-        write_atomically(file, render_junit(findings, lost))
-
-
-def _show_finding(finding: Finding, lab: Lab, *, quick: bool) -> None:
-    """Print the answer, its table and what did not hold. For the article they fit on one screen."""
-    from lab.report.finding import format_answer
-    from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
-
-    is_brief = not is_verbose() and _is_article(lab)
-    # The values of a quick run appear in no summary.
-    with_values = is_verbose() or (quick and not is_brief)
-    for stage in finding.group.comparisons if with_values else ():
-        tables, footnotes = build_stage_tables(finding, stage)
-        console.show(f"\n{finding.stages[stage].title}", "bold")
-        _show_tables(tables)
-        for text in footnotes:
-            console.show(f"{text}.")
-    total = f"{finding.count()}."
-    answer = format_answer(finding)
-    console.show("" if answer == total else f"\n{answer}\n", "bold")
-    verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
-    _show_tables([build_effects_table(finding), verdicts])
-    for text in finding.list_failed_stages():
-        console.show(f"The stage {text}")
-    typer.echo(format_upgrades(finding.group.attempts, lab.experiment), nl=False)
-    console.show(total)
-
-
-def _show_tables(tables: Sequence[tuple[list[str], list[list[str]]]]) -> None:
-    for header, rows in tables:
-        if rows:
-            console.show_table(header, rows)
-            console.show("")
-
-
-def _is_article(lab: Lab) -> bool:
-    from lab.core.bundled import BUNDLED
-    from lab.core.texts import read_text
-
-    return lab.claims.text == read_text(BUNDLED / "CLAIM.md")
-
-
-def _suggest_next_step(readings: Sequence[Reading], plan: Plan, lab: Lab) -> str:
-    if len(readings) < len(plan.cells) * len(plan.stages) or not all(reading.is_complete for reading in readings):
-        flag = "" if plan.options.quick else " with --missing, which keeps the complete stages"
-        return f"correct the problem above, then repeat the command{flag}."
-    if plan.options.quick:
-        return "repeat the command without --quick, for results that count."
-    if _is_article(lab):
-        return "`lab scan --live` finds the affected pods in your cluster."
-    return "`lab summary --html report.html` writes a report to share."

@@ -1,0 +1,190 @@
+"""What `lab run` prints and writes after measuring: verdicts, what explains an UNKNOWN, and the next step."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+import typer
+
+from lab.cli import console
+from lab.cli.results import format_upgrades, serialize_verdicts, write_summary
+from lab.cli.setup import is_verbose
+from lab.core.bundled import BUNDLED
+from lab.core.files import explain_os_error, write_atomically
+from lab.core.formatting import count, group_pairs
+from lab.core.model import EXIT_NODE, Cell, ResultsError, combine_exit_codes
+from lab.core.texts import read_text
+from lab.observe.warnings import list_pod_warnings
+from lab.report.ci import render_junit
+from lab.report.finding import Finding, build_findings, format_answer
+from lab.report.selection import group_attempts
+from lab.report.summary import list_notes
+from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
+from lab.results.reading import Reading
+from lab.results.store import Attempt
+from lab.runner.execute import read_results
+from lab.runner.records import Lab, Plan
+
+MAX_WARNINGS = 12
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class RunReport:
+    """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped."""
+
+    plan: Plan
+    lab: Lab
+    as_json: bool
+    junit: Path | None
+
+    def show(self, reused: Sequence[Attempt]) -> int:
+        """Print the results and write the summary. Return the exit code of the verdicts."""
+        # Damaged results must not hide the exit code of a node that was left behind, so nothing is raised.
+        try:
+            readings = read_results(self.plan, self.lab, reused)
+            self._show_results(readings)
+            self._show_origin(readings, reused)
+        except ResultsError as error:
+            console.print_error(str(error))
+            return error.exit_code
+        except OSError as error:
+            console.print_error(explain_os_error(error))
+            return EXIT_NODE
+        self._say(f"Next: {self._suggest_next_step(readings)}")
+        return combine_exit_codes(reading.exit_code for reading in readings)
+
+    def _say(self, text: str) -> None:
+        if self.as_json:
+            console.say(text)
+        else:
+            console.show(text)
+
+    def _show_results(self, readings: Sequence[Reading]) -> None:
+        lab = self.lab
+        if self.as_json:
+            console.show_json(serialize_verdicts(readings))
+        findings = build_findings(group_attempts(readings, lab.experiment), lab.claims.claims, lab.experiment)
+        write_junit(findings, self.plan, self.junit)
+        stages = {stage.name for stage in self.plan.stages}
+        claims = [claim for claim in lab.claims.claims if claim.stage in stages]
+        for finding in findings:
+            self._show_finding(replace(finding, claims=claims))
+
+    def _show_finding(self, finding: Finding) -> None:
+        """Print the answer, its table and what did not hold. For the article they fit on one screen."""
+        total = f"{finding.count()}."
+        if self.as_json:
+            self._say(total)
+            return
+        is_brief = not is_verbose() and self._is_article()
+        # The values and notes of a quick run appear in no summary.
+        with_values = is_verbose() or (self.plan.options.quick and not is_brief)
+        if with_values:
+            for stage in finding.group.comparisons:
+                _show_stage(finding, stage)
+        answer = format_answer(finding)
+        console.show("" if answer == total else f"\n{answer}\n", "bold")
+        verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
+        _show_tables([build_effects_table(finding), verdicts])
+        for text in finding.list_failed_stages():
+            console.show(f"The stage {text}")
+        _explain_unknown(finding, with_notes=not with_values)
+        typer.echo(format_upgrades(finding.group.attempts, self.lab.experiment), nl=False)
+        console.show(total)
+
+    def _show_origin(self, readings: Sequence[Reading], reused: Sequence[Attempt]) -> None:
+        """Say what this run has measured, and where that is. Earlier results must not pass for its own."""
+        if not readings:
+            self._say("Nothing was measured.")
+            return
+        for cell, stages in group_pairs(_list_unmeasured(readings, self.plan)).items():
+            self._say(f"Not measured on {cell.label}: {', '.join(stages)}.")
+        if len(reused) == len(readings):
+            self._say("Nothing was measured: all these results are from earlier runs.")
+        elif reused:
+            self._say(f"--missing reused {count(len(reused), 'result')} of earlier runs.")
+        store = self.lab.store
+        if self.plan.options.quick:
+            self._say(f"A quick run does not count. Raw output: {store.root / '_smoke'}")
+            return
+        for reason in dict.fromkeys(reason for reading in readings for reason in reading.uncountable_reasons):
+            self._say(f"Not counted: {reason}.")
+        for finding in write_summary(self.lab.experiment, store):
+            if finding.group.is_superseded:
+                self._say(finding.describe_release())
+        if any(reading.countable for reading in readings):
+            self._say(f"Summary: {store.root / 'summary.md'}")
+
+    def _suggest_next_step(self, readings: Sequence[Reading]) -> str:
+        is_quick = self.plan.options.quick
+        complete = [reading for reading in readings if reading.is_complete]
+        if _list_unmeasured(complete, self.plan):
+            if complete and not is_quick:
+                return "see the cause above. Add --missing to measure only what is incomplete."
+            return "see the cause above before you repeat the command."
+        if is_quick:
+            return "repeat the command without --quick, for results that count."
+        if self._is_article():
+            return "`lab scan --live` finds the affected pods in your cluster."
+        return "`lab summary --html report.html` writes a report to share."
+
+    def _is_article(self) -> bool:
+        return self.lab.claims.text == read_text(BUNDLED / "CLAIM.md")
+
+
+def write_junit(findings: Sequence[Finding], plan: Plan, file: Path | None) -> None:
+    """Write the verdicts of a run, and an error for every stage of its plan that has no result."""
+    if file:
+        attempts = [attempt for finding in findings for attempt in finding.group.attempts]
+        write_atomically(file, render_junit(findings, _list_unmeasured(attempts, plan)))
+
+
+def _list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
+    stored = {(attempt.cell, attempt.stage) for attempt in attempts}
+    planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
+    return [pair for pair in planned if pair not in stored]
+
+
+def _show_stage(finding: Finding, stage: str) -> None:
+    tables, footnotes = build_stage_tables(finding, stage)
+    console.show(f"\n{finding.stages[stage].title}", "bold")
+    _show_tables(tables)
+    for text in footnotes:
+        console.show(f"{text}.")
+    _show_list(list_notes(finding, finding.group.comparisons[stage]))
+
+
+def _explain_unknown(finding: Finding, *, with_notes: bool) -> None:
+    """Print what the stages with an UNKNOWN verdict or a problem have recorded about it."""
+    for stage, comparison in finding.group.comparisons.items():
+        incomplete = [attempt for attempt in comparison.attempts if not attempt.is_complete]
+        notes = list_notes(finding, comparison)
+        if incomplete and notes and with_notes:
+            console.show(f"Notes on the {stage} stage:", "bold")
+            _show_list(notes)
+        for attempt in incomplete:
+            _show_warnings(attempt)
+
+
+def _show_warnings(attempt: Reading) -> None:
+    warnings = list_pod_warnings(attempt.raw())
+    if not warnings:
+        return
+    console.show(f"Messages from Kubernetes in the {attempt.stage} stage on {attempt.cell.label}:", "bold")
+    _show_list(warnings[:MAX_WARNINGS])
+    if len(warnings) > MAX_WARNINGS:
+        console.show(f"{len(warnings) - MAX_WARNINGS} more are in {attempt.path / 'raw'}")
+
+
+def _show_list(lines: Sequence[str]) -> None:
+    for line in lines:
+        console.show(f"- {line}")
+
+
+def _show_tables(tables: Sequence[tuple[list[str], list[list[str]]]]) -> None:
+    for header, rows in tables:
+        if rows:
+            console.show_table(header, rows)
+            console.show("")

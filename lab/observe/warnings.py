@@ -1,0 +1,50 @@
+"""Find what the kubelet and the scheduler said about pods in trouble, in the raw output of any stage."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+from lab.core.model import JSON, ParseError, Raw
+from lab.kubernetes.status import read_status
+
+
+def list_pod_warnings(raw: Raw) -> list[str]:
+    """Return the messages of Warning events and of pod and container statuses, each once and with its pod."""
+    pods_by_message: dict[str, dict[str, None]] = {}
+    for name, text in raw.items():
+        if not name.endswith(".json"):
+            continue
+        for pod, message in _read_file(text):
+            pods_by_message.setdefault(" ".join(message.split()), {})[pod] = None
+    return [f"{', '.join(pods)}: {message}" for message, pods in pods_by_message.items()]
+
+
+def _read_file(text: str) -> list[tuple[str, str]]:
+    """Return the messages in a list of pods or events. Other JSON has none, and the stage reports damaged files."""
+    messages: list[tuple[str, str]] = []
+    try:
+        for item in json.loads(text)["items"]:
+            if "involvedObject" in item:
+                messages += _read_event(item)
+            elif "containers" in item.get("spec", ()):
+                messages += _read_pod(item)
+    except (AttributeError, LookupError, ParseError, TypeError, ValueError):
+        return messages
+    return messages
+
+
+def _read_event(event: JSON) -> Iterator[tuple[str, str]]:
+    if event.get("type") == "Warning" and event.get("message"):
+        yield str(event["involvedObject"]["name"]), str(event["message"])
+
+
+def _read_pod(pod: JSON) -> Iterator[tuple[str, str]]:
+    name = str(pod["metadata"]["name"])
+    status = read_status(pod)
+    if status.message:
+        yield name, status.message
+    for container in status.containers.values():
+        for state in (container.state.waiting, *container.terminations):
+            if state and state.message:
+                yield name, state.message

@@ -1,0 +1,76 @@
+"""The closing lines of `lab run`: about this run alone, and with the cause of what is unknown."""
+
+import json
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
+
+RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
+
+
+def fail_to_install(node, version):
+    install = node.install
+
+    def install_or_fail(machine, cell, *args, **kwargs):
+        if cell.version == version:
+            raise NodeError("kubelet exited: its own error")
+        return install(machine, cell, *args, **kwargs)
+
+    node.install = install_or_fail
+
+
+def test_a_run_that_measured_nothing_does_not_point_to_earlier_results(experiment, node, capfd):
+    assert main(RUN) == EXIT_OK
+    assert "summary.md" in capfd.readouterr().out
+    fail_to_install(node, "v1.37.1")
+    assert main(RUN) == EXIT_NODE
+    out = capfd.readouterr().out
+    assert "Nothing was measured" in out
+    assert "summary" not in out.lower()
+    assert "--missing" not in out
+
+
+def test_reused_and_missing_results_are_named(experiment, node, capfd):
+    assert main(RUN) == EXIT_OK
+    fail_to_install(node, "v1.37.2")
+    capfd.readouterr()
+    assert main([*RUN, "--versions", "v1.37.2", "--missing"]) == EXIT_NODE
+    out = capfd.readouterr().out
+    assert "Not measured on v1.37.2: class." in out
+    assert "from earlier runs" in out
+
+
+@pytest.mark.parametrize("flags", [[], ["--quiet"], ["--json"]], ids=str)
+def test_a_failure_prints_its_cause_and_ends_with_the_folder_of_logs(experiment, node, capfd, tmp_path, flags):
+    fail_to_install(node, "v1.37.1")
+    assert main([*RUN, *flags]) == EXIT_NODE
+    err = capfd.readouterr().err
+    (folder,) = (tmp_path / "cache" / "logs").iterdir()
+    assert "error: v1.37.1: kubelet exited: its own error" in err
+    assert err.endswith(f" {folder}\n")
+
+
+def test_lab_try_ends_with_the_folder_of_logs_too(experiment, node, capfd):
+    fail_to_install(node, "v1.37.1")
+    assert main(["try", "manifests/pods.yaml", "--versions", "v1.37.1"]) == EXIT_NODE
+    assert "bug report" in capfd.readouterr().err.splitlines()[-1]
+
+
+def test_an_unknown_verdict_comes_with_the_messages_of_kubernetes(experiment, node, capfd):
+    event = {"type": "Warning", "involvedObject": {"name": "emp-burstable"}, "message": "executable file not found"}
+    node.texts["events.json"] = json.dumps({"items": [event, event, {**event, "type": "Normal", "message": "Pulled"}]})
+    assert main([*RUN, "--quick"]) == EXIT_OK
+    assert "executable" not in capfd.readouterr().out
+    del node.texts["cgroups.jsonl"]
+    assert main([*RUN, "--quick"]) == EXIT_UNKNOWN
+    out = capfd.readouterr().out
+    assert out.count("emp-burstable: executable file not found") == 1
+    assert "Pulled" not in out
+
+
+def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, monkeypatch):
+    monkeypatch.setattr("lab.stages.common.admission.list_notes", lambda *_: ["a note of the stage"])
+    assert main([*RUN, "--quick"]) == EXIT_OK
+    assert "- a note of the stage" in capfd.readouterr().out
