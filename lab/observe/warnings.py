@@ -8,6 +8,9 @@ from collections.abc import Iterator
 from lab.core.model import JSON, ParseError, Raw
 from lab.kubernetes.status import read_status
 
+ROUTINE_REASONS = ("MissingClusterDNS",)
+"""Every pod on a lab node gets these warnings, so they explain nothing."""
+
 
 def list_pod_warnings(raw: Raw) -> list[str]:
     """Return the messages of Warning events and of pod and container statuses, each once and with its pod."""
@@ -35,6 +38,8 @@ def _read_file(text: str) -> list[tuple[str, str]]:
 
 
 def _read_event(event: JSON) -> Iterator[tuple[str, str]]:
+    if event.get("reason") in ROUTINE_REASONS:
+        return
     if event.get("type") == "Warning" and event.get("message"):
         yield str(event["involvedObject"]["name"]), str(event["message"])
 
