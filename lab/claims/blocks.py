@@ -1,7 +1,8 @@
-"""Find the code blocks of CLAIM.md that hold claims, as a Markdown renderer sees them."""
+"""Find the heading of CLAIM.md and the code blocks that hold claims, as a Markdown renderer sees them."""
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -13,6 +14,8 @@ _MARKDOWN = MarkdownIt("commonmark", {"html": False}).disable("inline")
 _YAML = re.compile(r"\W*ya?ml\b|$", re.IGNORECASE)
 _STANDARD = re.compile(r" {0,3}(`{3,}|~{3,})[ \t]*ya?ml(\s|$)", re.IGNORECASE)
 _CLAIM_KEY = re.compile(r"(?:^|[{,])[-\s]*[\"']?(?:predict|falsify)[\"']?\s*:", re.MULTILINE)
+_STOCK_HEADINGS = ("Claims", "What is claimed, and what would disprove it")
+"""The headings of the bundled CLAIM.md and of earlier releases' `lab new`, which ask no question."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,6 +30,15 @@ class Block:
     text: str
     kind: Literal["standard", "probable", "foreign"]
     is_closed: bool = True
+
+
+def find_heading(text: str) -> str:
+    """Return the first top-level heading, or an empty string if there is none or the lab wrote it."""
+    for token, content in itertools.pairwise(_MARKDOWN.parse(text)):
+        if token.type == "heading_open" and token.tag == "h1" and token.level == 0:
+            heading = " ".join(content.content.split())
+            return "" if heading in _STOCK_HEADINGS else heading
+    return ""
 
 
 def find_blocks(text: str) -> Iterator[Block]:

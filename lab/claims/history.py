@@ -12,7 +12,7 @@ from datetime import datetime
 from pathlib import Path
 from typing import Literal
 
-from lab.claims import language
+from lab.claims import blocks, language
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError
 from lab.core.texts import decode_text, read_text
@@ -39,6 +39,11 @@ class ClaimFile:
     claims: tuple[language.Claim, ...]
     state: State
     warnings: tuple[str, ...] = ()
+
+    @property
+    def heading(self) -> str:
+        """The question that the experiment asks, or an empty string."""
+        return blocks.find_heading(self.text)
 
     @property
     def uncountable_reasons(self) -> tuple[str, ...]:

@@ -11,7 +11,7 @@ from lab.cli import console
 from lab.core.model import UsageError
 
 NEW_CLAIMS = """\
-# Claims
+# Which QoS class does my pod get?
 
 ```yaml
 id: web-is-burstable
@@ -20,9 +20,12 @@ title: A pod that requests less than its limits is Burstable
 when: "True"
 predict: pods['web'].status_class == 'Burstable'
 falsify: pods['web'].status_class != 'Burstable'
+headline: The pod is Burstable on Kubernetes {versions}
 ```
 
-<!-- With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
+<!-- The heading of this file is the title of the reports. The optional `headline` is their answer, if the claim holds.
+
+With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
 .containers['app'].cpu_max and .oom_score_adj. `lab why` computes them; see docs/experiments.md for other names. -->
 """
 NEW_ATTRIBUTES = """\

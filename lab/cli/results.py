@@ -68,7 +68,7 @@ def _select(experiment: Experiment, file: ClaimFile, readings: Sequence[Reading]
     from lab.report.selection import select
 
     selection = select(readings, experiment)
-    findings = build_findings(selection.groups, file.claims, experiment)
+    findings = build_findings(selection.groups, file.claims, experiment, file.heading)
     for text in dict.fromkeys(text for finding in findings for text in finding.list_changes()):
         console.warn(text.replace("`", ""))
     return findings, selection
@@ -96,7 +96,11 @@ def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Find
     """Return the conclusion."""
     from lab.report import summary
     from lab.report.finding import format_conclusion
+    from lab.report.runs import sort_newest_first
 
+    findings = sort_newest_first(findings)
+    if findings:
+        _write_charts(store, findings[0])
     if upgrade := format_upgrades(selection.attempts, experiment):
         write_atomically(store.root / "upgrade.md", upgrade)
     write_atomically(store.root / "summary.md", summary.render(findings, selection, _read_notes(store)))
@@ -105,6 +109,17 @@ def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Find
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
     return "\n".join(lines) + f" More: {store.root / 'summary.md'}"
+
+
+def _write_charts(store: Store, finding: Finding) -> None:
+    """Write the charts that the summary shows."""
+    from lab.report.summary import list_charted_stages
+
+    for stage in list_charted_stages(finding):
+        # Importing matplotlib takes about a second, which a summary without charts does not need.
+        from lab.report.pictures import render_file
+
+        write_atomically(store.root / f"{stage}.svg", render_file(finding, stage, "svg"))
 
 
 def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
@@ -166,6 +181,7 @@ def summary(
     """Write results/summary.md from the stored results and print the conclusion."""
     from lab.report import ci, page, pictures
     from lab.report import summary as document
+    from lab.report.runs import sort_newest_first
 
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
@@ -189,7 +205,7 @@ def summary(
     if html:
         write_atomically(html, page.render(findings, selection, _read_notes(store)))
     if plots:
-        for name, data in pictures.render_files(findings[0]).items():
+        for name, data in pictures.render_files(sort_newest_first(findings)[0]).items():
             write_atomically(plots / name, data)
     if junit:
         write_atomically(junit, ci.render_junit(findings))

@@ -39,6 +39,7 @@ class Finding:
     """The results of one environment and the claims about them.
 
     ``labels`` maps pod names to display names. ``others`` are the results that are shown apart from these.
+    ``heading`` is that of CLAIM.md.
     """
 
     group: Group
@@ -46,6 +47,12 @@ class Finding:
     stages: Mapping[str, Stage]
     labels: Mapping[str, str]
     others: Sequence[Group] = ()
+    heading: str = ""
+
+    @property
+    def measured_stages(self) -> list[str]:
+        """The names of the stages that have results, in execution order."""
+        return [name for name in self.stages if name in self.group.comparisons]
 
     @property
     def plain_cells(self) -> list[Cell]:
@@ -61,6 +68,11 @@ class Finding:
     def gated_cells(self) -> list[Cell]:
         """The cells with feature gate overrides."""
         return [cell for cell in self.group.cells if cell.changes]
+
+    @property
+    def ordered_cells(self) -> list[Cell]:
+        """All cells, those with feature gate overrides last."""
+        return [*self.plain_cells, *self.gated_cells]
 
     def verdicts(self) -> dict[str, dict[str, Verdict]]:
         """Return the verdicts by claim and cell, in the order of CLAIM.md. Removed claims come last."""
@@ -188,7 +200,9 @@ class Finding:
         return f"Measured {when} on {facts.get('provider', 'unknown')} nodes ({', '.join(filter(None, node))})"
 
 
-def build_findings(groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment) -> list[Finding]:
+def build_findings(
+    groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment, heading: str = ""
+) -> list[Finding]:
     """Return a finding for every group."""
     return [
         Finding(
@@ -197,6 +211,7 @@ def build_findings(groups: Sequence[Group], claims: Sequence[Claim], experiment:
             stages=by_name,
             labels=experiment.labels,
             others=[other for other in groups if other is not group],
+            heading=heading,
         )
         for group in groups
     ]

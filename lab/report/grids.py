@@ -1,23 +1,27 @@
-"""Pivot the tables that a stage describes for each version into grids, which every kind of report shows."""
+"""Tables of several versions, and how they are split to fit a page."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-import pandas as pd
+from lab.core.formatting import group_pairs
+from lab.report.finding import PLACEHOLDER
+from lab.stages.common.contract import Entry
 
-from lab.core.model import Cell
-from lab.report.finding import PLACEHOLDER, Finding
-from lab.stages.common.contract import Entry, Table
-
-MAX_COLUMNS = 8
-"""The number of value columns that fit on a page."""
+PAGE_PX = 830
+"""The width of a Markdown file on GitHub."""
+CHARACTER_PX = 8
+PADDING_PX = 27
+NAME_CHARS = 14
+VALUE_CHARS = 10
+"""Row names and values of up to these lengths get room for one line. Longer ones may wrap between words."""
 
 
 @dataclass(frozen=True, slots=True)
 class Column:
-    """The entries of versions with equal values, by row. A row that does not apply to them has none."""
+    """The entries of versions that agree, by row. ``versions`` is empty if they are all versions of the grid."""
 
     title: str
     versions: str
@@ -31,11 +35,16 @@ class Column:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Grid:
-    """A table of several versions. ``index`` has the headers of the row names."""
+    """A table of several versions. ``index`` has the headers of the row names.
+
+    ``scope`` names the versions of the columns that name none, if the reader needs to be told.
+    """
 
     index: tuple[str, ...]
     keys: Sequence[tuple[str, ...]]
     columns: Sequence[Column]
+    caption: str = ""
+    scope: str = ""
 
     def iter_rows(self) -> Iterator[tuple[list[str], list[Entry]]]:
         """Yield the names and the entries of every row. Names that repeat those above are blank."""
@@ -46,73 +55,66 @@ class Grid:
                 yield names, [column.entries.get(key, Entry(key, PLACEHOLDER)) for column in self.columns]
                 above = key
 
-    def to_text(self) -> tuple[list[str], list[list[str]]]:
+    def to_text(self, show: Callable[[Entry], str] = lambda entry: entry.text) -> tuple[list[str], list[list[str]]]:
         """Return the header and the rows."""
-        rows = [[*names, *(entry.text for entry in entries)] for names, entries in self.iter_rows()]
+        rows = [[*names, *map(show, entries)] for names, entries in self.iter_rows()]
         return [*self.index, *(column.header for column in self.columns)], rows
 
-    def split(self, fits: Callable[[Grid], bool] = lambda grid: len(grid.columns) <= MAX_COLUMNS) -> list[Grid]:
-        """Distribute the columns over as many grids as it takes for each to fit."""
-        parts: list[Grid] = []
-        for column in self.columns:
-            if parts and fits(wider := replace(self, columns=[*parts[-1].columns, column])):
-                parts[-1] = wider
-            else:
-                parts.append(replace(self, columns=[column]))
-        return parts
+    def list_captions(self) -> list[str]:
+        """Return the sentences that introduce the grid: its caption, and the versions that no header names."""
+        sentences = [self.caption] if self.caption else []
+        unnamed = [column for column in self.columns if not column.versions]
+        if self.scope and len(unnamed) == len(self.columns):
+            sentences.append(f"These values apply to {self.scope}")
+        elif self.scope and unnamed:
+            sentences.append(f"A column that names no version applies to {self.scope}")
+        return sentences
 
 
-def shorten_labels(cells: Sequence[Cell]) -> tuple[dict[Cell, str], list[str]]:
-    """Return labels in which a mark replaces the feature gates, and the footnotes of the marks."""
-    overrides = dict.fromkeys(cell.changes for cell in cells if cell.changes)
-    marks = {changes: "†" * number for number, changes in enumerate(overrides, start=1)}
-    labels = {cell: cell.version + marks.get(cell.changes, "") for cell in cells}
-    return labels, [f"{mark} with {', '.join(changes)}" for changes, mark in marks.items()]
+def fits_page(grid: Grid) -> bool:
+    """Estimate whether a browser shows the grid without a scroll bar, and without wrapping short texts."""
+    header, rows = grid.to_text()
+    width = 0
+    for position, (title, *texts) in enumerate(zip(header, *rows, strict=True)):
+        words = re.split(r"\s|(?<=\w-)", " ".join([title, *texts]))
+        unwrapped = NAME_CHARS if position < len(grid.index) else VALUE_CHARS
+        longest_text = max(map(len, texts), default=0)
+        characters = max(*map(len, words), min(longest_text, unwrapped))
+        width += characters * CHARACTER_PX + PADDING_PX
+    return width <= PAGE_PX
 
 
-def build_grids(finding: Finding, stage: str, *, diagnostics: bool = False) -> list[Grid]:
-    """Return the grids of a stage's results, or of its diagnostics."""
-    labels = shorten_labels(finding.group.cells)[0]
-    tables: dict[tuple[str, ...], dict[str, Table]] = {}
-    for attempt in finding.group.comparisons[stage].attempts:
-        if attempt.observation is not None:
-            for table in finding.stages[stage].tables(attempt.observation, finding.labels):
-                if table.is_diagnostic == diagnostics:
-                    tables.setdefault(table.index, {})[labels[attempt.cell]] = table
-    grids = [_pivot(index, by_version, list(labels.values())) for index, by_version in tables.items()]
-    return [grid for grid in grids if grid.columns]
+def split(grid: Grid, fits: Callable[[Grid], bool] = fits_page) -> list[Grid]:
+    """Distribute the columns over grids that fit. What differs between versions then comes first."""
+    if not grid.columns:
+        return []
+    if fits(grid):
+        return [grid]
+    differing = [column for column in grid.columns if column.versions]
+    common = [column for column in grid.columns if not column.versions]
+    first, *others = [*_fill(grid, differing, fits), *_fill(grid, common, fits)]
+    return [first, *(replace(part, caption="") for part in others)]
 
 
-def _pivot(index: tuple[str, ...], tables: Mapping[str, Table], all_versions: Sequence[str]) -> Grid:
-    entries = [(version, entry) for version, table in tables.items() for entry in table.entries]
-    keys = list(dict.fromkeys(entry.row for _, entry in entries if not entry.is_default))
-    # A row that only a later version has belongs with the others of its first name.
-    firsts = list(dict.fromkeys(entry.row[0] for _, entry in entries))
-    keys.sort(key=lambda key: firsts.index(key[0]))
-    titles = {entry.column for _, entry in entries if not entry.is_default}
-    numbers = {key: number for number, key in enumerate(keys)}
-    frame = pd.DataFrame(
-        [(entry.column, version, numbers[entry.row], entry) for version, entry in entries if entry.row in numbers],
-        columns=["title", "version", "row", "entry"],
-    )
-    columns = []
-    for title, values in frame[frame.title.isin(titles)].groupby("title", sort=False):
-        wide = values.pivot_table(index="row", columns="version", values="entry", aggfunc="last", sort=False)
-        equal: dict[object, list[str]] = {}
-        for version in (version for version in tables if version in wide):
-            texts = tuple(sorted((row, entry.text) for row, entry in wide[version].dropna().items()))
-            equal.setdefault(texts, []).append(version)
-        for versions in equal.values():
-            is_common = title and len(titles) > 1 and versions == all_versions
-            by_row = {entry.row: entry for entry in wide[versions[0]].dropna()}
-            columns.append(Column(str(title), "" if is_common else ", ".join(versions), by_row))
-    return Grid(index=index, keys=keys, columns=columns)
+def _fill(grid: Grid, columns: Sequence[Column], fits: Callable[[Grid], bool]) -> list[Grid]:
+    """Fill one grid after the other. The columns of one title stay together if they fit."""
+    bundles: list[list[Column]] = []
+    for bundle in group_pairs((column.title, column) for column in columns).values():
+        if fits(replace(grid, columns=bundle)):
+            bundles.append(bundle)
+        else:
+            bundles.extend([column] for column in bundle)
 
+    def join(chosen: Sequence[Sequence[Column]]) -> Grid:
+        return replace(grid, columns=[column for bundle in chosen for column in bundle])
 
-def list_footnotes(finding: Finding, grids: Sequence[Grid]) -> list[str]:
-    """Explain the marks in the headers of these grids, and the columns that name no version."""
-    labels, footnotes = shorten_labels(finding.group.cells)
-    versions = {column.versions for grid in grids for column in grid.columns}
-    prefix = "A column without versions is the same on" if len(labels) > 1 else "Measured on"
-    common = [f"{prefix} {', '.join(labels.values())}"] if "" in versions else []
-    return (footnotes if common or "†" in "".join(versions) else []) + common
+    parts: list[list[list[Column]]] = []
+    for bundle in bundles:
+        if parts and fits(join([*parts[-1], bundle])):
+            parts[-1].append(bundle)
+        else:
+            parts.append([bundle])
+    # Two grids of similar width read better than a full one and a remainder.
+    while len(parts) > 1 and len(parts[-2]) > len(parts[-1]) + 1 and fits(join([parts[-2][-1], *parts[-1]])):
+        parts[-1].insert(0, parts[-2].pop())
+    return [join(part) for part in parts]

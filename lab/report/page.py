@@ -12,7 +12,7 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.report import grids, pictures, summary
+from lab.report import grids, pictures, pivot, runs, summary, versions
 from lab.report.finding import Finding, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
@@ -57,6 +57,7 @@ class RawLines:
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
     """Render the HTML report. ``notes`` is the content of ``notes.md``."""
+    findings = runs.sort_newest_first(findings)
     raw = RawLines()
     template = _load_templates().get_template("page.html.j2")
     body = template.render(
@@ -69,9 +70,15 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         picture=lambda finding, comparison, width: Markup(pictures.render_svg(finding, comparison, width)),
         pictures=pictures,
         grids=grids,
+        pivot=pivot,
+        runs=runs,
+        versions=versions,
+        selection=selection,
         raw=raw,
     )
-    return _render_document(findings[0].title() if findings else "No results yet", body)
+    if not findings:
+        return _render_document("No results yet", body)
+    return _render_document(findings[0].heading or findings[0].title(), body)
 
 
 def render_markdown(title: str, text: str) -> str:

@@ -16,10 +16,13 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Rectangle
 
 from lab.core.markdown import strip_markup
+from lab.core.model import Cell
 from lab.core.texts import printable
 from lab.report.finding import Finding
-from lab.report.grids import Column, Grid, build_grids, list_footnotes
+from lab.report.grids import Column, Grid
+from lab.report.pivot import build_grids
 from lab.report.selection import Comparison
+from lab.report.versions import explain_gates, name_exactly
 from lab.stages.common.contract import Entry, Tone
 
 SERIES = ("#0b5fa5", "#a8440a", "#0a6b50", "#7b3b78", "#6d5a00", "#333333", "#666666", "#8a8a8a")
@@ -50,18 +53,22 @@ def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, tit
         size = _draw_grid(axes, _build_effects_grid(finding))
     elif chart := finding.stages[comparison.stage].chart:
         observed = [attempt for attempt in comparison.attempts if attempt.observation is not None]
-        # The labels of cells with feature gate overrides are too long for an axis.
-        chosen = [attempt for attempt in observed if not attempt.cell.gates] or observed
-        columns = [(textwrap.fill(attempt.cell.label, 20), attempt.observation) for attempt in chosen]
+        observed.sort(key=lambda attempt: attempt.cell.changes)
+        columns = [(_wrap_label(attempt.cell, width), attempt.observation) for attempt in observed]
         chart(axes, columns, {name: printable(text) for name, text in finding.labels.items()})
         axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
         size = width / 72, 0.9 + 0.45 * len(columns)
     else:
         grids = build_grids(finding, comparison.stage)[:1]
-        axes.set_xlabel("\n".join(list_footnotes(finding, grids)))
+        captions = [text for grid in grids for text in grid.list_captions()]
+        axes.set_xlabel("\n".join([*captions, *explain_gates(finding.group.cells)]))
         size = _draw_grid(axes, grids[0] if grids else Grid(index=(), keys=[], columns=[]))
     figure.set_size_inches(*size)
     return figure
+
+
+def _wrap_label(cell: Cell, width: int) -> str:
+    return textwrap.fill(name_exactly(cell), 24 if width == WIDE else 12)
 
 
 def _build_effects_grid(finding: Finding) -> Grid:
@@ -122,21 +129,24 @@ def render_svg(finding: Finding, comparison: Comparison, width: int) -> str:
 def render_files(finding: Finding) -> dict[str, bytes]:
     """Render every chart as PNG and SVG, by file name."""
     images = {}
-    overview: dict[str, Comparison | None] = {"effects": None} if finding.effects(finding.group.cells) else {}
-    for name, comparison in {**overview, **finding.group.comparisons}.items():
+    overview = ["effects"] if finding.effects(finding.group.cells) else []
+    for name in [*overview, *finding.group.comparisons]:
         for extension in ("png", "svg"):
-            overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
-            with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
-                buffer = io.BytesIO()
-                metadata = {"Date": None} if extension == "svg" else {"Software": None}
-                title = finding.stages[name].title if comparison else "What happens on each version"
-                figure = draw(finding, comparison, title=title)
-                figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
-            data = buffer.getvalue()
-            images[f"{name}.{extension}"] = data.replace(
-                b"</metadata>", b"</metadata>" + _build_dark_style().encode(), 1
-            )
+            images[f"{name}.{extension}"] = render_file(finding, name, extension)
     return images
+
+
+def render_file(finding: Finding, name: str, extension: str) -> bytes:
+    """Render the picture of a stage, or that of the ``effects``."""
+    comparison = finding.group.comparisons.get(name)
+    title = finding.stages[name].title if comparison else "What happens on each version"
+    overrides = {"font.size": 13, "svg.hashsalt": name, "svg.fonttype": "path"}
+    metadata = {"Date": None} if extension == "svg" else {"Software": None}
+    buffer = io.BytesIO()
+    with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
+        figure = draw(finding, comparison, title=title)
+        figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
+    return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + _build_dark_style().encode(), 1)
 
 
 def _build_dark_style() -> str:

@@ -70,11 +70,13 @@ class Selection:
     """The selected attempts, grouped by environment: current ones first, then most versions, then newest.
 
     ``replaced`` holds superseded attempts; ``left_out`` holds the names of invalid attempts by reason.
+    ``newest`` is the attempt that started last, valid or not, except for quick runs.
     """
 
     groups: tuple[Group, ...]
     replaced: tuple[Reading, ...]
     left_out: Mapping[str, Sequence[str]]
+    newest: Reading | None
 
     @property
     def attempts(self) -> list[Reading]:
@@ -82,7 +84,7 @@ class Selection:
         return [attempt for group in self.groups for attempt in group.attempts]
 
 
-def select(attempts: Iterable[Reading], experiment: Experiment) -> Selection:
+def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
     """Select the newest valid attempts. Raise ResultsError if those of one table have different inputs."""
     newest: dict[tuple[Facts, str, str], Reading] = {}
     replaced: list[Reading] = []
@@ -96,7 +98,13 @@ def select(attempts: Iterable[Reading], experiment: Experiment) -> Selection:
         if key in newest:
             replaced.append(newest[key])
         newest[key] = attempt
-    return Selection(groups=group_attempts(newest.values(), experiment), replaced=tuple(replaced), left_out=left_out)
+    full_attempts = [attempt for attempt in attempts if not attempt.quick]
+    return Selection(
+        groups=group_attempts(newest.values(), experiment),
+        replaced=tuple(replaced),
+        left_out=left_out,
+        newest=max(full_attempts, key=lambda attempt: attempt.started_unix, default=None),
+    )
 
 
 def group_attempts(attempts: Iterable[Reading], experiment: Experiment) -> tuple[Group, ...]:

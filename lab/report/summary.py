@@ -1,18 +1,24 @@
-"""Render ``results/summary.md`` deterministically: the finding, the evidence of each stage, then diagnostics."""
+"""Render ``results/summary.md`` deterministically: the newest answer, its evidence, then other results."""
 
 from __future__ import annotations
 
 import html
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from lab.core.formatting import group_pairs
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, table
 from lab.core.model import Cell, Outcome
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
-from lab.report.grids import build_grids, list_footnotes, shorten_labels
+from lab.report.grids import Column, Grid, fits_page, split
+from lab.report.pivot import build_grids
+from lab.report.pods import build_pod_grids
+from lab.report.runs import describe_newest_run, sort_newest_first
 from lab.report.selection import Comparison, Selection, format_attempt, get_facts, get_software
+from lab.report.versions import explain_gates, name_cells, name_exactly
 from lab.stages.common import admission
+from lab.stages.common.contract import Entry
 
 OUTCOME_LABELS = {
     Outcome.HELD: "✅ held",
@@ -27,42 +33,106 @@ HOW_TO_READ = (
 )
 ADVICE = re.compile(r"^## What to do\n(?P<text>.*?)(?=^## |\Z)", flags=re.MULTILINE | re.DOTALL)
 """The section of the user's ``results/notes.md`` that reports show near the top."""
+MAX_EFFECT_COLUMNS = 4
+MAX_OPEN_CLAIMS = 10
+"""More claims than these are collapsed, if a table of effects gives the overview."""
+OTHER_RESULTS = "Other results"
+NOT_COMPARABLE = "These results are from other kinds of nodes, so they share no table with those above."
 
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
     """Render the summary. ``notes`` is the content of ``notes.md``."""
     if not findings:
         return "# No results yet\n\nStart with `lab run --versions v1.36.5,v1.37.1`.\n"
-    first, *others = findings
-    blocks = _render_overview(first)
-    # What an earlier release measured in the same environment is part of the answer, so it is not collapsed.
-    earlier = [other for other in others if other.group.facts == first.group.facts]
-    for other in earlier:
-        blocks += [*_render_overview(other, "##"), _collapse("Details of these results", _render_details(other, "###"))]
+    first, *others = sort_newest_first(findings)
+    # What an earlier release measured in the same environment is part of the answer.
+    superseded = [other for other in others if other.group.facts == first.group.facts]
+    elsewhere = others[len(superseded) :]
+    origin = paragraph(join_sentences([first.describe_run(), *describe_newest_run(first, selection)]))
+    if elsewhere:
+        origin += f" [{OTHER_RESULTS}](#other-results) follow at the end."
+    blocks = [f"# {escape(first.heading or first.title())}"]
+    blocks += [_render_answer(first, is_in_title=not first.heading), origin, *_render_overview(first)]
+    for other in superseded:
+        blocks += _render_other(other, "##")
     if advice := extract_advice(notes):
         blocks += ["## What to do", advice]
-    blocks += _render_details(first)
-    for other in others[len(earlier) :]:
-        inside = [*_render_overview(other, "###"), *_render_details(other, "####")]
-        blocks.append(_collapse(f"{other.describe_run()}: not comparable with the results above", inside))
+    blocks += _render_evidence(first, "##", with_charts=True)
+    if elsewhere:
+        blocks += [f"## {OTHER_RESULTS}", NOT_COMPARABLE]
+    for other in elsewhere:
+        blocks += _render_other(other, "###")
     if hidden := list_excluded(selection):
         blocks.append(_collapse("Excluded attempts", [bullets(hidden)]))
     if rest := remove_advice(notes):
         blocks.append(_collapse("Notes", [rest]))
-    return escape_controls("\n\n".join(blocks)) + "\n"
+    return escape_controls("\n\n".join(filter(None, blocks))) + "\n"
 
 
-def _render_overview(finding: Finding, level: str = "#") -> list[str]:
-    title, cells = finding.title(), finding.plain_cells or finding.group.cells
-    blocks = [f"{level} {escape(title)}", paragraph(join_sentences(finding.list_lead_headlines()))]
-    blocks += [finding.describe_release()] if finding.group.is_superseded else []
-    # Fall back to the claims table if CLAIM.md defines no effects.
-    blocks.append(table(*_build_effects_table(finding, cells)) or table(*build_claims_table(finding)))
-    if finding.claims and (list_failures(finding) or not finding.effects(cells)):
-        blocks.append(f"**{finding.count()}.**")
-    blocks.append(bullets([*list_failures(finding), *list_software_differences(finding)]))
-    blocks.append(f"{escape(finding.describe_run())}.")
-    return [block for block in blocks if block]
+def list_charted_stages(finding: Finding) -> list[str]:
+    """List the stages whose chart the summary shows. It expects ``<stage>.svg`` in its folder."""
+    names = []
+    for name in finding.measured_stages:
+        attempts = finding.group.comparisons[name].attempts
+        if finding.stages[name].chart and any(attempt.observation is not None for attempt in attempts):
+            names.append(name)
+    return names
+
+
+def _render_other(finding: Finding, level: str) -> list[str]:
+    blocks = [f"{level} {escape(finding.describe_run())}", _render_answer(finding, is_in_title=False)]
+    if finding.group.is_superseded:
+        blocks.append(finding.describe_release())
+    evidence = _render_evidence(finding, f"{level}#", with_charts=False)
+    return [*blocks, *_render_overview(finding), _collapse("The measurements behind these results", evidence)]
+
+
+def _render_answer(finding: Finding, *, is_in_title: bool) -> str:
+    lead = paragraph(join_sentences(finding.list_lead_headlines()))
+    if is_in_title:
+        return lead
+    return f"**{escape(join_sentences([finding.title()]))}** {lead}".rstrip()
+
+
+def _render_overview(finding: Finding) -> list[str]:
+    cells, further_cells = split_effect_cells(finding)
+    blocks = _render_grids([_build_effects_grid(finding, cells)])
+    if further := _render_grids([_build_effects_grid(finding, further_cells)]):
+        blocks.append(_collapse(describe_further_effects(finding), further))
+    claims = [*_render_claims(finding), bullets(list_misses(finding))]
+    failures = bullets([*list_failures(finding), *list_software_differences(finding)])
+    gates = paragraph(join_sentences(explain_gates(finding.group.cells)))
+    if are_claims_collapsed(finding):
+        return [*blocks, gates, failures, _collapse(finding.count(), [HOW_TO_READ, *claims])]
+    if finding.claims and finding.title() != finding.count():
+        blocks.append(f"{finding.count()}.")
+    return [*blocks, *claims, gates, failures]
+
+
+def split_effect_cells(finding: Finding) -> tuple[list[Cell], list[Cell]]:
+    """Return the cells of the first table, and those with feature gate overrides if it has no room for them."""
+    if len(finding.group.cells) > MAX_EFFECT_COLUMNS and finding.plain_cells:
+        return finding.plain_cells, finding.gated_cells
+    return finding.ordered_cells, []
+
+
+def describe_further_effects(finding: Finding) -> str:
+    """Return the title of the effects of the cells with feature gate overrides."""
+    return f"The same table for {name_cells(finding.gated_cells, finding.group.cells)}"
+
+
+def _render_claims(finding: Finding) -> list[str]:
+    """Render the verdicts. If the table is too wide, the cells with feature gate overrides get their own."""
+    grid = build_claims_grid(finding)
+    if fits_page(grid):
+        return _render_grids([grid])
+    plain = len(finding.plain_cells)
+    return _render_grids([replace(grid, columns=grid.columns[:plain]), replace(grid, columns=grid.columns[plain:])])
+
+
+def are_claims_collapsed(finding: Finding) -> bool:
+    """Return whether there are too many claims for the first screen."""
+    return len(finding.verdicts()) > MAX_OPEN_CLAIMS and bool(finding.effects(finding.group.cells))
 
 
 def list_failures(finding: Finding) -> list[str]:
@@ -103,29 +173,53 @@ def list_misses(finding: Finding) -> list[str]:
     ]
 
 
-def _render_details(finding: Finding, level: str = "##") -> list[str]:
-    blocks, diagnostics, headlines = [], [], finding.collect_other_headlines()
-    for name, stage in finding.stages.items():
-        if name in finding.group.comparisons:
-            blocks += [f"{level} {stage.title}", paragraph(join_sentences(headlines.get(name, [])))]
-            blocks += [*_render_grids(finding, name), bullets(list_notes(finding, finding.group.comparisons[name]))]
-            if tables := _render_grids(finding, name, diagnostics=True):
-                diagnostics += [f"**{stage.title}**", *tables]
-    blocks.append(f"{level} {'Claims and diagnostics' if finding.claims else 'Diagnostics'}")
-    if finding.claims:
-        claims = [HOW_TO_READ, table(*build_claims_table(finding)), bullets(list_misses(finding))]
-        blocks.append(_collapse(finding.count(), claims))
-    if finding.plain_cells and (effects := table(*_build_effects_table(finding, finding.gated_cells))):
-        blocks.append(_collapse("The first table with feature gate overrides", [effects]))
-    blocks.append(_collapse("Conditions of the measurements", diagnostics) if diagnostics else "")
+def _render_evidence(finding: Finding, level: str, *, with_charts: bool) -> list[str]:
+    blocks = []
+    pods, later_pods = split_pod_grids(finding)
+    if pods:
+        blocks += [f"{level} Pods", *_render_grids(pods)]
+    headlines = finding.collect_other_headlines()
+    diagnostics = []
+    for name in finding.measured_stages:
+        title = finding.stages[name].title
+        blocks += [f"{level} {title}", paragraph(join_sentences(headlines.get(name, [])))]
+        blocks += _render_grids(build_grids(finding, name))
+        if with_charts and name in list_charted_stages(finding):
+            blocks.append(f"![{title}]({name}.svg)")
+        blocks.append(bullets(list_notes(finding, finding.group.comparisons[name])))
+        if details := _render_grids([*build_grids(finding, name, "details"), *later_pods.get(name, [])]):
+            blocks.append(_collapse("Details", details))
+        if tables := _render_grids(build_grids(finding, name, "diagnostics")):
+            diagnostics += [f"**{title}**", *tables]
+    blocks.append(f"{level} Diagnostics")
+    if finding.claims and not are_claims_collapsed(finding):
+        blocks.append(_collapse("How to read the verdicts", [HOW_TO_READ]))
+    if diagnostics:
+        blocks.append(_collapse("Conditions of the measurements", diagnostics))
     origin = [table(*build_attempts_table(finding)), bullets(list_facts(finding))]
-    return [*filter(None, blocks), _collapse("Attempts and environment", origin)]
+    return [*blocks, _collapse("Attempts and environment", origin)]
 
 
-def _render_grids(finding: Finding, stage: str, *, diagnostics: bool = False) -> list[str]:
-    grids = build_grids(finding, stage, diagnostics=diagnostics)
-    tables = [table(*part.to_text()) for grid in grids for part in grid.split()]
-    return [*tables, paragraph(join_sentences(list_footnotes(finding, grids)))] if tables else []
+def split_pod_grids(finding: Finding) -> tuple[list[Grid], dict[str, list[Grid]]]:
+    """Return the pods of the first stage, with which the evidence begins, and those that each later stage adds."""
+    grids = {stage: [grid] for stage, grid in build_pod_grids(finding).items()}
+    if not grids:
+        return [], {}
+    first = grids.pop(next(iter(grids)))
+    return first, grids
+
+
+def _render_grids(grids: Iterable[Grid]) -> list[str]:
+    blocks = []
+    for grid in grids:
+        for part in split(grid):
+            if rendered := table(*part.to_text(_highlight)):
+                blocks += [paragraph(join_sentences(part.list_captions())), rendered]
+    return blocks
+
+
+def _highlight(entry: Entry) -> str:
+    return f"**{entry.text}**" if entry.tone == "bad" else entry.text
 
 
 def _collapse(title: str, blocks: Iterable[str]) -> str:
@@ -146,44 +240,58 @@ def _join_lines(text: str) -> str:
     return " ".join(text.split())
 
 
-def _build_effects_table(finding: Finding, cells: Sequence[Cell]) -> Table:
-    rows = [[row.label, *(SIGNS[good] + text for text, good in row.texts)] for row in finding.effects(cells)]
-    return ["What happens", *(cell.label for cell in cells)], rows
+def _build_effects_grid(finding: Finding, cells: Sequence[Cell]) -> Grid:
+    texts: dict[str, list[str]] = {}
+    for row in finding.effects(cells):
+        label = f"{row.label} (row {len(texts) + 1})" if row.label in texts else row.label
+        texts[label] = [SIGNS[good] + text for text, good in row.texts]
+    return _build_overview_grid(cells, "What happens", texts)
 
 
-def build_claims_table(finding: Finding) -> Table:
-    """Return a table with a row per claim and a column per version."""
+def build_claims_grid(finding: Finding) -> Grid:
+    """Return a grid with a row per claim and a column per version."""
     titles = {claim.id: claim.title for claim in finding.claims}
-    rows = []
+    texts = {}
     for claim, verdicts in finding.verdicts().items():
-        outcomes = [verdicts[cell.name].outcome if cell.name in verdicts else None for cell in finding.group.cells]
-        labels = [PLACEHOLDER if outcome is None else OUTCOME_LABELS[outcome] for outcome in outcomes]
-        rows.append([f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)", *labels])
-    return ["Claim", *(cell.label for cell in finding.group.cells)], rows
+        labels = {cell: OUTCOME_LABELS[verdict.outcome] for cell, verdict in verdicts.items()}
+        name = f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)"
+        texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in finding.ordered_cells]
+    return _build_overview_grid(finding.ordered_cells, "Claim", texts)
+
+
+def _build_overview_grid(cells: Sequence[Cell], index: str, texts: Mapping[str, Sequence[str]]) -> Grid:
+    columns = []
+    for position, cell in enumerate(cells):
+        entries = [Entry((name,), row[position]) for name, row in texts.items()]
+        columns.append(Column("", name_exactly(cell), {entry.row: entry for entry in entries}))
+    return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
 
 
 def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
-    """List a stage's notes and problems, prefixed with their versions unless they apply to all."""
+    """List a stage's notes and problems, followed by their versions unless they apply to all."""
     stage = finding.stages[comparison.stage]
-    labels = shorten_labels(finding.group.cells)[0]
-    by_note: dict[str, list[str]] = {}
+    by_note: dict[str, list[Cell]] = {}
     for attempt in comparison.attempts:
         notes = [] if attempt.observation is None else stage.notes(attempt.observation, finding.labels)
         notes = [*notes, *admission.list_notes(attempt.raw(), finding.labels)]
         if attempt.problem:
             notes = [*notes, f"problem: {attempt.problem}"]
         for note in dict.fromkeys(map(_join_lines, notes)):
-            by_note.setdefault(note, []).append(labels[attempt.cell])
-    total = len(comparison.attempts)
-    return [note if len(versions) == total else f"{note} ({', '.join(versions)})" for note, versions in by_note.items()]
+            by_note.setdefault(note, []).append(attempt.cell)
+    lines = []
+    for note, cells in by_note.items():
+        if len(cells) == len(comparison.attempts):
+            lines.append(note)
+        else:
+            lines.append(f"{note} ({name_cells(cells, finding.group.cells)})")
+    return lines
 
 
 def build_attempts_table(finding: Finding) -> Table:
     """Return a table of the attempts behind the results."""
     rows = [
-        [attempt.stage, attempt.cell.label, str(attempt.number), attempt.run_id, attempt.stamp.digest[:12]]
-        for name in finding.stages
-        if name in finding.group.comparisons
+        [attempt.stage, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, attempt.stamp.digest[:12]]
+        for name in finding.measured_stages
         for attempt in finding.group.comparisons[name].attempts
     ]
     return ["Stage", "Version", "Attempt", "Run", "Inputs"], rows

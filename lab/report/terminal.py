@@ -10,7 +10,9 @@ from lab.core.formatting import align
 from lab.core.markdown import strip_markup
 from lab.core.model import Outcome
 from lab.report.finding import SIGNS, WORST_FIRST, Finding
-from lab.report.grids import Grid, build_grids, list_footnotes, shorten_labels
+from lab.report.grids import Grid, split
+from lab.report.pivot import build_grids
+from lab.report.versions import explain_gates, name_exactly
 
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
@@ -24,11 +26,11 @@ def build_effects_table(finding: Finding) -> tuple[list[str], list[list[str]]]:
         [strip_markup(row.label), *(f"{SIGNS[good]}{text}" for text, good in row.texts)]
         for row in finding.effects(cells)
     ]
-    labels, footnotes = shorten_labels(cells)
-    header, *lines = align([list(labels.values()), *(row[1:] for row in rows)])
+    labels = [name_exactly(cell) for cell in cells]
+    header, *lines = align([labels, *(row[1:] for row in rows)])
     if rows and WIDTH // 2 < cell_len(header) <= WIDTH:
         stacked = [[f"{row[0]}\n{line}"] for row, line in zip(rows, lines, strict=True)]
-        return [f"what happens\n{header}"], stacked + [[text] for text in footnotes]
+        return [f"what happens\n{header}"], stacked + [[text] for text in explain_gates(cells)]
     return ["what happens", *(cell.label for cell in cells)], rows
 
 
@@ -40,10 +42,14 @@ def build_stage_tables(finding: Finding, stage: str) -> tuple[list[tuple[list[st
         words = [max(map(cell_len, " ".join(column).split())) for column in zip(header, *rows, strict=True)]
         return sum(max(width, MIN_COLUMN) + 2 for width in words) <= WIDTH
 
-    grids = build_grids(finding, stage)
-    tables = [part.to_text() for grid in grids for part in grid.split(fits)]
-    plain = [(header, [list(map(strip_markup, row)) for row in rows]) for header, rows in tables]
-    return plain, list_footnotes(finding, grids)
+    grids = [*build_grids(finding, stage), *build_grids(finding, stage, "details")]
+    tables = []
+    for grid in grids:
+        for part in split(grid, fits):
+            header, rows = part.to_text()
+            tables.append((list(map(strip_markup, header)), [list(map(strip_markup, row)) for row in rows]))
+    captions = dict.fromkeys(text for grid in grids for text in grid.list_captions())
+    return tables, [*captions, *explain_gates(finding.group.cells)]
 
 
 def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> tuple[list[str], list[list[str]]]:

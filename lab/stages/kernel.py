@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -15,6 +15,7 @@ from lab.experiment.schema import to_tuple
 from lab.nodes.host import Command
 from lab.observe.node import (
     CGROUPS,
+    COMPARED,
     FILES,
     NodeSnapshot,
     ObservedCgroup,
@@ -27,7 +28,7 @@ from lab.rules.cgroups import CPU_MAX, WEIGHT, parse_cpus
 from lab.stages import qos_class
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Value, format_known, label_pods
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
 
 FAILURES_FILE = "not-running.json"
 
@@ -76,40 +77,50 @@ def view(node: NodeSnapshot) -> dict[str, Any]:
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
-    """Return the settings with a column per pod, and the weights of the slices."""
-    settings, scores = [], {}
+    """Return the settings with a column per pod, the weights of the slices and the OOM scores."""
+    # If one pod needs the names of its containers, all get them: containers of one name then share their rows.
+    names_containers = any(len(pod.containers) > 1 for pod in node.pods.values())
+    settings = []
+    scores = {}
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
-        tone = qos_class.choose_tone(pod.cgroup_class)
-        settings += [Entry((row,), text, label, tone, is_default) for row, text, is_default in _iter_settings(pod)]
+        settings += [replace(entry, column=label) for entry in _iter_settings(pod, names_containers=names_containers)]
         for container in pod.containers:
-            owner = label if len(pod.containers) == 1 else f"{label}, container {container.name}"
+            owner = f"{label}, container {container.name}" if names_containers else label
             scores[f"oom_score: {owner}"] = format_known(container.oom_score)
     weights = [Entry((name,), format_file(WEIGHT, cgroup), WEIGHT) for name, cgroup in node.parents.items()]
     weights.sort(key=lambda entry: entry.row)
-    return [Table(("Setting",), settings), Table(("Slice",), weights), Table.from_diagnostics(scores)]
+    return [Table(("Setting",), settings), Table(("Slice",), weights, "details"), Table.from_diagnostics(scores)]
 
 
-def _iter_settings(pod: ObservedPod) -> Iterator[tuple[str, str, bool]]:
-    """Yield the name and the text of every setting, and whether it has its default."""
-
-    def iter_files(owner: str, cgroup: ObservedCgroup) -> Iterator[tuple[str, str, bool]]:
-        for name in FILES:
-            content = cgroup.files[name]
-            yield f"{owner} {name}", format_file(name, cgroup), name in DEFAULTS and content in (None, *DEFAULTS[name])
-        for name, content in cgroup.more.items():
-            parts = content.items() if isinstance(content, dict) else [("", content)]
-            yield from ((f"{owner} {name} {key}".strip(), format_known(value), False) for key, value in parts)
-
-    yield "slice", format_known(pod.slice), False
-    yield from iter_files("pod", pod.cgroup)
+def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entry]:
+    """Yield every setting. If the pod has the wrong class, those that follow from the class are highlighted."""
+    has_wrong_class = qos_class.choose_tone(pod.cgroup_class, pod.listed.spec if pod.listed else None) == "bad"
+    tone: Tone = "bad-if-changed" if has_wrong_class else ""
+    yield Entry(("slice",), format_known(pod.slice), tone=tone)
+    yield from _iter_files("pod", pod.cgroup, tone)
     for container in pod.containers:
-        is_only = len(pod.containers) == 1
-        owner = "container" if is_only else f"container {container.name}"
-        yield from iter_files(owner, container.cgroup)
+        owner = f"container {container.name}" if names_containers else "container"
+        yield from _iter_files(owner, container.cgroup, tone, independent=COMPARED)
         adjustments = " or ".join(map(str, sorted(set(container.oom_score_adjs))))
-        yield "oom_score_adj" if is_only else f"{owner} oom_score_adj", format_known(adjustments or None), False
-    yield from ((label, format_known(item.value), False) for label, item in pod.inside.items())
+        row = f"{owner} oom_score_adj" if names_containers else "oom_score_adj"
+        yield Entry((row,), format_known(adjustments or None), tone=tone)
+    for label, item in pod.inside.items():
+        yield Entry((label,), format_known(item.value))
+
+
+def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Sequence[str] = ()) -> Iterator[Entry]:
+    """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
+    for name in FILES:
+        is_default = name in DEFAULTS and cgroup.files[name] in (None, *DEFAULTS[name])
+        file_tone: Tone = "" if name in independent else tone
+        yield Entry((f"{owner} {name}",), format_file(name, cgroup), tone=file_tone, is_default=is_default)
+    for name, content in cgroup.more.items():
+        if isinstance(content, dict):
+            for key, value in content.items():
+                yield Entry((f"{owner} {name} {key}",), format_known(value))
+        else:
+            yield Entry((f"{owner} {name}",), format_known(content))
 
 
 def format_file(file: str, cgroup: ObservedCgroup) -> str:

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import Any
 
 from lab.experiment import Experiment
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
+from lab.rules.qos import Behaviour, classify
 from lab.stages.common import inside
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures
 from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
@@ -54,17 +56,24 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
     """Return the class of every pod, and that of its cgroup if any differs."""
     entries = []
     for name, label in label_pods(node.pods, labels):
-        status, path = node.pods[name].status_class, node.pods[name].cgroup_class
+        pod = node.pods[name]
+        status = pod.status_class
+        path = pod.cgroup_class
+        spec = pod.listed.spec if pod.listed else None
         entries += [
-            Entry((label,), format_known(status), "status.qosClass", choose_tone(status)),
-            Entry((label,), format_known(path), "Class of the cgroup", choose_tone(path), is_default=path == status),
+            Entry((label,), format_known(status), "status.qosClass", choose_tone(status, spec)),
+            Entry(
+                (label,), format_known(path), "Class of the cgroup", choose_tone(path, spec), is_default=path == status
+            ),
         ]
     return [Table(("Pod",), entries)]
 
 
-def choose_tone(qos: str | None) -> Tone:
-    """Highlight BestEffort, the class without any guarantee."""
-    return "bad" if qos == cgroups.BEST_EFFORT else ""
+def choose_tone(qos: str | None, spec: Mapping[str, Any] | None) -> Tone:
+    """Highlight a pod that is BestEffort although its requests and limits ask for another class."""
+    if qos != cgroups.BEST_EFFORT or spec is None:
+        return ""
+    return "" if classify(spec, Behaviour.FIXED) == cgroups.BEST_EFFORT else "bad"
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:

@@ -136,7 +136,7 @@ def view(answers: Answers) -> dict[str, Any]:
 
 def tables(answers: Answers, labels: Labels) -> list[Table]:
     """Return the outcome for every pod, and that of the dry run if any differs."""
-    tones: dict[str | None, Tone] = {"admitted": "good", "refused": "bad"}
+    tones: dict[str | None, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
         dry, real = answers.pods[name].dry_run.meaning, answers.pods[name].create.meaning
@@ -148,12 +148,16 @@ def tables(answers: Answers, labels: Labels) -> list[Table]:
 
 
 def notes(answers: Answers, labels: Labels) -> list[str]:
-    """List the API server's message for every pod that was not admitted, without kubectl's preamble."""
-    return [
-        f"{label}: {pod.create.message.rpartition(' is forbidden: ')[2]}"
-        for name, label in label_pods(answers.pods, labels)
-        if (pod := answers.pods[name]).create.meaning != "admitted"
-    ]
+    """List the messages with which the quota refused pods, once each, and the other errors by pod."""
+    lines = []
+    for name, label in label_pods(answers.pods, labels):
+        response = answers.pods[name].create
+        message = response.message.rpartition(" is forbidden: ")[2]
+        if response.meaning == "refused":
+            lines.append(f"The API server's reason: {message}")
+        elif response.meaning is None:
+            lines.append(f"{label}: {message}")
+    return list(dict.fromkeys(lines))
 
 
 def values(answers: Answers) -> list[Value]:

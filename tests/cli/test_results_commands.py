@@ -10,6 +10,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
 from tests.cli.conftest import CLAIM
 from tests.cli.test_run_command import DISPROVED, RUN
+from tests.conftest import ROOT
 
 
 def test_check_detects_a_stale_summary(experiment, node):
@@ -93,3 +94,16 @@ def test_a_stray_file_is_named_once(experiment, node, capfd):
         capfd.readouterr()
         assert main(argv) == EXIT_OK
         assert capfd.readouterr().err.count("0001/.DS_Store") == 1
+
+
+def test_the_heading_of_the_claims_is_the_title_of_the_summary(experiment, node):
+    experiment.write(f"# Is my pod Burstable?\n\n{CLAIM}")
+    assert main(RUN) == EXIT_OK
+    assert (experiment.folder / "results" / "summary.md").read_text().startswith("# Is my pod Burstable?\n")
+
+
+def test_the_summary_writes_the_chart_that_it_shows(tmp_path):
+    folder = shutil.copytree(ROOT / "experiments/cure", tmp_path / "cure", ignore=shutil.ignore_patterns("*.svg"))
+    assert main(["summary", str(folder)]) == EXIT_OK
+    assert "(cpu.svg)" in (folder / "results/summary.md").read_text()
+    assert "<svg" in (folder / "results/cpu.svg").read_text()

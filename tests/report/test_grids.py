@@ -1,18 +1,23 @@
 """The tables of the stages, from the stored results of the article's experiment."""
 
+import dataclasses
+import re
+
 import pytest
 
 from lab.claims import history
 from lab.experiment import Experiment
-from lab.report import summary, terminal
+from lab.report import page, summary, terminal
 from lab.report.finding import build_findings, format_answer
-from lab.report.grids import build_grids, list_footnotes
+from lab.report.grids import split
+from lab.report.pivot import build_grids
+from lab.report.pods import build_pod_grids
 from lab.report.selection import group_attempts, select
 from lab.results.reading import read_all
 from lab.results.store import Store
 from tests.conftest import ROOT
 
-AFFECTED = "v1.34.12, v1.35.12, v1.36.5, v1.37.1†"
+AFFECTED = "1.34 to 1.36;\n1.37, fix off"
 EXPERIMENT = Experiment.load(ROOT)
 
 
@@ -26,43 +31,123 @@ def find(readings):
     return build_findings(group_attempts(readings, EXPERIMENT), claims, EXPERIMENT)[0]
 
 
-def columns_of(finding, stage):
-    header, rows = build_grids(finding, stage)[0].to_text()
+def columns_of(finding, stage, section="main"):
+    header, rows = build_grids(finding, stage, section)[0].to_text()
     return {title: {row[0]: row[index] for row in rows} for index, title in enumerate(header)}
 
 
+def list_highlighted(finding, stage):
+    [grid] = build_grids(finding, stage)
+    return {(column.header, *row) for column in grid.columns for row, entry in column.entries.items() if entry.tone}
+
+
 def test_versions_with_equal_values_share_a_column(readings):
-    finding = find(readings)
-    columns = columns_of(finding, "kernel")
+    columns = columns_of(find(readings), "kernel")
 
     assert columns[f"Guaranteed, with resources: {{}}\n{AFFECTED}"]["oom_score_adj"] == "1000"
-    assert columns["Guaranteed, with resources: {}\nv1.37.1"] == columns["Guaranteed"]
+    assert columns["Guaranteed, with resources: {}\n1.37"] == columns["Guaranteed"]
     assert columns["Guaranteed"]["pod cpu.weight"] == "8"
     assert "pod memory.min" not in columns["Guaranteed"]
-    assert list_footnotes(finding, build_grids(finding, "class")) == [
-        "† with PodLevelResourcesFixKubeletQOSClass=false"
+
+
+def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
+    headers = list(columns_of(find(readings), "class"))[1:]
+    assert headers == [f"status.qosClass\n{versions}" for versions in ("1.34 to 1.36", "1.37", "1.37, fix off")]
+
+
+def test_a_wide_table_shows_first_what_differs_between_versions(readings):
+    differing, common = split(build_grids(find(readings), "kernel")[0])
+
+    assert [column.versions for column in differing.columns] == [AFFECTED, "1.37", AFFECTED, "1.37"]
+    assert [column.versions for column in common.columns] == ["", "", "", ""]
+    assert common.list_captions() == ["These values apply to every version"]
+
+
+def test_the_pods_are_listed_once_with_their_stored_requests_and_limits(readings):
+    grids = build_pod_grids(find(readings))
+    rows = {name: texts for name, *texts in grids["class"].to_text()[1]}
+
+    assert rows["Burstable, with resources: {}"] == ["{}", "100m CPU, 256Mi", "500m CPU, 512Mi"]
+    assert rows["no requests"] == ["none", "none", "none"]
+    assert list(grids) == ["class", "cpu", "eviction", "eviction-priority"]
+    assert ("probe",) not in grids["eviction"].keys
+
+
+def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readings):
+    columns = columns_of(find(readings), "cpu")
+
+    assert columns["Requested"]["with resources: {}"] == "0.50 cores"
+    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.06 to 0.07 cores"
+    assert columns["Received\n1.37"]["with resources: {}"] == "0.57 cores"
+
+
+def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):
+    finding = find(readings)
+    columns = {title: list(column.values()) for title, column in columns_of(finding, "eviction").items()}
+    details = {title: list(column.values()) for title, column in columns_of(finding, "eviction", "details").items()}
+
+    assert columns["Memory request"] == ["0 MiB", *["256 MiB"] * 4]
+    assert columns["Memory usage"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
+    assert columns["Usage against request"][:2] == ["51 MiB above", "55 MiB below"]
+    assert not [title for title in columns if "Predicted" in title]
+    assert columns["Evicted as number"] == details["Predicted by usage over request"] == list("12345")
+    assert details[f"Predicted by QoS class\n{AFFECTED}"] == ["1-3", "4", "5", "1-3", "1-3"]
+    assert details["Predicted by usage alone"] == ["4-5", "1", "2", "3", "4-5"]
+
+
+def test_only_the_settings_that_the_bug_changed_are_highlighted(readings):
+    assert list_highlighted(find(readings), "kernel") == {
+        (f"{pod}, with resources: {{}}\n{AFFECTED}", setting)
+        for pod in ("Burstable", "Guaranteed")
+        for setting in ("slice", "pod cpu.weight", "pod cpu.max", "pod memory.max", "oom_score_adj")
+    }
+
+
+@pytest.mark.parametrize("stage", ["class", "quota"])
+def test_the_pod_without_requests_is_not_highlighted(readings, stage):
+    pods = {pod for _, pod in list_highlighted(find(readings), stage)}
+    assert pods == {"Burstable, with resources: {}", "Guaranteed, with resources: {}"}
+
+
+def test_the_page_colours_nothing_on_a_fixed_version(readings):
+    fixed = [reading for reading in readings if reading.cell.label == "v1.37.1"]
+    assert 'class="bad"' not in page.render([find(fixed)], select(fixed, EXPERIMENT))
+
+
+def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
+    reading = next(reading for reading in readings if reading.stage == "kernel")
+    plain = reading.observation.pods["ctl-guaranteed"]
+    app = dataclasses.replace(plain.containers[0], name="app")
+    meshed_containers = (dataclasses.replace(app, oom_score_adjs=(969,)), dataclasses.replace(app, name="proxy"))
+    pods = {
+        "plain": dataclasses.replace(plain, containers=(app,)),
+        "meshed": dataclasses.replace(plain, containers=meshed_containers),
+    }
+    observation = dataclasses.replace(reading.observation, pods=pods)
+    _, rows = build_grids(find([dataclasses.replace(reading, observation=observation)]), "kernel")[0].to_text()
+
+    assert [row for row in rows if "oom_score_adj" in row[0]] == [
+        ["container app oom_score_adj", "-997", "969"],
+        ["container proxy oom_score_adj", "-", "-997"],
     ]
-
-
-def test_eviction_shows_the_position_next_to_the_predictions(readings):
-    columns = {title: list(column.values()) for title, column in columns_of(find(readings), "eviction").items()}
-
-    assert columns["Request"] == ["0 MiB", *["256 MiB"] * 4]
-    assert columns["Working set"] == ["51 MiB", "201 MiB", "151 MiB", "101 MiB", "51 MiB"]
-    assert columns["Evicted as number"] == columns["Predicted by usage over request"] == list("12345")
-    assert columns[f"Predicted by QoS class\n{AFFECTED}"] == ["1-3", "4", "5", "1-3", "1-3"]
-    assert columns["Predicted by usage alone"] == ["4-5", "1", "2", "3", "4-5"]
 
 
 def test_a_stage_that_some_versions_lack_names_its_versions(readings):
     finding = find([reading for reading in readings if reading.stage == "class" or reading.cell.version == "v1.36.5"])
-    assert all(title.endswith("v1.36.5") for title in list(columns_of(finding, "kernel"))[1:])
+    assert build_grids(finding, "kernel")[0].list_captions() == ["These values apply to 1.36"]
 
 
-def test_the_summary_has_one_name_per_pod_and_diagnostics_last(readings):
+def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result(readings):
     text = summary.render([find(readings)], select(readings, EXPERIMENT))
+    visible = re.sub(r"<details>.*?</details>", "", text, flags=re.DOTALL)
+
     assert not [name for name in ("gua-emp", "emp-burstable", "cpu-ctl", "evict-be") if name in text]
-    assert text.index("Evicted as number") < text.index("<details>") < text.index("CPU steal time")
+    assert "(cpu.svg)" in visible
+    assert "<summary>The same table for 1.37, fix off</summary>" in text
+    assert visible.count("exceeded quota") == 1
+    for detail in ("kubelet_source", "Predicted by", "kubepods-burstable.slice", "cpu.weight alone", "CPU steal time"):
+        assert detail in text
+        assert detail not in visible
 
 
 def test_terminal_tables_are_split_so_that_no_word_breaks(readings):

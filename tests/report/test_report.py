@@ -23,7 +23,7 @@ from lab.claims.language import parse_claims
 from lab.cli import console
 from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
 from lab.report import ci, diff, export, page, pictures, summary, terminal
-from lab.report.finding import Finding, format_conclusion, format_versions
+from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
 from lab.results.reading import Reading, read_all
@@ -113,7 +113,7 @@ def test_incomparable_attempts_cannot_share_a_table(other):
         Comparison(attempts=(attempt(BEFORE, "class"), other))
 
 
-def test_the_first_table_shows_the_environment_with_most_versions_and_then_the_newest():
+def test_junit_and_export_order_environments_by_their_number_of_versions_and_then_by_age():
     droplet = Environment(must_agree={"provider": "digitalocean"})
     local = [attempt(BEFORE, "class"), attempt(AFTER, "class")]
     newer = attempt(BEFORE, "class", environment=droplet, number=2, started="2026-12-18T10:00:00+00:00")
@@ -133,7 +133,74 @@ def test_excluded_attempts_are_listed_but_in_no_table():
     assert any("class-empty-block was FALSIFIED, now HELD" in line for line in lines)
 
 
+# --- the newest run ---------------------------------------------------------------------------------------------------
+
+DROPLET = Environment(must_agree={"provider": "digitalocean"})
+LATER = {"started": "2026-12-18T09:30:00+00:00", "run_id": "later", "number": 2}
+
+
+def render_all(report, *attempts: Reading, heading: str = "") -> str:
+    selection = select(attempts)
+    return report.render(build_findings(selection.groups, claims(), EXPERIMENT, heading), selection)
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_the_newest_environment_comes_first_although_it_has_fewer_versions(report):
+    newest = attempt(AFTER, "class", environment=DROPLET, **LATER)
+    text = render_all(report, attempt(BEFORE, "class"), attempt(AFTER, "class"), newest)
+    own, _, others = text.rpartition("Other results")
+
+    assert "18 December 2026 on digitalocean nodes" in own
+    assert "local nodes" not in own
+    assert BEFORE not in own
+    visible = others.partition("<details")[0]
+    assert "17 December 2026 on local nodes" in visible
+    assert "BestEffort" in visible
+
+
+def test_start_times_are_compared_across_time_zones():
+    earlier = attempt(AFTER, "class", environment=DROPLET, started="2026-12-17T11:00:00+02:00")
+    text = render_all(summary, attempt(AFTER, "class"), earlier)
+    assert text.index("local nodes") < text.index("digitalocean nodes")
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_a_run_that_shares_its_tables_with_earlier_ones_says_what_it_measured(report):
+    earlier = [attempt(BEFORE, "class"), attempt(AFTER, "class"), attempt(AFTER, "quota")]
+    assert "newest run" not in render_all(report, *earlier)
+
+    top = render_all(report, *earlier, attempt(AFTER, "class", **LATER)).partition("What happens")[0]
+    assert re.search(r"The newest run \(18 December 2026, 09:30 UTC\) measured \S*class\S* on 1\.37\.", top)
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_earlier_results_do_not_pass_for_a_newest_run_that_does_not_count(report):
+    invalid = attempt(AFTER, "class", countable=False, uncountable_reasons=("CLAIM.md is not committed",), **LATER)
+    top = render_all(report, attempt(AFTER, "class"), invalid).partition("What happens")[0]
+    assert "does not count" in top
+    assert "CLAIM.md is not committed. All results here are from earlier runs" in top
+
+
+def test_a_quick_run_is_not_the_newest_run():
+    quick = attempt(AFTER, "class", quick=True, countable=False, **LATER)
+    assert "newest run" not in render_all(summary, attempt(AFTER, "class"), quick)
+
+
 # --- titles and effects -----------------------------------------------------------------------------------------------
+
+
+def test_the_heading_of_the_claims_is_the_title_and_the_headline_is_the_answer():
+    reading = attempt(BEFORE, "class")
+    assert render_all(summary, reading, heading="Why?").startswith("# Why?\n\n**On Kubernetes 1.34 an empty")
+    html = render_all(page, reading, heading="Why?")
+    assert "<title>Why?</title>" in html
+    assert html.index("<h1>Why?</h1>") < html.index("<strong>On Kubernetes 1.34 an empty")
+
+
+@pytest.mark.parametrize("report", [summary, page])
+def test_claims_stand_above_the_pods_and_the_tables(report):
+    visible = render_all(report, attempt(BEFORE, "class")).partition("<details")[0]
+    assert visible.index("class-empty-block") < visible.index("Container requests") < visible.index("status.qosClass")
 
 
 def test_the_title_names_the_versions_with_evidence():
@@ -327,18 +394,20 @@ def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
     assert kinds["class-fixed"] == kinds["kernel-formulas"] == "skipped"
 
 
-def test_cells_with_changed_feature_gates_have_their_own_table():
+def test_a_cell_with_a_changed_feature_gate_is_named_in_words():
     gated = Cell(distro="upstream", version=AFTER, gates=(Gate.parse("PodLevelResourcesFixKubeletQOSClass=false"),))
     readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated)]
-    text = summary.render([build_finding(*readings)], select(readings))
-    assert "FixKubelet" not in text.partition("\n## ")[0]
-    assert "FixKubelet" in text.partition("with feature gate overrides")[2].partition("</details>")[0]
+    for report in (summary, page):
+        text = report.render([build_finding(*readings)], select(readings))
+        assert "v1.37.1, fix off" in text
+        assert "means the feature gate PodLevelResourcesFixKubeletQOSClass=false" in text
+        assert "†" not in text
 
 
 def test_a_quick_run_shows_the_observations_of_each_stage():
     [(header, rows)], _ = terminal.build_stage_tables(build_finding(attempt("v1.37.1", "class")), "class")
 
-    assert header == ["Pod", "status.qosClass\nv1.37.1"]
+    assert header == ["Pod", "status.qosClass\n1.37"]
     assert ["no requests", "BestEffort"] in rows
 
 
@@ -445,9 +514,9 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     console.show_table(*terminal.build_effects_table(finding))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
-    assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1†"
+    assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
     assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
-    assert lines[-1] == "† with PodLevelResourcesFixKubeletQOSClass=false"
+    assert lines[-1] == '"fix off" means the feature gate PodLevelResourcesFixKubeletQOSClass=false'
 
 
 @pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])

@@ -25,7 +25,10 @@ Labels = Mapping[str, str]
 """Display labels by pod name, in display order."""
 Columns = Sequence[tuple[str, Any]]
 """The label and the observation of every cell in a figure."""
-Tone = Literal["good", "bad", ""]
+Tone = Literal["good", "bad", "bad-if-changed", ""]
+"""How reports highlight a value. ``bad-if-changed`` is bad only if a version without that tone has another value."""
+Section = Literal["main", "details", "diagnostics"]
+"""Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement."""
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
 
@@ -61,6 +64,21 @@ class Value:
     source: str = ""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Measurement:
+    """A number that varies between runs. Versions within ``tolerance`` of each other are shown as one range."""
+
+    value: float
+    tolerance: float
+    template: str
+    unit: str = ""
+
+    def format(self, values: Sequence[float]) -> str:
+        """Format the range of several values of this quantity, such as ``0.06 to 0.08 cores``."""
+        ends = dict.fromkeys(self.template.format(value) for value in (min(values), max(values)))
+        return f"{' to '.join(ends)} {self.unit}".strip()
+
+
 @dataclass(frozen=True, slots=True)
 class Entry:
     """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
@@ -73,23 +91,48 @@ class Entry:
     column: str = ""
     tone: Tone = ""
     is_default: bool = False
+    measurement: Measurement | None = None
+
+    @classmethod
+    def from_measurement(
+        cls, row: tuple[str, ...], measurement: Measurement | None, column: str, tone: Tone = ""
+    ) -> Entry:
+        """Return the entry of a measurement, which is None if it is missing."""
+        if measurement is None:
+            return cls(row, UNKNOWN, column)
+        return cls(row, measurement.format([measurement.value]), column, tone, measurement=measurement)
+
+    @property
+    def is_known(self) -> bool:
+        """Whether the value was measured."""
+        return self.text != UNKNOWN
+
+    def agrees_with(self, other: Entry) -> bool:
+        """Return whether two versions have the same value, or measurements that differ only by noise."""
+        if self.measurement is None or other.measurement is None:
+            return self.text == other.text
+        distance = abs(self.measurement.value - other.measurement.value)
+        tolerance = max(self.measurement.tolerance, other.measurement.tolerance)
+        return self.measurement.unit == other.measurement.unit and distance <= tolerance
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
     """One version's share of a table. ``index`` has the headers of the entries' ``row``.
 
-    Diagnostics describe the conditions of a measurement, and not its result.
+    Versions that differ get a column each, or a row each if the table ``has_versions_in_rows``.
     """
 
     index: tuple[str, ...]
     entries: Sequence[Entry]
-    is_diagnostic: bool = False
+    section: Section = "main"
+    caption: str = ""
+    has_versions_in_rows: bool = False
 
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:
         """Return a table of diagnostics with a row per key."""
-        return cls(("Diagnostic",), [Entry((name,), text) for name, text in texts.items()], is_diagnostic=True)
+        return cls(("Diagnostic",), [Entry((name,), text) for name, text in texts.items()], section="diagnostics")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

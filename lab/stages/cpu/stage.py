@@ -8,6 +8,7 @@ from __future__ import annotations
 import json
 import math
 import statistics
+from collections.abc import Mapping
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
@@ -18,7 +19,7 @@ from lab.experiment.schema import to_tuple
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
 from lab.rules import cgroups
-from lab.rules.defaults import apply_defaults, parse_resource_list
+from lab.rules.defaults import apply_defaults, parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.stages.common.contention import NEIGHBOURS, order_pods, sample_load, summarize_load
@@ -27,18 +28,24 @@ from lab.stages.common.contract import (
     Columns,
     Entry,
     Labels,
+    Measurement,
     Options,
     Setup,
     Stage,
     Table,
+    Tone,
     Value,
     format_range,
     label_pods,
 )
 from lab.stages.cpu.window import MAX_OUTSIDE_PODS, Usage, parse_window
+from lab.stages.qos_class import choose_tone
 
 TRIES = 3
 """The maximum number of tries for a valid window. Validity never depends on the pod's CPU share."""
+RELATIVE_NOISE = 0.15
+LEAST_NOISE = 0.04
+"""Versions whose shares differ by at most the larger of these two are shown as one range."""
 
 
 def select_neighbour(experiment: Experiment) -> str:
@@ -149,7 +156,10 @@ class Window:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Shares:
-    """All windows. ``slots`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline."""
+    """All windows. ``slots`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
+
+    ``specs`` has the stored spec of every pod that ran.
+    """
 
     seed: int
     order: str
@@ -157,6 +167,7 @@ class Shares:
     cpus: int
     slots: tuple[tuple[int, str], ...]
     windows: tuple[Window, ...]
+    specs: Mapping[str, Mapping[str, Any]]
 
 
 def parse(raw: Raw) -> Shares:
@@ -164,6 +175,7 @@ def parse(raw: Raw) -> Shares:
     plan = json.loads(raw["plan.json"])
     slots = [(pair, str(name)) for pair, names in enumerate(plan["orders"], start=1) for name in names]
     windows: list[Window] = []
+    specs = {}
     for pair, name in slots:
         position = plan["orders"][pair - 1].index(name) + 1
         labels = {number: f"{pair}-{name}-{number}" for number in range(1, plan["params"]["tries"] + 1)}
@@ -172,10 +184,11 @@ def parse(raw: Raw) -> Shares:
             never = ("the window was not run",)
             windows.append(Window(pair=pair, pod=name, position=position, number=None, usage=None, problems=never))
             continue
-        uid = parse_lab_pods(raw[f"pods-{pair}-{name}.json"])[name].uid
+        pod = parse_lab_pods(raw[f"pods-{pair}-{name}.json"])[name]
+        specs[name] = pod.spec
         for number, label in tries.items():
             load = raw.get(f"controller-{label}.json")
-            usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], uid)
+            usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
             windows.append(Window(pair=pair, pod=name, position=position, number=number, usage=usage, problems=reasons))
     return Shares(
         seed=plan["seed"],
@@ -185,6 +198,7 @@ def parse(raw: Raw) -> Shares:
         cpus=parse_node_facts(raw["node-facts.txt"]).cpus,
         slots=tuple(slots),
         windows=tuple(windows),
+        specs=specs,
     )
 
 
@@ -245,19 +259,70 @@ def view(shares: Shares) -> dict[str, Any]:
 
 
 def tables(shares: Shares, labels: Labels) -> list[Table]:
-    """Return the measured and the fair share of every pod and their ratio, and the conditions of the windows."""
-    received, entries = group_cores(shares), []
-    for name, cores in received.items():
+    """Return the requested and the received CPU, the numbers behind them, and the conditions of the windows."""
+    return [
+        _compare_with_requests(shares, labels),
+        _list_exact_shares(shares, labels),
+        Table.from_diagnostics(_summarize_windows(shares)),
+    ]
+
+
+def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
+    entries = []
+    for name, cores in group_cores(shares).items():
+        row = (labels.get(name, name),)
+        request = _read_request(shares, name)
+        received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if cores else None
+        entries += [
+            Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
+            Entry.from_measurement(row, received, "Received", _choose_tone(shares, name)),
+        ]
+    if len(shares.compare) > 1:
+        last = shares.compare[-1]
+        row = ("second pod relative to the first" if len(shares.compare) == 2 else "last pod relative to the first",)
+        ratio = compute_ratio(shares)
+        relative = None if ratio is None else _measure_share(ratio, "{:.0%}")
+        entries += [
+            Entry(row, "", "Requested"),
+            Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last)),
+        ]
+    return Table(("Pod",), entries, caption="The received CPU is the median of a version's repetitions")
+
+
+def _measure_share(value: float, template: str, unit: str = "") -> Measurement:
+    return Measurement(value=value, tolerance=max(LEAST_NOISE, value * RELATIVE_NOISE), template=template, unit=unit)
+
+
+def _read_request(shares: Shares, pod: str) -> float | None:
+    """Return the cores that a pod requests, or None if it never ran."""
+    spec = shares.specs.get(pod)
+    if spec is None:
+        return None
+    return float(compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead")))
+
+
+def _choose_tone(shares: Shares, pod: str) -> Tone:
+    window = _find_first_valid(shares, pod)
+    return choose_tone(window.usage.target_class, shares.specs.get(pod)) if window else ""
+
+
+def _find_first_valid(shares: Shares, pod: str) -> ValidWindow | None:
+    return next((window for window in select_valid(shares) if window and window.pod == pod), None)
+
+
+def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
+    entries = []
+    for name, cores in group_cores(shares).items():
         median = statistics.median(cores) if cores else None
         texts = {
             "cores received, median": format_range([median], "{:.3f}"),
             "cores received, range": format_range(cores, "{:.3f}"),
             "cores by cpu.weight alone": format_range([compute_fair_share(shares, name)], "{:.3f}"),
         }
-        if name == shares.compare[-1] and len(received) > 1:
+        if name == shares.compare[-1] and len(shares.compare) > 1:
             texts["relative to the first pod"] = format_range([compute_ratio(shares)], "{:.1%}")
         entries += [Entry((labels.get(name, name), quantity), text) for quantity, text in texts.items()]
-    return [Table(("Pod", "CPU"), entries), Table.from_diagnostics(_summarize_windows(shares))]
+    return Table(("Pod", "CPU"), entries, "details")
 
 
 def _summarize_windows(shares: Shares) -> dict[str, str]:
@@ -280,7 +345,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
 
 def compute_fair_share(shares: Shares, pod: str) -> float | None:
     """Return the cores that an ideal scheduler would give the pod, from the weights in its first valid window."""
-    window = next((window for window in select_valid(shares) if window and window.pod == pod), None)
+    window = _find_first_valid(shares, pod)
     if window is None or window.usage.target_class is None:
         return None
     names = ("burstable", "besteffort", "target-pod", "neighbour-pod")
@@ -330,13 +395,17 @@ def values(shares: Shares) -> list[Value]:
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
-    """Draw one line per cell, with a point for every window and the ratio on the right."""
+    """Draw one line per cell, with a point for every window and the ratio on the right, and mark the requests."""
     names = label_pods(dict.fromkeys(name for _, shares in columns for name in shares.compare), labels)
     # The baseline gets the first colour of the palette.
     styles = {name: {"color": f"C{index}", "marker": "oDs^v"[index % 5]} for index, (name, _) in enumerate(names)}
     right = max(
         (max(cores, default=0.0) for _, shares in columns for cores in group_cores(shares).values()), default=0.0
     )
+    requests = {_read_request(shares, name) for _, shares in columns for name in shares.compare}
+    for request in sorted(filter(None, requests)):
+        axes.axvline(request, color="C6", linestyle="--", linewidth=1, zorder=0)
+        right = max(right, request)
     for y, (_, shares) in enumerate(columns):
         received, fraction = group_cores(shares), compute_ratio(shares)
         points = [cores for all_cores in received.values() for cores in all_cores]
@@ -349,6 +418,8 @@ def draw(axes: Any, columns: Columns, labels: Labels) -> None:
             axes.annotate(f"{fraction:.0%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")
     axes.set_yticks(range(len(columns)), [label for label, _ in columns])
     caption = "CPU cores received, one point per repetition"
+    if any(requests):
+        caption += "; dashed: requested"
     if len(names) > 1:
         caption += "; on the right: the ratio to the first pod"
     axes.set(xlim=(0, right * 1.05 or 1), ylim=(len(columns) - 0.5, -0.5), xlabel=caption)

@@ -6,14 +6,16 @@ import dataclasses
 import statistics
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from lab.core.formatting import MIB
+from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
+from lab.rules.cgroups import BEST_EFFORT
+from lab.rules.ranking import RankedPod
 from lab.stages.common.contract import (
     UNKNOWN,
     Entry,
     Labels,
+    Measurement,
     Table,
-    Tone,
     Value,
     format_known,
     format_range,
@@ -21,43 +23,90 @@ from lab.stages.common.contract import (
 from lab.stages.eviction.observation import Evictions, view
 from lab.stages.eviction.repetition import Repetition
 
+NOISE_MIB = 6
+"""Versions whose working sets differ by at most this are shown as one range."""
+
 
 def tables(evictions: Evictions, labels: Labels) -> list[Table]:
-    """Return the position of every pod next to the prediction of every rule, which rules fit, and the timing."""
-    repetitions, combined = evictions.repetitions, view(evictions)
-    # Predictions follow from the working sets as they are shown, so that a few pages do not decide a tie.
-    measured = next((entry.pods for entry in repetitions if entry.pods), ())
-    sizes = {
-        pod.name: statistics.median_low(entry.working_sets_mib[pod.name] for entry in repetitions if entry.pods)
-        for pod in measured
-    }
-    pods = [dataclasses.replace(pod, usage_bytes=sizes[pod.name] * MIB) for pod in measured]
-    models = ranking.select_applicable_models(pods)
+    """Return every pod's usage against its request and its position, the prediction of every rule, and the timing."""
+    pods = _compute_median_pods(evictions.repetitions)
+    return [
+        _compare_with_requests(evictions, pods, labels),
+        _list_predictions(evictions, pods, labels),
+        _list_fitting_models(evictions, pods),
+        Table.from_diagnostics(_summarize_repetitions(evictions.repetitions)),
+    ]
+
+
+def _compute_median_pods(repetitions: Sequence[Repetition]) -> list[RankedPod]:
+    """Return the pods with their median working set in whole MiB, so that a few pages do not decide a tie."""
+    measured = [entry for entry in repetitions if entry.pods]
+    if not measured:
+        return []
+    pods = []
+    for pod in measured[0].pods:
+        usage_mib = statistics.median_low(entry.working_sets_mib[pod.name] for entry in measured)
+        pods.append(dataclasses.replace(pod, usage_bytes=usage_mib * MIB))
+    return pods
+
+
+def _compare_with_requests(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
+    by_name = {pod.name: pod for pod in pods}
     entries = []
     for name, short in evictions.pods.items():
         row = (labels.get(name, name),)
-        requests = [pod.memory_request_bytes / MIB for pod in pods if pod.name == short]
-        places = [entry.order.index(short) + 1 if entry.order else None for entry in repetitions]
-        entries += [
-            Entry(row, format_range(requests, "{:g} MiB"), "Request"),
-            Entry(row, format_range([sizes.get(short)], "{} MiB"), "Working set"),
-            Entry(row, " or ".join(dict.fromkeys(map(format_known, places))), "Evicted as number"),
+        entries += _describe_pod(row, by_name.get(short))
+        entries.append(Entry(row, _format_positions(evictions, short), "Evicted as number"))
+    return Table(("Pod",), entries, caption="Usage is the working set before the memory pressure")
+
+
+def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
+    if pod is None:
+        return [
+            Entry(row, UNKNOWN, title)
+            for title in ("QoS class", "Memory request", "Memory usage", "Usage against request")
         ]
-        for model in models.values():
-            allowed = ranking.list_positions(short, model.rank(pods))
-            tone: Tone = "" if None in places else "good" if set(places) <= set(allowed) else "bad"
-            entries.append(Entry(row, format_range(allowed, "{}"), f"Predicted by {model.title}", tone))
-    fitting = combined["models"]
-    checks = {
-        f"The order fits {model.title} (`{name}`)": UNKNOWN if fitting is None else "yes" if name in fitting else "no"
-        for name, model in models.items()
-    }
-    checks |= {"Repetitions": str(len(repetitions)), "Kernel OOM kills": format_known(combined["oom_kills"])}
+    usage = Measurement(value=pod.usage_bytes / MIB, tolerance=NOISE_MIB, template="{:.0f}", unit="MiB")
+    direction = "above" if pod.above_request_bytes > 0 else "below"
+    distance = dataclasses.replace(usage, value=abs(pod.above_request_bytes) / MIB, unit=f"MiB {direction}")
+    has_wrong_class = pod.qos == BEST_EFFORT and pod.memory_request_bytes > 0
     return [
-        Table(("Pod",), entries),
-        Table(("Result",), [Entry((name,), text) for name, text in checks.items()]),
-        Table.from_diagnostics(_summarize_repetitions(repetitions)),
+        Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
+        Entry(row, str(pod.priority), "Priority", is_default=pod.priority == 0),
+        Entry(row, format_mib(pod.memory_request_bytes), "Memory request"),
+        Entry.from_measurement(row, usage, "Memory usage"),
+        Entry.from_measurement(row, distance, "Usage against request"),
     ]
+
+
+def _format_positions(evictions: Evictions, pod: str) -> str:
+    positions = [entry.order.index(pod) + 1 if entry.order else None for entry in evictions.repetitions]
+    return " or ".join(dict.fromkeys(map(format_known, positions)))
+
+
+def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
+    entries = []
+    for name, short in evictions.pods.items():
+        row = (labels.get(name, name),)
+        entries.append(Entry(row, _format_positions(evictions, short), "Evicted as number"))
+        for model in ranking.select_applicable_models(pods).values():
+            allowed = ranking.list_positions(short, model.rank(pods))
+            entries.append(Entry(row, format_range(allowed, "{}"), f"Predicted by {model.title}"))
+    return Table(("Pod",), entries, "details", caption="The measured position, and what each ranking model predicts")
+
+
+def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Table:
+    combined = view(evictions)
+    fitting = combined["models"]
+    texts = {}
+    for name, model in ranking.select_applicable_models(pods).items():
+        answer = UNKNOWN
+        if fitting is not None:
+            answer = "yes" if name in fitting else "no"
+        texts[f"The order fits {model.title} (`{name}`)"] = answer
+    texts["Repetitions"] = str(len(evictions.repetitions))
+    texts["Kernel OOM kills"] = format_known(combined["oom_kills"])
+    return Table(("Result",), [Entry((name,), text) for name, text in texts.items()], "details")
 
 
 def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:

@@ -26,25 +26,29 @@ def tables(results: StepResults, labels: Labels) -> list[Table]:
         is_unchanged, previous[key] = previous.get(key) == texts, texts
         return [replace(entry, is_default=True) for entry in entries] if is_unchanged else entries
 
+    snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
+    all_pods = [pod for snapshot in snapshots for pod in snapshot.pods.values()]
+    names_containers = any(len(pod.listed.containers) > 1 for pod in all_pods)
     for name, step in results.steps.items():
         outcomes += _iter_outcomes(step)
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
-            states += hide_unchanged(*_iter_state((name, label), pods[pod]))
+            states += hide_unchanged(*_iter_state((name, label), pods[pod], names_containers=names_containers))
             for key, item in pods[pod].observed.inside.items():
                 seen += hide_unchanged(Entry((name, label, key), format_known(item.value)))
     return [
         Table(("Step",), outcomes),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels))),
-        Table(("Step", "New or changed pod"), states),
+        Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
         Table(("Step", "Pod", "New or changed value"), seen),
     ]
 
 
 def _iter_outcomes(step: StepResult) -> Iterator[Entry]:
     outcome = "did not finish" if step.problem else format_known(step.answer)
-    tone: Tone = "good" if outcome == "accepted" else "bad"
-    is_routine = tone == "good" and step.action not in ("apply", "resize")
+    tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
+    tone = tones.get(outcome, "bad")
+    is_routine = outcome == "accepted" and step.action not in ("apply", "resize")
     yield Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
 
 
@@ -72,13 +76,13 @@ def _describe_event(event: Event) -> str:
     return f"{text}: the {event.message}" if event.kind is Kind.PROBE_KILL else text
 
 
-def _iter_state(row: tuple[str, str], pod: PodSnapshot) -> Iterator[Entry]:
+def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: bool) -> Iterator[Entry]:
     listed, observed = pod.listed, pod.observed
     state = format_known(listed.status.reason or listed.status.phase)
     yield Entry(row, state, "State", is_default=state == "Running")
     yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
     if qos := observed.cgroup_class:
-        yield Entry(row, qos, "Class of the cgroup", choose_tone(qos))
+        yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec))
         yield Entry(
             row, format_known(listed.status.qos_class), "status.qosClass", is_default=listed.status.qos_class == qos
         )
@@ -86,7 +90,7 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot) -> Iterator[Entry]:
             text = format_file(file, observed.cgroup)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for container in listed.containers:
-        column = "Restarts" if len(listed.containers) == 1 else f"Restarts of {container.name}"
+        column = f"Restarts of {container.name}" if names_containers else "Restarts"
         yield Entry(
             row, format_known(container.status.restart_count), column, is_default=not container.status.restart_count
         )

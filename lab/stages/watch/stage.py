@@ -135,6 +135,10 @@ def _flatten(container: JSON) -> JSON:
     return {key: printable(value) if isinstance(value, str) else value for key, value in values.items()}
 
 
+HEALTHY = {"ready": "true", "restarts": "0", "reason": "Completed", "exit_code": "0", "oom_kills": "0"}
+"""The values that can show the failure of a container, and their text if they do not."""
+
+
 def tables(watched: Watched, labels: Labels) -> list[Table]:
     """Return a column per container, with the values of all repetitions where they differ."""
     points: dict[tuple[str, str], list[str]] = {}
@@ -148,7 +152,8 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
         containers = [run[pod].containers.get(container) for run in watched.runs if pod in run]
         has_failed = any(item.has_failed for item in containers if item)
         text, column = ", ".join(texts) if len(set(texts)) > 1 else texts[0], f"{labels.get(pod, pod)}: {container}"
-        entries.append(Entry((name + mark,), text, column, "bad" if has_failed else ""))
+        shows_failure = has_failed and name in HEALTHY and text != HEALTHY[name]
+        entries.append(Entry((name + mark,), text, column, "bad" if shows_failure else ""))
     return [Table(("Value",), entries), Table.from_diagnostics(summarize_load(watched.loads))]
 
 

@@ -1,0 +1,169 @@
+"""Merge the tables that a stage describes for each version into grids, in which versions that agree appear once."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TypeVar
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell
+from lab.report.finding import Finding
+from lab.report.grids import Column, Grid, fits_page
+from lab.report.versions import name_cells
+from lab.stages.common.contract import Entry, Section, Table
+
+Key = TypeVar("Key")
+Row = tuple[str, ...]
+ALL_VERSIONS = "all"
+EVERY_VERSION = "every version"
+FEW_COLUMNS = 4
+
+
+def build_grids(finding: Finding, stage: str, section: Section = "main") -> list[Grid]:
+    """Return the grids of one section of a stage."""
+    tables: dict[Row, dict[Cell, Table]] = {}
+    for attempt in finding.group.comparisons[stage].attempts:
+        if attempt.observation is None:
+            continue
+        for table in finding.stages[stage].tables(attempt.observation, finding.labels):
+            if table.section == section:
+                tables.setdefault(table.index, {})[attempt.cell] = table
+    grids = [merge_tables(by_cell, finding.group.cells) for by_cell in tables.values()]
+    return [grid for grid in grids if grid.columns]
+
+
+def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
+    """Merge the versions of one table. ``known`` are all cells of the report."""
+    first = next(iter(tables.values()))
+    entries = _resolve_tones(_drop_defaults(tables))
+    grid = Grid(index=first.index, keys=_order_rows(tables), columns=[], caption=first.caption)
+    if len(tables) < len(known):
+        grid = replace(grid, scope=name_cells(list(tables), known))
+    if first.has_versions_in_rows:
+        return _put_versions_in_rows(grid, entries, known)
+    if len(known) > 1 and not grid.scope:
+        grid = replace(grid, scope=EVERY_VERSION)
+    # A cell with changed feature gates is a control, which gets a column of its own if there are few.
+    with_controls = _put_versions_in_columns(grid, entries, known, gates_apart=True)
+    if len(with_controls.columns) <= FEW_COLUMNS and fits_page(with_controls):
+        return with_controls
+    return _put_versions_in_columns(grid, entries, known, gates_apart=False)
+
+
+def _drop_defaults(tables: Mapping[Cell, Table]) -> dict[Cell, list[Entry]]:
+    """Return the entries without the rows and columns that have only defaults."""
+    notable = [entry for table in tables.values() for entry in table.entries if not entry.is_default]
+    rows = {entry.row for entry in notable}
+    titles = {entry.column for entry in notable}
+    return {
+        cell: [entry for entry in table.entries if entry.row in rows and entry.column in titles]
+        for cell, table in tables.items()
+    }
+
+
+def _order_rows(tables: Mapping[Cell, Table]) -> list[Row]:
+    """Return the rows. One that only a later version has belongs with the others of its first name."""
+    entries = [entry for table in tables.values() for entry in table.entries]
+    first_names = list(dict.fromkeys(entry.row[0] for entry in entries))
+    rows = dict.fromkeys(entry.row for entry in entries if not entry.is_default)
+    return sorted(rows, key=lambda row: first_names.index(row[0]))
+
+
+def _resolve_tones(entries: Mapping[Cell, Sequence[Entry]]) -> dict[Cell, list[Entry]]:
+    """Decide ``bad-if-changed``: such an entry is bad if a version without that tone has another value."""
+    unmarked = [entry for listed in entries.values() for entry in listed if not entry.tone and entry.is_known]
+    references = group_pairs(((entry.row, entry.column), entry) for entry in unmarked)
+
+    def resolve(entry: Entry) -> Entry:
+        if entry.tone != "bad-if-changed":
+            return entry
+        others = references.get((entry.row, entry.column), [])
+        is_changed = entry.is_known and any(not entry.agrees_with(other) for other in others)
+        return replace(entry, tone="bad" if is_changed else "")
+
+    return {cell: list(map(resolve, listed)) for cell, listed in entries.items()}
+
+
+def _put_versions_in_columns(
+    grid: Grid, entries: Mapping[Cell, Sequence[Entry]], known: Sequence[Cell], *, gates_apart: bool
+) -> Grid:
+    by_title: dict[str, dict[Cell, dict[Row, Entry]]] = {}
+    for cell, listed in entries.items():
+        for entry in listed:
+            by_title.setdefault(entry.column, {}).setdefault(cell, {})[entry.row] = entry
+    columns = []
+    for title, by_cell in by_title.items():
+        groups = _group_agreeing(by_cell)
+        if len(by_title) > 1 and groups == [list(entries)]:
+            columns.append(Column(title, "", _merge_entries(list(by_cell.values()))))
+            continue
+        if gates_apart and len(groups) > 1:
+            groups = _separate_gates(groups)
+        for cells in groups:
+            merged = _merge_entries([by_cell[cell] for cell in cells])
+            is_everywhere = len(known) > 1 and cells == list(known)
+            versions = EVERY_VERSION if is_everywhere else name_cells(cells, known, ";\n")
+            columns.append(Column(title, versions, merged))
+    return replace(grid, columns=columns)
+
+
+def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], known: Sequence[Cell]) -> Grid:
+    by_row: dict[Row, dict[Cell, dict[str, Entry]]] = {}
+    by_title: dict[str, dict[Row, Entry]] = {}
+    for cell, listed in entries.items():
+        for entry in listed:
+            by_row.setdefault(entry.row, {}).setdefault(cell, {})[entry.column] = entry
+            by_title.setdefault(entry.column, {})
+    everywhere = list(entries)
+    groups = {row: _group_agreeing(by_row[row]) for row in grid.keys}
+    do_versions_differ = any(row_groups != [everywhere] for row_groups in groups.values())
+    keys = []
+    for row, row_groups in groups.items():
+        for cells in row_groups:
+            versions = ALL_VERSIONS if cells == list(known) else name_cells(cells, known)
+            key = (*row, versions) if do_versions_differ else row
+            keys.append(key)
+            for title, entry in _merge_entries([by_row[row][cell] for cell in cells]).items():
+                by_title[title][key] = replace(entry, row=key)
+    columns = [Column(title, "", by_key) for title, by_key in by_title.items()]
+    if do_versions_differ:
+        return replace(grid, index=(*grid.index, "Versions"), keys=keys, columns=columns, scope="")
+    return replace(grid, columns=columns)
+
+
+def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Cell]]:
+    """Group the cells so that any two of a group agree in every entry."""
+
+    def agree(first: Mapping[Key, Entry], second: Mapping[Key, Entry]) -> bool:
+        return first.keys() == second.keys() and all(first[key].agrees_with(second[key]) for key in first)
+
+    groups: list[list[Cell]] = []
+    for cell, entries in by_cell.items():
+        for group in groups:
+            if all(agree(entries, by_cell[member]) for member in group):
+                group.append(cell)
+                break
+        else:
+            groups.append([cell])
+    return groups
+
+
+def _separate_gates(groups: Sequence[Sequence[Cell]]) -> list[list[Cell]]:
+    """Split the groups by their feature gates. Those with default gates come first."""
+    parts: list[list[Cell]] = []
+    for cells in groups:
+        parts.extend(group_pairs((cell.changes, cell) for cell in cells).values())
+    return sorted(parts, key=lambda cells: cells[0].changes)
+
+
+def _merge_entries(versions: Sequence[Mapping[Key, Entry]]) -> dict[Key, Entry]:
+    """Merge the entries of versions that agree. Measurements become a range, and only a common tone remains."""
+    merged = {}
+    for key, first in versions[0].items():
+        entries = [version[key] for version in versions]
+        values = [entry.measurement.value for entry in entries if entry.measurement]
+        text = first.measurement.format(values) if first.measurement else first.text
+        tone = first.tone if all(entry.tone == first.tone for entry in entries) else ""
+        merged[key] = replace(first, text=text, tone=tone)
+    return merged

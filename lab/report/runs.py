@@ -1,0 +1,52 @@
+"""Find the newest run by the start times in the stamps, and tell its results from those of earlier runs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+
+from lab.core.formatting import group_pairs
+from lab.report.finding import Finding
+from lab.report.selection import Selection, get_facts
+from lab.report.versions import name_cells
+from lab.results.reading import Reading
+
+
+def sort_newest_first(findings: Sequence[Finding]) -> list[Finding]:
+    """Sort findings by the newest attempt of their environment. Those of one environment keep their order."""
+    attempts = [attempt for finding in findings for attempt in finding.group.attempts]
+    starts = group_pairs((get_facts(attempt), attempt.started_unix) for attempt in attempts)
+    return sorted(findings, key=lambda finding: -max(starts[get_facts(finding.group.attempts[0])]))
+
+
+def describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
+    """Return sentences about the newest run, unless the results of ``finding`` are all from that run."""
+    attempts = finding.group.attempts
+    newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
+    own = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
+    sentences = []
+    subject = "The newest run"
+    newest = selection.newest
+    if newest is not None and not newest.countable and newest.run_id != newest_valid.run_id:
+        reasons = "; ".join(newest.uncountable_reasons)
+        sentences.append(f"**The newest run ({_format_start([newest])}) does not count:** {reasons}")
+        sentences.append("All results here are from earlier runs")
+        subject = "The newest valid run"
+    if len(own) < len(attempts):
+        sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, finding)}")
+        sentences.append("The rest is from earlier runs on the same kind of node")
+    return sentences
+
+
+def _format_start(attempts: Sequence[Reading]) -> str:
+    start = datetime.fromtimestamp(min(attempt.started_unix for attempt in attempts), UTC)
+    return f"{start.day} {start:%B %Y, %H:%M} UTC"
+
+
+def _describe_coverage(attempts: Sequence[Reading], finding: Finding) -> str:
+    """Describe the stages and cells of attempts: ``class, kernel on 1.34 and 1.37``."""
+    stages: dict[str, list[str]] = {}
+    for stage in finding.measured_stages:
+        if cells := [attempt.cell for attempt in attempts if attempt.stage == stage]:
+            stages.setdefault(name_cells(cells, finding.group.cells), []).append(f"`{stage}`")
+    return ", and ".join(f"{', '.join(names)} on {versions}" for versions, names in stages.items())

@@ -1,0 +1,78 @@
+"""Name cells in words, such as ``1.34 to 1.36`` and ``1.37, fix off``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, Gate
+from lab.rules.qos import FIX_GATE
+
+COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}
+
+
+def describe_gates(cell: Cell) -> str:
+    """Describe the feature gates of a cell, such as ``fix off`` or ``MemoryQoS on in the kubelet``."""
+    return ", ".join(map(_describe_gate, cell.gates))
+
+
+def _describe_gate(gate: Gate) -> str:
+    name = "fix" if gate.name == FIX_GATE else gate.name
+    state = "on" if gate.enabled else "off"
+    if gate.component:
+        return f"{name} {state} in the {COMPONENTS[gate.component]}"
+    return f"{name} {state}"
+
+
+def explain_gates(cells: Sequence[Cell]) -> list[str]:
+    """Name the feature gates that the descriptions of these cells abbreviate."""
+    gates = dict.fromkeys(gate for cell in cells for gate in cell.gates if gate.name == FIX_GATE)
+    return [f'"{_describe_gate(gate)}" means the feature gate {gate}' for gate in gates]
+
+
+def name_exactly(cell: Cell) -> str:
+    """Name a cell with its patch release: ``v1.37.1, fix off``."""
+    return _add_gates(cell.version, cell)
+
+
+def name_cells(cells: Sequence[Cell], known: Sequence[Cell], separator: str = "; ") -> str:
+    """Name some of the ``known`` cells: ``1.34 to 1.36; 1.37, fix off``.
+
+    A minor version stands for its patch release, unless several of them are known.
+    """
+    releases = group_pairs(dict.fromkeys((cell.minor, cell.version) for cell in known))
+    ambiguous = {minor for minor, versions in releases.items() if len(versions) > 1}
+    by_gates = group_pairs((cell.changes, cell) for cell in cells)
+    names = []
+    for changes in sorted(by_gates):
+        members = by_gates[changes]
+        names.append(_add_gates(_name_versions(members, ambiguous), members[0]))
+    return separator.join(names)
+
+
+def _add_gates(versions: str, cell: Cell) -> str:
+    return f"{versions}, {describe_gates(cell)}" if cell.gates else versions
+
+
+def _name_versions(cells: Sequence[Cell], ambiguous: set[int]) -> str:
+    """Name sorted cells. Three or more consecutive minor versions become a range."""
+    runs: list[list[str]] = []
+    continuing_minor = None
+    for cell in cells:
+        if cell.minor in ambiguous:
+            runs.append([cell.version.removeprefix("v")])
+            continuing_minor = None
+            continue
+        if cell.minor != continuing_minor:
+            runs.append([])
+        runs[-1].append(f"1.{cell.minor}")
+        continuing_minor = cell.minor + 1
+    names = []
+    for run in runs:
+        if len(run) > 2:
+            names.append(f"{run[0]} to {run[-1]}")
+        else:
+            names.extend(run)
+    if len(names) == 1:
+        return names[0]
+    return f"{', '.join(names[:-1])} and {names[-1]}"
