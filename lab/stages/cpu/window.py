@@ -20,7 +20,7 @@ MIN_RUNNING = 0.95
 MAX_STEAL = 0.1
 """The maximum steal time. KVM counts every wait of a vCPU, also one for the lab's own control plane."""
 MAX_OUTSIDE_PODS = 0.5
-"""The maximum cores that a remote node uses outside its pods. In the article, k3s and the system used about 0.3."""
+"""The maximum cores that a remote node uses outside its pods."""
 MAX_OTHER_PODS = 0.02
 """The maximum cores used by all pods except the target and the neighbour."""
 MAX_GAP = 2.0
@@ -139,7 +139,11 @@ def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: flo
         if fraction < MIN_RUNNING
     ]
     if usage.steal > MAX_STEAL:
-        reasons.append(f"CPU steal time was {usage.steal:.1%}")
+        reason = f"CPU steal time was {usage.steal:.1%}"
+        # Only a remote node has this limit.
+        if max_outside_pods is not None:
+            reason += " (use a machine with dedicated CPUs)"
+        reasons.append(reason)
     if max_outside_pods is not None and (usage.outside_pods or 0) > max_outside_pods:
         reasons.append(f"the node used {usage.outside_pods:.2f} cores outside the pods")
     others = cores["kubepods"] - cores["target-pod"] - cores["neighbour-pod"]

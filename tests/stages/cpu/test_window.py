@@ -405,7 +405,7 @@ def test_only_a_local_node_needs_the_load_of_this_machine(node_s, is_valid):
 @pytest.mark.parametrize(
     ("outside", "limit", "is_valid"),
     [(0.3, cpu_window.MAX_OUTSIDE_PODS, True), (0.7, cpu_window.MAX_OUTSIDE_PODS, False), (0.7, None, True)],
-    ids=["the article", "a busy system", "stored without the limit"],
+    ids=["a quiet system", "a busy system", "stored without the limit"],
 )
 def test_work_outside_the_pods_of_a_remote_node(outside, limit, is_valid):
     used = {"target-container": 0.5, "target-pod": 0.5, "neighbour-pod": 1.5 - outside, "kubepods": 2 - outside}
@@ -414,6 +414,12 @@ def test_work_outside_the_pods_of_a_remote_node(outside, limit, is_valid):
     measured, reasons = parse_window(text, json.dumps({**json.loads(load), "max_outside_pods": limit}), PARAMS)
     assert measured.outside_pods == outside
     assert (not reasons) is is_valid
+
+
+@pytest.mark.parametrize(("limit", "has_advice"), [(cpu_window.MAX_OUTSIDE_PODS, True), (None, False)])
+def test_only_steal_time_on_a_remote_node_suggests_dedicated_cpus(limit, has_advice):
+    (problem,) = find_problems(usage(steal=0.15), PARAMS, limit)
+    assert ("dedicated CPUs" in problem) == has_advice
 
 
 def test_the_steal_time_of_kvm_on_two_cpus_is_valid():
