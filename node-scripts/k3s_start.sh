@@ -19,6 +19,6 @@ systemctl reset-failed k3s 2>/dev/null || true
 systemd-run --quiet --unit=k3s --service-type=notify --property=Delegate=yes --property=KillMode=process \
     --property=TimeoutStartSec=300 --property=LogRateLimitIntervalSec=0 --property=TasksMax=infinity \
     --property=LimitNOFILE=1048576 --property=LimitNPROC=infinity --property=LimitCORE=infinity \
-    "$bin/k3s" server && exit
-journalctl -u k3s -n 15 -o cat --no-pager >&2
+    --property=User=root "$bin/k3s" server && exit
+echo "k3s did not become ready: $(systemctl show --property=Result --value k3s)" >&2
 exit 1
