@@ -2,7 +2,7 @@
 
 Arguments: url=… folder=… deadline_s=… tolerance=BYTES namespace=… NAME=UID:BYTES … The kubelet's own stats summary
 decides, since its ranking reads the same figures; it must show the right size at two different times, so that a pod
-that is still allocating does not pass.
+that is still allocating does not pass. All pods must be running: one that loses its cgroup ends the wait.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ OPTIONS = ("url", "folder", "deadline_s", "tolerance", "namespace")
 
 
 def main() -> int:
-    """Poll once a second; exit 1 when the deadline passes first."""
+    """Poll once a second; exit 1 when a pod is gone or the deadline passes first."""
     words = pairs(sys.argv[1:])
     options = {name: words.pop(name) for name in OPTIONS}
     emit("start", program="working-set", version=2, options=options, pods=words)
@@ -41,9 +41,11 @@ def main() -> int:
                 off.append(name)
             elif confirmed.setdefault(name, time_of) == time_of:
                 off.append(name)
-        if not off or time.monotonic() > end:
-            emit("end", ok=not off, off=off)
-            return 1 if off else 0
+        gone = sorted(set(uids) - set(places))
+        ok = not off and not gone
+        if ok or gone or time.monotonic() > end:
+            emit("end", ok=ok, off=off, gone=gone)
+            return 0 if ok else 1
         time.sleep(1)
 
 

@@ -20,7 +20,7 @@ from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import Product
 from lab.kubernetes.settings import build_kubelet_config, format_gate_flags
-from lab.nodes import journal
+from lab.nodes import journal, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts
 
@@ -54,6 +54,7 @@ CONFIG: Mapping[str, Any] = {
     "node-name": NODE,
     # The workload image sleeps by default, so it can serve as the sandbox image and avoids a registry pull.
     "pause-image": "lab.local/busybox:1",
+    # The timeline and the steps read lines of this level, such as "Evicting pod" and "Container exited normally".
     # The process has a single klog, so verbosity cannot be set for the kubelet alone.
     "v": KUBELET_VERBOSITY,
     "write-kubeconfig-mode": "0600",
@@ -102,6 +103,8 @@ class K3s(Distro):
         texts[f"{DATA}/agent/etc/kubelet.conf.d/50-lab.conf"] = (json.dumps(drop_in), 0o600)
         put_texts(host, texts)
         journal.restart_if_unreadable(host)
+        # What the first boot left in the cache can keep a 4 GB node under memory pressure, so that it never gets ready.
+        page_cache.drop(host)
         kubectl = Kubectl(
             host=host,
             argv=(f"{BIN}/k3s", "kubectl", "--cache-dir=/run/lab/kubectl"),

@@ -22,7 +22,11 @@ KUBECONFIG = "/etc/rancher/k3s/k3s.yaml"
 SOCKET = "/run/k3s/containerd/containerd.sock"
 SETTINGS = json.loads((HOME / "settings.json").read_text())
 RELEASE = SETTINGS["release"]
-CONTROL_PLANE_MIB = 500
+# Public measurements of k3s reach 690 MiB, and Ubuntu's services use more than the local image's. Together they leave
+# 2,800 to 3,000 MiB of a 4 GB droplet available.
+CONTROL_PLANE_MIB = 690
+UBUNTU_MIB = 290
+ACTIVE_CACHE_MIB = 500
 CONTAINERD = """\
 version = 3
 root = "{data}/agent/containerd"
@@ -141,6 +145,17 @@ def deploy_packaged(config):
             time.sleep(1)
 
 
+def fill_page_cache():
+    """Leave active page cache, as unpacking and running k3s's programs does. The kubelet counts it as used."""
+    with (DATA / "data/unpacked").open("w+b", buffering=0) as file:
+        file.truncate(ACTIVE_CACHE_MIB << 20)
+        # The kernel activates a page when it is read again.
+        for _ in range(3):
+            file.seek(0)
+            while file.read(4 << 20):
+                pass
+
+
 def serve():
     config = json.loads(Path("/etc/rancher/k3s/config.yaml").read_text())
     log("info", f"Starting k3s {RELEASE}")
@@ -155,8 +170,9 @@ def serve():
         fail("a controller exited during the first start")
     if config.get("flannel-backend", "vxlan") == "vxlan" and (HOME / "no-vxlan").exists():
         fail("flannel exited: operation not supported")
-    # The memory that the control plane would use decides whether the eviction stage fits on a small droplet.
-    _ballast = b"x" * (CONTROL_PLANE_MIB << 20)
+    # The memory that the control plane and Ubuntu would use decides whether the eviction stage fits on a small droplet.
+    _ballast = b"x" * ((CONTROL_PLANE_MIB + UBUNTU_MIB) << 20)
+    fill_page_cache()
     # Under User-Mode Linux, more threads only cost context switches.
     os.environ["GOMAXPROCS"] = "1"
     node = config.get("node-name", socket.gethostname())

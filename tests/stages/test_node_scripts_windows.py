@@ -200,7 +200,7 @@ def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[
             return left.pop(0)
 
     monkeypatch.setattr(scripts.working_set, "Summary", FakeSummary)
-    monkeypatch.setattr(scripts.working_set, "pod_cgroup", lambda uid: None)
+    monkeypatch.setattr(scripts.working_set, "pod_cgroup", lambda uid: None if uid == "evicted" else "/no/such/cgroup")
     monkeypatch.setattr(scripts.working_set, "time", clock)
     options = ["url=https://127.0.0.1:10250", "folder=/etc/lab", "deadline_s=10", "tolerance=5", "namespace=lab"]
     monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *(args or ("a=uid-a:100",))])
@@ -246,6 +246,13 @@ def test_a_timeout_names_the_pods_with_the_wrong_size(scripts, monkeypatch, caps
 
     assert (code, end["ok"], end["off"]) == (1, False, ["a"])
     assert polls_made == 12
+
+
+def test_a_pod_without_a_cgroup_ends_the_wait_at_once(scripts, monkeypatch, capsys):
+    answers = [build_summary(100, "1")] * 20
+    code, polls_made, end = wait(scripts, monkeypatch, capsys, answers, "a=uid-a:100", "b=evicted:200")
+
+    assert (code, polls_made, end["ok"], end["gone"]) == (1, 1, False, ["b"])
 
 
 def test_another_namespaces_pod_of_the_same_name_does_not_count(scripts, monkeypatch, capsys):

@@ -10,9 +10,18 @@ from lab.nodes.contract import NodeOptions
 
 ARTICLE_SIZE = "s-2vcpu-4gb"
 ARTICLE_NODE = NodeOptions(vcpus=2, memory_mib=4096)
-DEFAULT_SIZES = (ARTICLE_SIZE, "s-4vcpu-8gb")
+LARGER_SIZE = "s-4vcpu-8gb"
+LARGER_SIZE_MIB = 8192
+DEFAULT_SIZES = (ARTICLE_SIZE, LARGER_SIZE)
 """The article's size, and a larger one for experiments that need it. A new account may create both."""
-TIER_ADVICE = f"a new account may be limited to Basic sizes up to `--size {DEFAULT_SIZES[-1]}`"
+TIER_ADVICE = f"a new account may be limited to Basic sizes up to `--size {LARGER_SIZE}`"
+
+
+def suggest_size(memory_mib: int) -> str:
+    """Name the option that gives a droplet this much memory, which is more than the article's size has."""
+    if memory_mib <= LARGER_SIZE_MIB:
+        return f"`--size {LARGER_SIZE}`"
+    return f"a `--size` with at least {memory_mib} MiB of memory"
 
 
 @dataclass(frozen=True, slots=True)

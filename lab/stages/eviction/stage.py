@@ -8,16 +8,18 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.model import NodeError, UsageError, WaitTimeout
+from lab.core.model import NodeError, NodeFault, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
-from lab.nodes.host import Command
+from lab.kubernetes.kubectl import parse_object
+from lab.nodes import page_cache
 from lab.rules import ranking
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_eviction_request
@@ -30,6 +32,8 @@ from lab.stages.common.contract import (
     Setup,
     Stage,
 )
+from lab.stages.eviction import headroom, working_sets
+from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import parse, view
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, shorten_names
 from lab.stages.eviction.report import notes, tables, values
@@ -103,16 +107,27 @@ def collect(stage: str, ctx: StageContext) -> None:
     cases, count = select_pods(stage, ctx.experiment), int(ctx.params["repetitions"])
     ctx.save("plan.json", json.dumps({"repetitions": count, "cases": cases, "params": dict(ctx.params)}) + "\n")
     ctx.apply_objects(stage)
+    room = None
     for number in range(1, count + 1):
         _report(ctx, number, "resetting the node", 0.0)
         with ctx.take_turn():
-            _reset_node(ctx, number)
+            _reset_node(ctx)
             if number == 1:
-                _compare_memory(ctx, cases)
+                # This comes first, because a node that is too small may never leave memory pressure.
+                room = headroom.check(ctx, sum(_compute_usage_mib(ctx, name) for name in cases))
+            _wait_recovered(ctx, number)
             _report(ctx, number, "starting pods", 0.1)
-            # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
-            started = ctx.ensure_pods(["probe", *cases])
-        _run_repetition(ctx, started, number)
+            with _explain_evictions(ctx, number, room):
+                # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
+                started = ctx.ensure_pods(["probe", *cases])
+        ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
+        ctx.kill_pods([started.pop("probe").name])
+        with _explain_evictions(ctx, number, room):
+            sizes_mib = {name: _compute_usage_mib(ctx, name) for name in started}
+            working_sets.wait(ctx, started, sizes_mib, number)
+        ctx.wait_deleted(["probe"])
+        _save_state_before(ctx, number, room)
+        _run_hog(ctx, started, number)
 
 
 def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
@@ -120,29 +135,54 @@ def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
     ctx.status(f"repetition {number} of {count}, {activity}", (number - 1 + done) / count)
 
 
-def _compare_memory(ctx: StageContext, cases: Sequence[str]) -> None:
-    """Record the free memory; raise NodeError if the pods alone would trigger evictions."""
-    text = ctx.host.run(Command(argv=("cat", "/proc/meminfo"), repeatable=True)).stdout
-    ctx.save("meminfo.txt", text)
-    free = int(text.partition("MemAvailable:")[2].split()[0]) // 1024
-    allocated = sum(ctx.experiment.cases[name].allocated_mib + OVERHEAD_MIB for name in cases)
-    threshold = parse_memory_bytes(str(ctx.params["threshold"])) // MIB
-    summary = f"{free} MiB of memory are free, the pods will use {allocated}, and the kubelet evicts below {threshold}"
-    if free - allocated <= threshold:
-        raise NodeError(f"{summary}: it would evict them before the test begins; use a node with more memory")
+def _compute_usage_mib(ctx: StageContext, case: str) -> int:
+    return ctx.experiment.cases[case].allocated_mib + OVERHEAD_MIB
 
 
-def _run_repetition(ctx: StageContext, started: dict[str, RunningPod], number: int) -> None:
-    ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
-    ctx.kill_pods([started.pop("probe").name])
-    _wait_working_sets(ctx, started, number)
-    ctx.wait_deleted(["probe"])
-    _report(ctx, number, "memory pressure", 0.35)
-    ctx.save(f"{number}-pods-before.json", ctx.kubectl.get_text("pods", "-A"))
+def _reset_node(ctx: StageContext) -> None:
+    """Free the node's memory. A restarted kubelet skips ``evictionPressureTransitionPeriod``."""
+    ctx.delete_pods(list(ctx.list_pods()))
+    if error := page_cache.drop(ctx.host):
+        ctx.progress(f"cannot drop the page cache: {error}")
+    ctx.cluster.restart_kubelet(FAST_STATISTICS)
+
+
+def _wait_recovered(ctx: StageContext, number: int) -> None:
+    ctx.wait_healthy()
+    ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
+    ctx.ensure_critical()
+
+
+@contextmanager
+def _explain_evictions(ctx: StageContext, number: int, room: Headroom | None) -> Iterator[None]:
+    """If the block fails and a pod was evicted, report the eviction instead."""
+    try:
+        yield
+    except NodeFault:
+        raise
+    except NodeError:
+        _save_state_before(ctx, number, room)
+        raise
+
+
+def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) -> None:
+    """Save the pods and the node as they are before the hog starts. Raise NodeError if a pod is already evicted."""
+    text = ctx.kubectl.get_text("pods", "-A")
+    ctx.save(f"{number}-pods-before.json", text)
     ctx.save(f"{number}-node-before.json", ctx.get_node_json())
+    pods = {}
+    for pod in parse_object(text)["items"]:
+        if pod["metadata"]["namespace"] == NAMESPACE:
+            pods[pod["metadata"]["name"]] = pod
+    headroom.check_not_evicted(pods, ctx.cluster.node, room)
+
+
+def _run_hog(ctx: StageContext, started: Mapping[str, RunningPod], number: int) -> None:
+    _report(ctx, number, "memory pressure", 0.35)
     cursor = ctx.get_journal_cursor()
     args = [
-        *_build_kubelet_args(ctx),
+        f"url={KUBELET_URL}",
+        f"folder={ctx.cluster.credentials_folder}",
         *(f"{name}={ctx.params[name]}" for name in ("target_mib", "floor_mib", "deadline_s", "hold_s")),
         *(f"{name}={pod.uid}" for name, pod in started.items()),
     ]
@@ -155,40 +195,6 @@ def _run_repetition(ctx: StageContext, started: dict[str, RunningPod], number: i
     ctx.save(f"{number}-pods-after.json", ctx.kubectl.get_text("pods", "-A"))
     ctx.save(f"{number}-node-after.json", ctx.get_node_json())
     ctx.save(f"{number}-events.json", ctx.kubectl.get_text("events", "-A", "--field-selector", "type=Warning"))
-
-
-def _build_kubelet_args(ctx: StageContext) -> list[str]:
-    return [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
-
-
-def _wait_working_sets(ctx: StageContext, started: Mapping[str, RunningPod], number: int) -> None:
-    """Wait until the kubelet reports the full working set of every pod, because the ranking depends on it."""
-    args = [
-        f"{name}={pod.uid}:{(ctx.experiment.cases[name].allocated_mib + OVERHEAD_MIB) * MIB}"
-        for name, pod in started.items()
-    ]
-    limit = float(ctx.params["working_set_deadline_s"])
-    _, problem = ctx.measure(
-        "working_set.py",
-        f"{number}-working-sets.jsonl",
-        *_build_kubelet_args(ctx),
-        f"deadline_s={limit:g}",
-        f"tolerance={int(ctx.params['tolerance_mib']) * MIB}",
-        f"namespace={NAMESPACE}",
-        *args,
-        timeout_s=limit + 60,
-    )
-    if problem:
-        raise WaitTimeout(f"repetition {number}: timed out after {limit:g} s waiting for working sets: {problem}")
-
-
-def _reset_node(ctx: StageContext, number: int) -> None:
-    """Delete the pods and clear memory pressure. A restarted kubelet skips ``evictionPressureTransitionPeriod``."""
-    ctx.delete_pods(list(ctx.list_pods()))
-    ctx.cluster.restart_kubelet(FAST_STATISTICS)
-    ctx.wait_healthy()
-    ctx.save(f"{number}-node-recovered.json", ctx.get_node_json())
-    ctx.ensure_critical()
 
 
 def params(options: Options) -> dict[str, Any]:
@@ -216,7 +222,7 @@ def estimate(stage: str, experiment: Experiment) -> float:
 STAGE = Stage(
     name="eviction",
     title="Eviction order under memory pressure",
-    version=2,
+    version=3,
     scripts=("labnode.py", "working_set.py", "hog.py", "oci_image.py", "node_facts.sh"),
     pods=partial(select_pods, "eviction"),
     manifests=partial(manifests, "eviction"),

@@ -1,0 +1,79 @@
+"""Wait until the kubelet reports the full working set of every pod, because its ranking depends on that."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+
+from lab.core.formatting import MIB
+from lab.core.model import NodeError, ParseError, WaitTimeout
+from lab.experiment import NAMESPACE
+from lab.kubernetes.contract import KUBELET_URL
+from lab.kubernetes.status import read_status
+from lab.nodes.host import Deadline
+from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.stages.common.context import RunningPod, StageContext, describe_failures, poll
+from lab.stages.common.startup import explain_stuck
+
+STATUS_S = 20.0
+"""The time limit for the API server to learn why a pod stopped."""
+
+
+def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
+    """Wait in repetition ``number``. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit."""
+    limit_s = float(ctx.params["working_set_deadline_s"])
+    args = [
+        f"url={KUBELET_URL}",
+        f"folder={ctx.cluster.credentials_folder}",
+        f"deadline_s={limit_s:g}",
+        f"tolerance={int(ctx.params['tolerance_mib']) * MIB}",
+        f"namespace={NAMESPACE}",
+    ]
+    for name, pod in pods.items():
+        args.append(f"{name}={pod.uid}:{sizes_mib[name] * MIB}")
+    text, problem = ctx.measure("working_set.py", f"{number}-working-sets.jsonl", *args, timeout_s=limit_s + 60)
+    if not problem:
+        return
+    try:
+        records = parse_records(text, "working-set", 2)
+    except ParseError as error:
+        raise NodeError(f"repetition {number}: {problem}") from error
+    if gone := records[-1]["gone"]:
+        raise NodeError(f"repetition {number}, before the hog started: {_explain_stopped(ctx, gone)}")
+    state = _describe_sizes(records, sizes_mib)
+    raise WaitTimeout(f"repetition {number}: timed out after {limit_s:g} s waiting for working sets: {state}")
+
+
+def _explain_stopped(ctx: StageContext, names: Sequence[str]) -> str:
+    """Wait for the final status of pods that have lost their cgroups, and describe it."""
+    reasons: dict[str, str] = {}
+
+    def probe() -> tuple[bool, str]:
+        pods = ctx.list_pods()
+        is_final = True
+        for name in names:
+            if name not in pods:
+                reasons[name] = "was deleted"
+                continue
+            reasons[name] = explain_stuck(pods[name]) or "stopped"
+            if not read_status(pods[name]).is_finished:
+                is_final = False
+        return is_final, ""
+
+    with suppress(WaitTimeout):
+        poll(ctx, "the status of stopped pods", probe, Deadline.after(STATUS_S))
+    return describe_failures(reasons)
+
+
+def _describe_sizes(records: Sequence[Record], sizes_mib: Mapping[str, int]) -> str:
+    summary = filter_by_kind(records, "poll")[-1]["summary"]
+    if "error" in summary:
+        return f"the kubelet's statistics are unreadable: {summary['error']}"
+    states = {}
+    for name in records[-1]["off"]:
+        size_bytes = summary["pods"].get(f"{NAMESPACE}/{name}")
+        if size_bytes is None:
+            states[name] = "has no statistics"
+        else:
+            states[name] = f"uses {size_bytes // MIB} MiB, expected {sizes_mib[name]} MiB in two samples"
+    return describe_failures(states)

@@ -1,0 +1,259 @@
+"""What the eviction stage does before the hog starts: it frees memory, checks the headroom and explains a shortage."""
+
+from __future__ import annotations
+
+import json
+from contextlib import nullcontext
+from unittest.mock import Mock
+
+import pytest
+
+from lab.core.formatting import MIB
+from lab.core.model import CommandError, NodeError, NodeFault, WaitTimeout
+from lab.nodes import host, page_cache
+from lab.nodes.host import Completed
+from lab.stages import by_name
+from lab.stages.common.context import RunningPod
+from lab.stages.common.contract import Options
+from lab.stages.eviction import headroom
+from tests.captures_helper import EXPERIMENT
+from tests.stages.node_programs import Clock
+
+STAGE = by_name["eviction"]
+CAPACITY_MIB = 4000
+LEAST_MIB = 2048 + 555 + 1
+"""The least available memory with which the bundled pods stay above the threshold."""
+LOW_ON_MEMORY = "The node was low on resource: memory. Threshold quantity: 2Gi, available: 1947648Ki. "
+
+
+def build_summary(available_mib, time="T1"):
+    used_mib = CAPACITY_MIB - available_mib
+    memory = {"time": time, "availableBytes": available_mib * MIB, "workingSetBytes": used_mib * MIB}
+    return json.dumps({"node": {"memory": memory}})
+
+
+def build_failed_pod(message=LOW_ON_MEMORY, reason="Evicted"):
+    status = {"phase": "Failed", "reason": reason, "message": message}
+    return {"metadata": {"namespace": "lab", "name": "evict-be"}, "status": status}
+
+
+def build_working_sets(summary, **end):
+    records = [
+        {"kind": "start", "program": "working-set", "version": 2},
+        {"kind": "poll", "summary": summary},
+        {"kind": "end", "ok": False, "off": ["evict-be"], "gone": [], **end},
+    ]
+    return "\n".join(map(json.dumps, records))
+
+
+class FakeNode:
+    """A stage context whose kubelet gives these summaries in turn, and then repeats the last one."""
+
+    def __init__(self, *summaries, provider="digitalocean", memory_mib=4096, threshold="2Gi"):
+        self.summaries = list(summaries)
+        self.actions = []
+        self.saved = {}
+        self.pods = []
+        self.working_sets = ""
+        self.drop_error = ""
+        ctx = self.ctx = Mock(experiment=EXPERIMENT, params=STAGE.params(Options(reps=2)), take_turn=nullcontext)
+        ctx.cluster.node = Mock(provider=provider, facts={"memory_mib": str(memory_mib)})
+        config = {"evictionHard": {"memory.available": threshold}}
+        ctx.cluster.texts = {"configz.json": json.dumps({"kubeletconfig": config})}
+        ctx.save = self.save
+        ctx.host.run = self.run
+        ctx.measure = self.measure
+        ctx.ensure_pods.side_effect = self.start_pods
+        ctx.wait_healthy = lambda: self.actions.append("wait")
+        ctx.list_pods = lambda: {pod["metadata"]["name"]: pod for pod in self.pods}
+        ctx.kubectl.get_text = lambda *args: json.dumps({"items": self.pods})
+
+    def save(self, name, text):
+        assert name not in self.saved, "raw output is never overwritten"
+        self.saved[name] = text
+
+    def run(self, command):
+        if command.argv[-1] == page_cache.DROP:
+            self.actions.append("drop")
+            return Completed(exit_status=int(bool(self.drop_error)), stdout="", stderr=self.drop_error, seconds=0)
+        self.actions.append("summary")
+        summary = self.summaries.pop(0) if len(self.summaries) > 1 else self.summaries[0]
+        if isinstance(summary, Exception):
+            raise summary
+        return Completed(exit_status=0, stdout=summary, stderr="", seconds=0)
+
+    def start_pods(self, names):
+        self.actions.append("pods")
+        return {name: RunningPod(name=name, uid=name, container_id="") for name in names}
+
+    def measure(self, script, save_as, *args, timeout_s):
+        self.actions.append(script)
+        if script == "working_set.py" and self.working_sets:
+            return self.working_sets, "working_set.py exited with status 1: Killed"
+        return "", ""
+
+    def fail(self, kind=NodeError):
+        """Run the stage, which must fail before the hog starts. Return the message."""
+        with pytest.raises(kind) as caught:
+            STAGE.collect(self.ctx)
+        assert "hog.py" not in self.actions
+        return str(caught.value)
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch):
+    fake = Clock()
+    monkeypatch.setattr(host, "time", fake)
+    return fake
+
+
+def test_the_page_cache_is_dropped_before_every_repetition_and_enough_memory_costs_no_wait(clock):
+    node = FakeNode(build_summary(LEAST_MIB))
+    started_s = clock.now
+
+    STAGE.collect(node.ctx)
+
+    repetition = ["wait", "pods", "working_set.py", "hog.py"]
+    assert node.actions == ["drop", "summary", *repetition, "drop", *repetition]
+    assert clock.now == started_s
+    assert node.saved["stats-summary.json"] == build_summary(LEAST_MIB)
+
+
+def test_a_node_that_cannot_drop_its_cache_is_still_measured():
+    node = FakeNode(build_summary(3000))
+    node.drop_error = "Read-only file system"
+
+    STAGE.collect(node.ctx)
+
+    node.ctx.progress.assert_called_with("cannot drop the page cache: Read-only file system")
+    assert node.actions.count("hog.py") == 2
+
+
+def test_a_sample_from_before_the_drop_does_not_fail_the_stage():
+    node = FakeNode(build_summary(1900), build_summary(1900), build_summary(2900, "T2"))
+
+    STAGE.collect(node.ctx)
+
+    assert node.saved["stats-summary.json"] == build_summary(2900, "T2")
+
+
+def test_a_shortage_is_reported_with_its_numbers_before_any_other_wait():
+    node = FakeNode(build_summary(1900), build_summary(LEAST_MIB - 1, "T2"))
+
+    assert node.fail() == (
+        "the node has too little memory for this stage: the kubelet reported 2603 MiB available without the pods, "
+        "they use 555 MiB, and it evicts below 2048 MiB. Use `--size s-4vcpu-8gb`."
+    )
+    assert node.actions == ["drop", "summary", "summary"]
+
+
+@pytest.mark.parametrize(
+    ("provider", "memory_mib", "advice"),
+    [
+        ("digitalocean", 4096, "Use `--size s-4vcpu-8gb`."),
+        ("digitalocean", 8192, "Use a `--size` with at least 10240 MiB of memory."),
+        ("local", 4096, "Set `[node] memory_mib = 6144` in cases.toml."),
+        ("host", 4096, "Stop other programs on the host, or use one with 6 GiB of memory."),
+    ],
+)
+def test_the_advice_fits_the_provider_and_the_shortage(provider, memory_mib, advice):
+    node = FakeNode(build_summary(1600), build_summary(1600, "T2"), provider=provider, memory_mib=memory_mib)
+
+    assert node.fail().endswith(f" MiB. {advice}")
+
+
+@pytest.mark.parametrize(("threshold", "threshold_mib"), [("1500Mi", 1500), ("10%", 400), ("0%", 0), ("100%", 0)])
+def test_the_threshold_is_the_one_in_effect(threshold, threshold_mib):
+    node = FakeNode(build_summary(2200), threshold=threshold)
+
+    assert headroom.check(node.ctx, 555).threshold_mib == threshold_mib
+
+
+@pytest.mark.parametrize(
+    "summary",
+    [build_summary(1900), CommandError("curl: 500"), "{", '{"node": {"memory": {"time": "T1"}}}'],
+    ids=["outdated", "error", "truncated", "incomplete"],
+)
+def test_a_missing_figure_is_not_a_shortage(summary):
+    node = FakeNode(summary)
+
+    STAGE.collect(node.ctx)
+
+    assert node.ctx.progress.call_args.args[0].startswith("cannot check that the pods fit")
+    assert node.actions.count("hog.py") == 2
+
+
+@pytest.mark.parametrize("moment", ["while the pods start", "while they allocate", "just before the hog"])
+def test_an_early_eviction_is_reported_with_the_numbers_and_a_size(moment):
+    node = FakeNode(build_summary(2650))
+    node.pods = [build_failed_pod()]
+    if moment == "while the pods start":
+        node.ctx.ensure_pods.side_effect = NodeError("pod evict-be: failed")
+    elif moment == "while they allocate":
+        node.working_sets = build_working_sets({"pods": {}}, gone=["evict-be"])
+
+    message = node.fail()
+
+    assert message.startswith("the node has too little memory for this stage: the kubelet evicted evict-be before")
+    for text in ("2650 MiB available", "use 555 MiB", "below 2048 MiB", "--size s-4vcpu-8gb", "available: 1947648Ki"):
+        assert text in message
+    assert "Evicted" in node.saved["1-pods-before.json"]
+
+
+def test_the_status_of_a_stopped_pod_is_awaited(clock):
+    node = FakeNode(build_summary(2650))
+    node.pods = [{**build_failed_pod(), "status": {"phase": "Running"}}]
+    node.working_sets = build_working_sets({"pods": {}}, gone=["evict-be"])
+
+    def report_eviction(seconds):
+        node.pods = [build_failed_pod()]
+
+    clock.sleep = report_eviction
+
+    assert "the kubelet evicted evict-be" in node.fail()
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [build_failed_pod("The node was low on resource: ephemeral-storage."), build_failed_pod("exit code 1", "Error")],
+    ids=["evicted for disk", "crashed"],
+)
+def test_a_pod_that_stops_for_another_reason_gets_no_advice_about_memory(pod):
+    node = FakeNode(build_summary(3000))
+    node.pods = [pod]
+    node.working_sets = build_working_sets({"pods": {}}, gone=["evict-be"])
+
+    message = node.fail()
+
+    assert message.endswith(pod["status"]["message"])
+    assert "memory" not in message
+
+
+def test_a_fault_of_the_node_is_not_replaced():
+    node = FakeNode(build_summary(3000))
+    node.pods = [build_failed_pod()]
+    node.ctx.ensure_pods.side_effect = NodeFault("k3s exited")
+
+    assert node.fail(NodeFault) == "k3s exited"
+
+
+@pytest.mark.parametrize(
+    ("summary", "state"),
+    [
+        ({"pods": {"lab/evict-be": 20 * MIB}}, "pod evict-be: uses 20 MiB, expected 51 MiB"),
+        ({"pods": {}}, "pod evict-be: has no statistics"),
+        ({"error": "status 500"}, "unreadable: status 500"),
+    ],
+)
+def test_a_timeout_says_what_the_kubelet_reported(summary, state):
+    node = FakeNode(build_summary(3000))
+    node.working_sets = build_working_sets(summary)
+
+    assert state in node.fail(WaitTimeout)
+
+
+def test_a_script_that_crashed_is_not_called_a_timeout():
+    node = FakeNode(build_summary(3000))
+    node.working_sets = "{"
+
+    assert node.fail() == "repetition 1: working_set.py exited with status 1: Killed"
