@@ -65,6 +65,8 @@ def start(program: Program, cluster: Cluster) -> None:
         *(f"--setenv={name}={value}" for name, value in env.items()), ON_NODE,
     )  # fmt: skip
     if host.run(Command(argv=argv, timeout_s=READY_S + 60, check=False)).exit_status != 0:
+        # On a busy node, journald may not have stored the program's last lines yet.
+        host.run(Command(argv=("journalctl", "--sync"), repeatable=True, check=False))
         journal = ("journalctl", "-u", UNIT, "-n", "20", "-o", "cat", "--no-pager")
         output = host.run(Command(argv=journal, repeatable=True)).stdout.strip()
         raise NodeError(f"{program.name} did not become ready on {host.name}; log tail:\n{output}")

@@ -22,6 +22,8 @@ def test_the_class_claims_hold_under_qemu(cache, artifacts, tmp_path, monkeypatc
     monkeypatch.setattr(provider, "start_qemu", partial(provider.start_qemu, accel="tcg"))
     monkeypatch.setattr(provider, "BOOT_S", 600.0)
     flags = ["--versions", NEWEST, "--stages", "class", "--quick", "--provider", "local", "--json"]
+    # Other tests share this cache, and a node of theirs can still be running.
+    others = set(cache.glob("nodes/*"))
 
     with image.ensure(cache, print, artifacts).disk.open("rb") as disk:
         # A running User-Mode Linux node holds this lock.
@@ -34,4 +36,4 @@ def test_the_class_claims_hold_under_qemu(cache, artifacts, tmp_path, monkeypatc
     assert {verdict["outcome"] for verdict in json.loads(out)} == {"HELD"}
     (facts,) = tmp_path.rglob("node-facts.txt")
     assert "root=/dev/vda" in facts.read_text()
-    assert not any((cache / "nodes").iterdir())
+    assert set(cache.glob("nodes/*")) == others

@@ -55,6 +55,7 @@ def test_every_stage_of_a_version_matches_its_claims(start, cache, tmp_path):
 def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, tmp_path):
     args = ("run", "--stages", "class,kernel")
     store = Store(tmp_path)
+    others = set(cache.glob("nodes/*"))
     killed = start(*args)
     while not store.attempts(stage="class"):
         assert killed.poll() is None, "the run exited before its first stage finished"
@@ -62,7 +63,7 @@ def test_gc_cleans_up_after_a_killed_run_and_missing_completes_it(start, cache, 
     os.killpg(killed.pid, signal.SIGKILL)
     killed.communicate()
 
-    (folder,) = (cache / "nodes").iterdir()
+    (folder,) = set(cache.glob("nodes/*")) - others
     assert processes._find_pids(folder)
     assert start("gc").communicate()[0] == f"Removed: {folder.name}.\n"
     assert processes._find_pids(folder) == []

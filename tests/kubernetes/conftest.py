@@ -12,6 +12,15 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.local.provider import LocalProvider
 from tests.conftest import ROOT
 
+PATIENCE_S = 300
+"""The time limit of a wait on a real node. Only a failing test reaches it, even on a busy machine."""
+
+
+def wait_for_condition(kubectl, condition, *objects):
+    """Run `kubectl wait` in the lab's namespace."""
+    flags = (f"--for=condition={condition}", f"--timeout={PATIENCE_S}s")
+    kubectl.call("-n", "lab", "wait", *objects, *flags, timeout_s=PATIENCE_S)
+
 
 @pytest.fixture(scope="session")
 def scripts():

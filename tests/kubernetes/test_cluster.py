@@ -13,6 +13,7 @@ from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.status import read_status
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
+from tests.kubernetes.conftest import PATIENCE_S
 
 OLD, NEW = "v1.36.5", "v1.37.1"
 FIX = "PodLevelResourcesFixKubeletQOSClass"
@@ -40,7 +41,7 @@ def classes(cluster, *names):
         states = {read_status(pod).summarize() for pod in pods}
         return (pods if states == {"Running"} else None), str(states)
 
-    running_pods = wait_until("the pods to run", probe, Deadline.after(300))
+    running_pods = wait_until("the pods to run", probe, Deadline.after(PATIENCE_S))
     return {
         pod["metadata"]["name"]: (pod["status"]["qosClass"], pod["status"]["containerStatuses"][0]["restartCount"])
         for pod in running_pods
@@ -91,7 +92,12 @@ def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_w
             "import sys; sys.path.insert(0, '/opt/lab/node-scripts'); from labnode import Summary; "
             f"print(Summary('{KUBELET_URL}', '{cluster.credentials_folder}').read())"
         )
-        assert "lab/before" in node.host.run(Command(argv=("python3", "-c", program))).stdout
+
+        def probe_statistics():
+            summary = node.host.run(Command(argv=("python3", "-c", program))).stdout
+            return "lab/before" in summary, summary
+
+        wait_until("the restarted kubelet's statistics", probe_statistics, Deadline.after(PATIENCE_S))
 
         with pytest.raises(NodeError, match=r"(?s)driver\.sh .*not .*ready.*no device for node"):
             kubernetes.start_program(driver, cluster)

@@ -15,7 +15,17 @@ from lab.experiment.cases import Case
 from lab.kubernetes import node_check
 from lab.nodes import journal
 from lab.nodes.host import Command, Deadline, wait_until
+from lab.nodes.local import processes
 from tests.captures_helper import EXPERIMENT, cell_of, load
+from tests.kubernetes.conftest import PATIENCE_S
+
+NO_STORAGE = "/run/systemd/journald.conf.d/zz-no-storage.conf"
+DISABLE_JOURNAL = f"""
+mkdir -p "$(dirname {NO_STORAGE})"
+printf '[Journal]\\nStorage=none\\n' >{NO_STORAGE}
+systemctl restart systemd-journald
+rm -rf /run/log/journal/* /var/log/journal/*
+"""
 
 HELM_JOB = {
     "apiVersion": "v1",
@@ -115,42 +125,72 @@ def test_an_api_server_that_does_not_respond_is_a_fault():
 
 
 def test_every_fault_of_a_real_node_is_named(kubernetes, node_with):
+    """Each fault lasts until the test repairs it, and the node passes the check again before the next one."""
     cell = cell_of("v1.37.1")
     with node_with(kubernetes.prepare(cell, "local")) as node:
         cluster = kubernetes.install(node, cell)
 
         def run(script):
-            node.host.run(Command(argv=("sh", "-c", script), check=False))
+            node.host.run(Command(argv=("sh", "-ec", script), timeout_s=PATIENCE_S))
 
         def expect_fault(pattern):
             with pytest.raises(NodeFault, match=pattern):
                 cluster.check_node(EXPERIMENT)
 
+        def wait_logged(position, word):
+            def probe():
+                log = journal.read_after(node.host, position, None)
+                words = re.findall(r": (before|first|second)$", log, re.MULTILINE)
+                return (words if word in words else None), log
+
+            return wait_until(f"{word!r} in the kernel log", probe, Deadline.after(PATIENCE_S))
+
+        def probe_kubelet_log():
+            return journal.find_end(node.host, cluster.kubelet_unit), "no entry"
+
         cluster.check_node(EXPERIMENT, is_fresh=True)
 
-        run("echo before >/dev/kmsg; journalctl --sync")
+        start = journal.find_end(node.host)
+        run("echo before >/dev/kmsg")
+        wait_logged(start, "before")
         position = journal.find_end(node.host)
-        run("echo first >/dev/kmsg; echo second >/dev/kmsg; journalctl --sync")
-        log = journal.read_after(node.host, position, None)
-        assert re.findall(r": (before|first|second)$", log, re.MULTILINE) == ["first", "second"]
+        run("echo first >/dev/kmsg; echo second >/dev/kmsg")
+        assert wait_logged(position, "second") == ["first", "second"]
 
         cluster.kubectl.apply(json.dumps(HELM_JOB))
         expect_fault("kube-system/helm-install-gateway-api-crd-x7k2p")
+        cluster.kubectl.call("delete", "--force", "-f", "-", stdin=json.dumps(HELM_JOB))
+        cluster.check_node(EXPERIMENT)
 
         run("fallocate -l $(( $(df --output=avail /var/lib | tail -1) - 100000 ))K /var/lib/filler")
         expect_fault("disk is too full")
+        run("rm /var/lib/filler; sync")
+        cluster.check_node(EXPERIMENT)
 
-        run("rm -r /run/log/journal/* /var/log/journal/*")
+        # Deleting the files is not enough: a journald that stores entries creates new ones.
+        run(DISABLE_JOURNAL)
         expect_fault("journal has no readable log")
+        run(f"rm {NO_STORAGE}")
+        assert journal.find_end(node.host) is None
         journal.restart_if_unreadable(node.host)
-        assert journal.find_end(node.host)
+        cluster.restart_kubelet([])
+        wait_until("the kubelet's log", probe_kubelet_log, Deadline.after(PATIENCE_S))
+        cluster.check_node(EXPERIMENT)
 
         run("systemctl stop lab-kubelet")
         expect_fault("^kubelet exited")
+        cluster.restart_kubelet([])
+        cluster.check_node(EXPERIMENT)
 
-        (scheduler,) = (child for child in psutil.Process().children() if child.name() == "kube-scheduler")
-        os.kill(scheduler.pid, signal.SIGKILL)
+        os.kill(find_scheduler(node), signal.SIGKILL)
         wait_until(
-            "the scheduler to exit", lambda: ("scheduler" not in cluster.plane_cpu_s() or None, ""), Deadline.after(30)
+            "the scheduler to exit", lambda: ("scheduler" not in cluster.plane_cpu_s(), ""), Deadline.after(PATIENCE_S)
         )
         expect_fault("^scheduler was killed by SIGKILL")
+
+
+def find_scheduler(node):
+    """Return the process ID of this node's scheduler. Other tests' control planes can be children of pytest too."""
+    own = processes._find_pids(node.folder)
+    (scheduler,) = (child for child in psutil.Process().children() if child.pid in own and "scheduler" in child.name())
+    return scheduler.pid

@@ -13,6 +13,7 @@ from lab.kubernetes.contract import KUBELET_PORT
 from lab.nodes.host import Command
 from lab.nodes.local.network import NODE_ADDRESS
 from tests.conftest import NEWEST
+from tests.kubernetes.conftest import wait_for_condition
 
 CELL = Cell(distro="upstream", version=NEWEST)
 CONNECT = "for address; do busybox nc -w 5 $address -e busybox true && echo open || echo closed; done"
@@ -44,7 +45,7 @@ def test_isolated_pods_reach_only_each_other(kubernetes, node_with, host_port, t
         probe = {"httpGet": {"port": 80, "path": "/etc/hostname"}, "periodSeconds": 1, "timeoutSeconds": 10}
         kubectl.apply(build_pod("server", command=["busybox", "httpd", "-f"], readinessProbe=probe))
         kubectl.apply(build_pod("client"))
-        run("wait", "pods", "--all", "--for=condition=Ready", "--timeout=60s")
+        wait_for_condition(kubectl, "Ready", "pods", "--all")
 
         api = json.loads(Path(kubectl.kubeconfig).read_text())["clusters"][0]["cluster"]["server"]
         api_port, host = api.rpartition(":")[2], node.controller_address

@@ -10,6 +10,7 @@ from lab.core.model import Cell
 from lab.kubernetes.contract import KUBELET_URL
 from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
+from tests.kubernetes.conftest import PATIENCE_S, wait_for_condition
 
 CELL = Cell(distro="upstream", version="v1.36.5")
 
@@ -37,7 +38,11 @@ def test_live_report_agrees_with_the_kubelet(kubernetes, node_with, monkeypatch,
         report = explain("operator")
         sizes = sorted(pod["working_set_bytes"] or 0 for pod in report["eviction_order"])
         is_steady = all(size >= mib << 20 for size, mib in zip(sizes, (10, 20, 40), strict=True))
-        return (report if is_steady and not report["missing"] else None), str(report)
+        if not is_steady or report["missing"]:
+            return None, str(report)
+        # The CPU counters come from another endpoint than the working sets, and can be older.
+        throttling = report["cgroups"][-1]["throttling"]
+        return (report if throttling and throttling["periods"] > 0 else None), str(report)
 
     def probe_ranking():
         log = node.host.run(Command(argv=("journalctl", "-u", cluster.kubelet_unit, "-o", "cat"))).stdout
@@ -59,27 +64,30 @@ def test_live_report_agrees_with_the_kubelet(kubernetes, node_with, monkeypatch,
         run("create rolebinding viewer --clusterrole=view --user=viewer")
         run("create clusterrole operator --verb=get,list --resource=pods,limitranges,nodes,nodes/proxy")
         run("create clusterrolebinding operator --clusterrole=operator --user=operator")
-        run("wait pods --all --for=condition=Ready --timeout=60s")
+        wait_for_condition(kubectl, "Ready", "pods", "--all")
         patch = '{"spec":{"containers":[{"name":"app","resources":{"requests":{"memory":"400Mi"}}}]}}'
         run(f"patch pod resized --subresource=resize -p {patch}")
-        run("wait pod/resized --for=condition=PodResizePending")
+        wait_for_condition(kubectl, "PodResizePending", "pod/resized")
 
-        assert run("logs resized") == "started\n"
+        # A container is ready before its first line is written.
+        log = wait_until("the pod's log", lambda: (run("logs resized") or None, "empty"), Deadline.after(PATIENCE_S))
+        assert log == "started\n"
         assert run("exec resized -- cat /sys/fs/cgroup/cpu.weight") == "59\n"
         header = f"Authorization: Bearer {run('create token default')}"
         curl = Command(argv=("curl", "-sk", "-H", "@-", f"{KUBELET_URL}/healthz"), stdin=header)
         assert node.host.run(curl).stdout == "Unauthorized"
         assert [gap["permission"] for gap in explain("viewer")["missing"]] == ["get nodes", "get nodes/proxy"]
 
-        report = wait_until("steady working sets", probe_usage, Deadline.after(120), interval_s=2)
+        report = wait_until(
+            "steady working sets and CPU counters", probe_usage, Deadline.after(PATIENCE_S), interval_s=2
+        )
         pod, container = report["cgroups"]
         limits = {"cpu.max": "50000 100000", "memory.max": str(1 << 30)}
         assert pod["actual"] == pod["computed"] == {"cpu.weight": 20, **limits}
         assert container["actual"] == container["computed"] == {"cpu.weight": 59, **limits}
-        assert container["throttling"]["periods"] > 0
         assert report["node"]["version"] == CELL.version
 
         node.host.run(Command(argv=("fallocate", "-l", "500M", "/dev/shm/pressure")))
-        ranking = wait_until("the kubelet's ranking", probe_ranking, Deadline.after(120), interval_s=2)
+        ranking = wait_until("the kubelet's ranking", probe_ranking, Deadline.after(PATIENCE_S), interval_s=2)
         predicted = [f"lab/{pod['name']}" for pod in report["eviction_order"]]
         assert predicted == ranking == ["lab/resized", "lab/best-effort", "lab/under"]

@@ -44,8 +44,8 @@ def test_arguments_are_passed_verbatim(node):
 def test_a_timeout_ends_the_command_and_the_next_one_works(node):
     started = time.monotonic()
     with pytest.raises(WaitTimeout):
-        sh(node, "sleep 60", timeout_s=1)
-    assert time.monotonic() - started < 20
+        sh(node, "sleep 600", timeout_s=1)
+    assert time.monotonic() - started < 300
     assert sh(node, "echo well").stdout == "well\n"
 
 

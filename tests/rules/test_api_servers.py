@@ -135,6 +135,18 @@ def make_namespaces(server: Server) -> None:
         server.make(f"/api/v1/namespaces/{name}-quota/resourcequotas", QUOTA)
     for name in LIMIT_RANGES:
         server.wait_for(f"/api/v1/namespaces/{name}-quota/resourcequotas/no-best-effort", "status", "hard")
+        wait_for_quota_admission(server, f"{name}-quota")
+
+
+def wait_for_quota_admission(server: Server, namespace: str) -> None:
+    """Wait until the admission plugin's cache has the quota's status, which it gets later than the API does."""
+    pod = manifest({"containers": [{"name": "c", "image": "registry.invalid/none"}]})
+
+    def probe() -> tuple[bool, str]:
+        message = server.dry_run(namespace, pod)[1].get("message", "")
+        return "status unknown for quota" not in message, message
+
+    wait_until(f"the quota of {namespace}", probe, Deadline.after(PATIENCE_S), interval_s=0.2)
 
 
 @pytest.fixture(

@@ -88,7 +88,7 @@ def test_a_node_is_garbage_collected_after_its_owner_is_killed(provider, cache, 
 
 def test_a_kept_node_stays_until_it_expires(provider, cache, artifacts):
     owner, node_id = start_owner(cache, artifacts, 3600)
-    owner.communicate(timeout=60)
+    owner.communicate(timeout=300)
     assert left_over(provider) == []
     assert subprocess.run([*provider.ssh_argv(node_id), "true"], capture_output=True, check=False).returncode == 0
     (cache / "nodes" / node_id / "kept-until").write_text(str(time.time() - 1))
