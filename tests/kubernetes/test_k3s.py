@@ -1,11 +1,16 @@
-"""Options that k3s does not support are rejected before a node boots. tests/e2e/test_k3s_machines.py has full runs."""
+"""What the lab checks and prepares before k3s starts. tests/e2e/test_k3s_machines.py has full runs."""
 
 from __future__ import annotations
+
+from unittest.mock import MagicMock
 
 import pytest
 
 from lab.core.model import Cell, Gate, UsageError
 from lab.kubernetes import Kubernetes
+from lab.kubernetes.k3s import K3s
+from lab.nodes import page_cache
+from lab.nodes.host import Completed
 
 
 def test_a_feature_gate_for_a_single_component_is_rejected(tmp_path, scripts):
@@ -30,3 +35,20 @@ def test_each_architecture_gets_its_own_binary_from_one_cache(tmp_path, scripts)
         assert {path: file.read_text() for path, file in k3s.prepare(cell, "host").items()} == {
             "/opt/lab/bin/k3s": arch
         }
+
+
+def test_the_page_cache_of_the_first_boot_is_dropped_before_k3s_starts(scripts):
+    commands = []
+
+    def run(command):
+        if command.argv[-1].endswith("k3s_start.sh"):
+            raise InterruptedError
+        commands.append(command.argv[-1])
+        return Completed(exit_status=0, stdout="", stderr="", seconds=0)
+
+    node = MagicMock()
+    node.host.run = run
+    with pytest.raises(InterruptedError):
+        K3s(MagicMock(), scripts, lambda: "amd64").install(node, Cell(distro="k3s", version="v1.37.1+k3s1"), {})
+
+    assert page_cache.DROP in commands
