@@ -12,7 +12,7 @@ ln -sfn "$tls/server-ca.crt" "$credentials/ca.crt"
 ln -sfn "$tls/client-admin.crt" "$credentials/reader.crt"
 ln -sfn "$tls/client-admin.key" "$credentials/reader.key"
 sh /opt/lab/node-scripts/uml_topology.sh
-modprobe -a br_netfilter overlay || true
+modprobe -q -a br_netfilter overlay || true
 systemctl stop k3s 2>/dev/null || true
 systemctl reset-failed k3s 2>/dev/null || true
 # The order of evictions is read from the journal, so that none of its lines may be dropped.
@@ -20,5 +20,5 @@ systemd-run --quiet --unit=k3s --service-type=notify --property=Delegate=yes --p
     --property=TimeoutStartSec=300 --property=LogRateLimitIntervalSec=0 --property=TasksMax=infinity \
     --property=LimitNOFILE=1048576 --property=LimitNPROC=infinity --property=LimitCORE=infinity \
     --property=User=root "$bin/k3s" server && exit
-echo "k3s did not become ready: $(systemctl show --property=Result --value k3s)" >&2
+echo "k3s did not become ready (systemd reports: $(systemctl show --property=Result --value k3s))" >&2
 exit 1

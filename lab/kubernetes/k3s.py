@@ -15,7 +15,7 @@ from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault, Usag
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.node_check import NodeCheck
+from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import Product
@@ -149,7 +149,7 @@ class K3s(Distro):
 
 
 def _start(host: Host, check: NodeCheck) -> None:
-    host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S))
+    start_units(host, Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S), (UNIT,))
     check.wait_ready("", Deadline.after(START_S))
 
 

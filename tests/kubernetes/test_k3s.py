@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from lab.core.model import Cell, Gate, UsageError
+from lab.core.model import Cell, CommandError, Gate, NodeFault, UsageError
 from lab.kubernetes import Kubernetes
 from lab.kubernetes.k3s import K3s
 from lab.nodes import page_cache
@@ -52,3 +52,20 @@ def test_the_page_cache_of_the_first_boot_is_dropped_before_k3s_starts(scripts):
         K3s(MagicMock(), scripts, lambda: "amd64").install(node, Cell(distro="k3s", version="v1.37.1+k3s1"), {})
 
     assert page_cache.DROP in commands
+
+
+def test_a_k3s_that_exits_before_it_is_ready_is_explained_with_its_own_error(scripts):
+    outputs = {
+        "systemctl": "exit-code\n",
+        "journalctl": 'time="2026-12-26T07:00:04Z" level=fatal msg="no default route"\n',
+    }
+
+    def run(command):
+        if command.argv[-1].endswith("k3s_start.sh"):
+            raise CommandError("k3s did not become ready")
+        return Completed(exit_status=0, stdout=outputs.get(command.argv[0], ""), stderr="", seconds=0)
+
+    node = MagicMock()
+    node.host.run = run
+    with pytest.raises(NodeFault, match="no default route"):
+        K3s(MagicMock(), scripts, lambda: "amd64").install(node, Cell(distro="k3s", version="v1.37.1+k3s1"), {})
