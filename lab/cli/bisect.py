@@ -39,7 +39,7 @@ def bisect(
 ) -> int:
     """Binary-search for the release where the verdict of a claim changes.
 
-    Each step is a normal run, and stored results are reused.
+    Each step is a normal run, and stored results are reused if this lab would measure them the same way.
 
     Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
     """
@@ -55,6 +55,8 @@ def bisect(
 
     flags = Flags(folder=folder, versions=releases, stages=[chosen.stage], quick=quick, missing=True, parallel=1)
     plan, lab = make_plan(replace(flags, results=results, artifacts=artifacts), nodes)
+    # A change in the lab would pass for a change in Kubernetes.
+    plan = replace(plan, reuses_other_releases=False)
     console.say(f"{len(releases)} releases, from {origin}: {', '.join(releases)}")
     judge = _prepare(chosen, plan, lab, nodes, max_cost)
     cells = dict(zip(releases, plan.cells, strict=True))

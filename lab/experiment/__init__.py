@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from pathlib import Path
 from typing import Any
 
@@ -31,7 +32,7 @@ __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]
 TEMPLATES = Path(__file__).resolve().parent / "templates"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class Experiment:
     """A loaded experiment. ``cases`` includes the built-in cases; ``pods`` names only the experiment's own pods."""
 
@@ -56,6 +57,8 @@ class Experiment:
     """The hash of the files in ``manifests/``. Unlike their rendering, it does not depend on the lab's release."""
     renders_legacy: bool = False
     """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
+    _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
+    """Every stored attempt is compared with the same pods, and rendering them took most of the time of a summary."""
 
     @classmethod
     def load(cls, folder: Path) -> Experiment:
@@ -149,7 +152,7 @@ class Experiment:
         """Whether the bundled experiment is used because the working directory has none."""
         return self.results.parent != self.folder
 
-    @property
+    @cached_property
     def steps(self) -> list[Step]:
         """The decoded steps."""
         return decode(list(map(legacy.convert_step, self.step_tables)), list[Step], "steps")
@@ -188,6 +191,17 @@ class Experiment:
 
     def render(self, name: str, **changes: Any) -> str:
         """Return the YAML of a case, with some of its fields overridden."""
+        key = (name, *changes.items())
+        if key not in self._renderings:
+            self._renderings[key] = self._render(name, **changes)
+        return self._renderings[key]
+
+    @cached_property
+    def legacy_twin(self) -> Experiment:
+        """The same experiment with ``renders_legacy``."""
+        return replace(self, renders_legacy=True)
+
+    def _render(self, name: str, **changes: Any) -> str:
         case = structs.replace(self.cases[name], **changes)
         if self.renders_legacy:
             case = legacy.restore_sparse_files(case)

@@ -28,7 +28,7 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
         for name in COLUMNS:
             columns[name] += map(_escape, values[name])
         if len(selection.groups) > 1:
-            origin = {"environment": format_facts(group), "inputs": table.attempts[0].stamp.digest[:12]}
+            origin = {"environment": format_facts(group), "inputs": table.format_inputs(table.attempts[0])}
             for name, text in origin.items():
                 columns.setdefault(name, []).extend([text] * len(values))
     # Without the dtype, a column of integers and None would become floats.

@@ -126,10 +126,15 @@ class Finding:
         flags = [f"--distro {cells[0].distro}"] if cells[0].distro != "upstream" else []
         flags += [f"--versions {','.join(cell.version for cell in self.plain_cells)}"] if self.plain_cells else []
         flags += [f"--gate-leg {cell.version}:{','.join(cell.changes)}" for cell in self.gated_cells]
-        return (
+        sentences = [
             f"Another release of the lab measured {', '.join(cell.label for cell in cells)}, so these results have "
-            f"separate tables. To join them, run `lab run {' '.join(flags)} --stages {stages}` with your usual options."
-        )
+            "separate tables."
+        ]
+        changes = dict.fromkeys(change for table in self.group.comparisons.values() for change in table.missed_changes)
+        if changes:
+            sentences.append(f"In that release, {', and '.join(change.before for change in changes)}.")
+        sentences.append(f"To join them, run `lab run {' '.join(flags)} --stages {stages}` with your usual options.")
+        return " ".join(sentences)
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""

@@ -7,13 +7,16 @@ are comparable. A table holds attempts of one stage with the same stamp, which :
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
+from itertools import zip_longest
 
+from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
-from lab.results.identity import Identity, compare, identify, list_changes
+from lab.results.identity import Identity, compare, identify, list_changes, mark_changes
 from lab.results.reading import Reading
+from lab.results.revisions import Change
 from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]
@@ -28,11 +31,12 @@ class Comparison:
     attempts: tuple[Reading, ...]
     changes: tuple[str, ...] = ()
     """The inputs that were edited since the measurement."""
-    identities: Mapping[str, Identity] = field(default_factory=dict)
+    identities: Mapping[str, Identity]
     """By cell name."""
 
     def __post_init__(self) -> None:
-        if len({(attempt.stage, attempt.stamp.digest, get_facts(attempt)) for attempt in self.attempts}) > 1:
+        stamps = {identity.stamp.digest for identity in self.identities.values()}
+        if len(stamps) > 1 or len({(attempt.stage, get_facts(attempt)) for attempt in self.attempts}) > 1:
             raise ResultsError("a table cannot mix stages, inputs or environments")
         if len({attempt.cell.name for attempt in self.attempts}) < len(self.attempts):
             raise ResultsError(f"stage {self.stage}: a table allows only one attempt per cell")
@@ -41,6 +45,15 @@ class Comparison:
     def stage(self) -> str:
         """Name of the stage."""
         return self.attempts[0].stage
+
+    @property
+    def missed_changes(self) -> tuple[Change, ...]:
+        """The changes in the lab since these attempts that would have affected them."""
+        return self.identities[self.attempts[0].cell.name].missed_changes
+
+    def format_inputs(self, attempt: Attempt) -> str:
+        """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
+        return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -112,40 +125,52 @@ def group_attempts(attempts: Iterable[Reading], experiment: Experiment) -> tuple
     environments: dict[Facts, dict[str, list[Reading]]] = {}
     for attempt in sorted(attempts, key=lambda attempt: (get_sort_key(attempt.cell), attempt.stage)):
         environments.setdefault(get_facts(attempt), {}).setdefault(attempt.stage, []).append(attempt)
-    tables = [table for stages in environments.values() for table in stages.values()]
-    if problems := [line for table in tables for line in _explain_refusal(table, experiment)]:
+    problems = []
+    grouped = []
+    for facts, stages in environments.items():
+        tables = []
+        for stage in stages.values():
+            identities = {attempt.cell.name: identify(attempt, experiment) for attempt in stage}
+            problems += _explain_refusal(stage, identities)
+            tables.append(_split_by_release(stage, identities, experiment))
+        grouped.append(_form_groups(facts, tables))
+    if problems:
         raise ResultsError("\n".join(problems))
-    grouped = [_split_by_release(facts, stages.values(), experiment) for facts, stages in environments.items()]
     return tuple(group for groups in sorted(grouped, key=_rank, reverse=True) for group in groups)
 
 
-def _explain_refusal(attempts: Sequence[Reading], experiment: Experiment) -> list[str]:
+def _explain_refusal(attempts: Sequence[Reading], identities: Mapping[str, Identity]) -> list[str]:
     newest = max(attempts, key=lambda attempt: attempt.started)
-    problems = [
-        f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {', '.join(names)}"
-        for attempt in attempts
-        if attempt.stamp.digest != newest.stamp.digest
-        and (names := compare(identify(attempt, experiment), identify(newest, experiment)).inputs)
-    ]
+    problems = []
+    for attempt in attempts:
+        if names := compare(identities[attempt.cell.name], identities[newest.cell.name]).inputs:
+            problems.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {', '.join(names)}")
     message = f"stage {newest.stage}: results of different inputs cannot share a table"
     advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
     return [message, *problems, advice] if problems else []
 
 
-def _split_by_release(facts: Facts, stages: Iterable[Sequence[Reading]], experiment: Experiment) -> list[Group]:
-    """Return a group with the newest stamp of every stage, followed by groups with their other stamps."""
-    groups: list[dict[str, Comparison]] = []
-    for attempts in stages:
-        newest_first = sorted(attempts, key=lambda attempt: attempt.started, reverse=True)
-        for index, digest in enumerate(dict.fromkeys(attempt.stamp.digest for attempt in newest_first)):
-            table = tuple(attempt for attempt in attempts if attempt.stamp.digest == digest)
-            changes = dict.fromkeys(name for attempt in table for name in list_changes(attempt, experiment))
-            identities = {attempt.cell.name: identify(attempt, experiment) for attempt in table}
-            groups += [{}] if index == len(groups) else []
-            groups[index][table[0].stage] = Comparison(attempts=table, changes=tuple(changes), identities=identities)
-    return [
-        Group(facts=dict(facts), comparisons=tables, is_superseded=bool(index)) for index, tables in enumerate(groups)
-    ]
+def _split_by_release(
+    attempts: Sequence[Reading], identities: Mapping[str, Identity], experiment: Experiment
+) -> list[Comparison]:
+    """Return a table for every stamp of one stage: the newest first, but those that missed a change last."""
+    by_stamp = group_pairs((identities[attempt.cell.name].stamp.digest, attempt) for attempt in attempts)
+    tables = []
+    for members in by_stamp.values():
+        changes = dict.fromkeys(name for attempt in members for name in list_changes(attempt, experiment))
+        own = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
+        tables.append(Comparison(attempts=tuple(members), changes=tuple(changes), identities=own))
+    tables.sort(key=lambda table: max(attempt.started for attempt in table.attempts), reverse=True)
+    return sorted(tables, key=lambda table: bool(table.missed_changes))
+
+
+def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[Group]:
+    """Return a group with the first table of every stage, followed by groups with their other tables."""
+    groups = []
+    for index, tables in enumerate(zip_longest(*stages)):
+        comparisons = {table.stage: table for table in tables if table}
+        groups.append(Group(facts=dict(facts), comparisons=comparisons, is_superseded=index > 0))
+    return groups
 
 
 def _rank(groups: Sequence[Group]) -> tuple[bool, int, str]:

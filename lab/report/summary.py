@@ -289,11 +289,12 @@ def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
 
 def build_attempts_table(finding: Finding) -> Table:
     """Return a table of the attempts behind the results."""
-    rows = [
-        [attempt.stage, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, attempt.stamp.digest[:12]]
-        for name in finding.measured_stages
-        for attempt in finding.group.comparisons[name].attempts
-    ]
+    rows = []
+    for stage in finding.measured_stages:
+        comparison = finding.group.comparisons[stage]
+        for attempt in comparison.attempts:
+            inputs = comparison.format_inputs(attempt)
+            rows.append([stage, name_exactly(attempt.cell), str(attempt.number), attempt.run_id, inputs])
     return ["Stage", "Version", "Attempt", "Run", "Inputs"], rows
 
 

@@ -1,34 +1,38 @@
 """Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
 
 Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), or
-only in the lab's release: its node scripts, its constants, or how it renders a pod.
+only in the lab's release: its node scripts, its constants, how it renders a pod, or what a step does.
 """
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import Stamp
 from lab.experiment import HELPERS, Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
+from lab.results import recorded
+from lab.results.revisions import SOURCES, Change, list_missed_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.steps import upgrade
 
 RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 """Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
+SETTINGS = ("stages/", "cases/")
+"""Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
 LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
-SOURCES = "sources"
-"""The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Identity:
     """What a stored or planned attempt measures. ``inputs`` are the user's, as this release would stamp them.
+
+    ``settings`` are apart from ``inputs`` and ``stamp``, because releases before 0.3.0 did not stamp them: one that is
+    not known matches any value. ``stamp`` includes the ``missed_changes``.
 
     ``is_legacy`` means that its pods were rendered for format 1 or 2; ``is_edited``, that their files changed since.
     """
@@ -36,6 +40,8 @@ class Identity:
     inputs: Stamp
     environment: Mapping[str, str | None]
     stamp: Stamp
+    settings: Mapping[str, Any]
+    missed_changes: tuple[Change, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
 
@@ -58,32 +64,50 @@ def compare(attempt: Identity, other: Identity) -> Difference:
         inputs = [name for name in inputs if not name.startswith("manifest/")]
     facts = [name for name, value in other.environment.items() if attempt.environment.get(name) != value]
     release = [name for name in names if name not in inputs]
+    inputs += [name for name, value in attempt.settings.items() if other.settings.get(name, value) != value]
     return Difference(inputs=tuple(inputs), environment=tuple(facts), release=tuple(release))
 
 
 def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identity:
     """Return the identity of an attempt that this release would measure."""
-    inputs = {name: value for name, value in stamp.inputs.items() if _is_user_input(name)}
-    return Identity(inputs=Stamp(inputs=inputs), environment=environment, stamp=stamp)
+    settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTINGS)}
+    others = {name: value for name, value in stamp.inputs.items() if name not in settings}
+    inputs = {name: value for name, value in others.items() if _is_user_input(name)}
+    return Identity(inputs=Stamp(inputs=inputs), environment=environment, stamp=Stamp(inputs=others), settings=settings)
 
 
 def identify(attempt: Attempt, experiment: Experiment) -> Identity:
     """Return the identity of a stored attempt. Unchanged files get the digests of this release's rendering."""
     experiment = _restore_path(attempt, experiment)
-    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
     stage = by_name[attempt.stage]
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
     current, stored = stage.hash_inputs(experiment), dict(identity.inputs.inputs)
     manifests = [name for name in current if name.removeprefix("manifest/") in experiment.cases]
     is_legacy = attempt.claim_digests is None
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
         stored |= {name: current[name] for name in manifests}
     elif is_legacy:
-        legacy = stage.hash_inputs(replace(experiment, renders_legacy=True))
+        legacy = stage.hash_inputs(experiment.legacy_twin)
         stored |= {name: current[name] for name in manifests if stored.get(name) == legacy[name]}
         # Stages of earlier releases used fewer built-in cases.
         stored = {name: current[name] for name in manifests if name.removeprefix("manifest/") in HELPERS} | stored
     is_edited = any(stored.get(name) != current[name] for name in manifests)
-    return replace(identity, inputs=Stamp(inputs=stored), is_legacy=is_legacy, is_edited=is_edited)
+    missed_changes = list_missed_changes(attempt, experiment)
+    return Identity(
+        inputs=Stamp(inputs=stored),
+        environment=identity.environment,
+        stamp=mark_changes(identity.stamp, missed_changes),
+        settings=identity.settings or recorded.recover_settings(attempt, experiment),
+        missed_changes=missed_changes,
+        is_legacy=is_legacy,
+        is_edited=is_edited,
+    )
+
+
+def mark_changes(stamp: Stamp, missed_changes: Sequence[Change]) -> Stamp:
+    """Return a stamp that differs from those of the releases that have these changes."""
+    marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
+    return Stamp(inputs={**stamp.inputs, **marks})
 
 
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
@@ -107,9 +131,7 @@ def _is_user_input(name: str) -> bool:
 
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
     """Return the experiment with the steps of ``--path``, if they replaced its own in this attempt."""
-    if attempt.stage != "steps" or "raw/plan.json" not in attempt.files:
-        return experiment
-    tables: list[dict[str, Any]] = json.loads((attempt.path / "raw/plan.json").read_bytes())["steps"]
+    tables = recorded.read_steps(attempt)
     if tables == experiment.step_tables or not (path := upgrade.recover_path(tables, attempt.cell)):
         return experiment
     return upgrade.add_upgrade_steps(experiment, path)

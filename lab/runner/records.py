@@ -39,6 +39,8 @@ class Plan:
     seed: int
     keep: str = "never"
     only_missing: bool = False
+    reuses_other_releases: bool = True
+    """Whether ``only_missing`` accepts attempts that this release of the lab would measure differently."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
 

@@ -36,7 +36,7 @@ from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
-from lab.results.identity import SOURCES
+from lab.results import revisions
 from lab.results.reading import Reading, read
 from lab.runner import cores, keeping
 from lab.runner.bug_report import BugReport
@@ -174,7 +174,8 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         uncountable=lab.claims.uncountable_reasons,
         scratch=lab.logs,
         extra={
-            SOURCES: lab.experiment.source_digest,
+            revisions.SOURCES: lab.experiment.source_digest,
+            revisions.REVISION: revisions.CURRENT,
             "seed": plan.seed,
             "node": cluster.node.id,
             "side_by_side": min(plan.parallel, len(plan.cells)),

@@ -44,6 +44,8 @@ def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Att
     """With ``--missing``, return the newest valid attempt on such a node, if it is current and complete."""
     stored = lab.store.attempts(cell=cell, stage=stage.name) if plan.only_missing else []
     for attempt, difference in compare_newest(stored, cell, stage, plan, lab):
+        if difference.release and not plan.reuses_other_releases:
+            continue
         if not difference.inputs and read(attempt, lab.claims).is_complete:
             return attempt
     return None

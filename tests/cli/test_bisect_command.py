@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from decimal import Decimal
 
 import pytest
 
+from lab import stages
 from lab.cli.main import main
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, EXIT_USAGE, CleanupError, NodeError
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
@@ -74,3 +76,15 @@ def test_claims_are_validated_before_a_node_starts(bisect, experiment, node, cap
     assert main(bisect) == EXIT_USAGE
     assert "typo" in capfd.readouterr().err
     assert node.count_nodes() == 0
+
+
+def test_an_attempt_of_another_lab_release_is_measured_again(bisect, node, capfd, monkeypatch):
+    node.texts_by_version = {RELEASES[0]: UNFIXED_TEXTS}
+    with monkeypatch.context() as earlier_lab:
+        earlier_lab.setattr(stages, "STAGES", tuple(replace(stage, version=0) for stage in stages.STAGES))
+        main(["run", "--versions", RELEASES[0], "--stages", "class"])
+    node.texts_by_version = {}
+    capfd.readouterr()
+
+    assert main(bisect) == EXIT_OK
+    assert json.loads(capfd.readouterr().out)["change"] is None

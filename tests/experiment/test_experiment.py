@@ -19,6 +19,7 @@ from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
+from lab.results.identity import identify_plan
 from lab.stages import STAGES, by_name
 from lab.stages.common.contract import Options
 from lab.stages.steps.upgrade import add_upgrade_steps
@@ -55,8 +56,9 @@ def test_an_empty_block_is_the_only_difference(control, empty):
 def test_stamps_are_those_of_the_stored_results(stage, quick):
     """A changed stamp makes every stored result stale: measure again in the same commit, and update it here."""
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
+    without_settings = identify_plan(stamp, {}).stamp
 
-    assert stamp.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
+    assert without_settings.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
 
 
 # --- other experiments ------------------------------------------------------------------------------------------------
@@ -310,4 +312,5 @@ def test_stored_results_have_the_current_stamps(folder):
 
         # The runner adds the digests of images, whose archives are not in the repository.
         images = sorted(f"image/{reference}" for reference in list_sources(experiment))
-        assert stamp.difference(Stamp(inputs=stored["inputs"])) == images, path
+        current, measured = (identify_plan(item, {}).stamp for item in (stamp, Stamp(inputs=stored["inputs"])))
+        assert current.difference(measured) == images, path

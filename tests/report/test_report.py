@@ -26,6 +26,7 @@ from lab.report import ci, diff, export, page, pictures, summary, terminal
 from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
+from lab.results.identity import identify_plan
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
@@ -109,8 +110,10 @@ def test_results_of_different_inputs_are_rejected_and_the_input_is_named():
     ids=["stage", "cell", "inputs", "environment", "environment not read"],
 )
 def test_incomparable_attempts_cannot_share_a_table(other):
+    attempts = (attempt(BEFORE, "class"), other)
+    identities = {item.cell.name: identify_plan(item.stamp, {}) for item in attempts}
     with pytest.raises(ResultsError):
-        Comparison(attempts=(attempt(BEFORE, "class"), other))
+        Comparison(attempts=attempts, identities=identities)
 
 
 def test_junit_and_export_order_environments_by_their_number_of_versions_and_then_by_age():

@@ -13,8 +13,9 @@ from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
 from lab.report.selection import format_attempt, select
-from lab.results.identity import SOURCES, Difference, compare, identify, identify_plan, list_changes
+from lab.results.identity import Difference, compare, identify, identify_plan, list_changes
 from lab.results.reading import read_all
+from lab.results.revisions import CURRENT, REVISION, SOURCES
 from lab.results.store import Store
 from lab.runner.records import Lab, Plan
 from lab.runner.schedule import compare_newest, select_pending
@@ -61,7 +62,7 @@ def measure(lab, cell=NEW, *, stage=CLASS, inputs=(), raw=(), day=1, **changes):
     arguments = {
         "stamp": Stamp(inputs=lab.compute_stamp(stage, cell, Options()).inputs | dict(inputs)),
         "environment": Environment(must_agree=lab.provider.describe_node()),
-        "extra": {SOURCES: lab.experiment.source_digest},
+        "extra": {SOURCES: lab.experiment.source_digest, REVISION: CURRENT},
         "started": f"2026-01-{day:02d}T00:00:00+00:00",
         "quick": False,
     }
@@ -185,7 +186,7 @@ def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, name)
 def test_other_stages_and_collectors_have_other_stamps(make_lab):
     lab = make_lab()
     stamps = [lab.compute_stamp(stage, NEW, Options()) for stage in (CLASS, replace(CLASS, name="other", version=0))]
-    assert stamps[0].difference(stamps[1]) == ["collect_version", "stage"]
+    assert compare(*(identify_plan(stamp, {}) for stamp in stamps)).release == ("collect_version", "stage")
 
 
 def test_an_edit_that_does_not_reach_a_pod_keeps_an_attempt_current(make_lab):

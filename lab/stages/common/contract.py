@@ -139,7 +139,9 @@ class Table:
 class Stage(Generic[ObservationT]):
     """One kind of measurement.
 
-    The stamp covers ``version`` (increment it when ``collect`` changes), ``scripts``, ``manifests`` and ``params``.
+    The stamp covers ``version`` (increment it when ``collect`` changes), ``scripts``, ``manifests``, ``settings`` and
+    ``params``. ``settings`` returns what the experiment decides besides the content of its manifests and its objects;
+    the default is the order of the pods.
     ``validate`` raises UsageError before a node starts. ``seconds`` estimates the duration. A ``quiet`` stage needs
     exclusive use of this machine.
 
@@ -161,6 +163,7 @@ class Stage(Generic[ObservationT]):
     notes: Callable[[ObservationT, Labels], list[str]]
     values: Callable[[ObservationT], list[Value]]
     seconds: Callable[[Experiment, Options], float]
+    settings: Callable[[Experiment], dict[str, Any]] | None = None
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
     validate: Callable[[Setup], None] = lambda setup: None
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
@@ -187,6 +190,7 @@ class Stage(Generic[ObservationT]):
         """Return the part of the stamp that follows from the experiment's files."""
         manifests = self.manifests(experiment)
         inputs: dict[str, Any] = {f"manifest/{name}": sha256_text(text) for name, text in manifests.items()}
+        inputs |= self.list_settings(experiment)
         inputs |= {f"kubelet/{name}": value for name, value in experiment.kubelet.items()}
         inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}
         if parameters := experiment.node.kernel_parameters:
@@ -194,6 +198,14 @@ class Stage(Generic[ObservationT]):
         if program := experiment.program:
             inputs[f"program/{program.name}"] = program.digest()
         return inputs
+
+    def list_settings(self, experiment: Experiment) -> dict[str, Any]:
+        """Return the inputs that say how the stage uses the manifests, by their key in cases.toml."""
+        objects = {f"stages/{self.name}.objects": list(experiment.select_objects(self.name))}
+        if self.settings:
+            return objects | self.settings(experiment)
+        # The order decides which pod gets which CPU, and which one no longer fits on the node or in a quota.
+        return objects | {f"stages/{self.name}.pods": list(self.pods(experiment))}
 
 
 def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]:

@@ -92,6 +92,11 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     }
 
 
+def list_settings(experiment: Experiment) -> dict[str, Any]:
+    """Return the roles of the pods. The first of ``compare`` is the baseline of the ratio."""
+    return {"stages/cpu.compare": list(select_pods(experiment)), "stages/cpu.neighbour": select_neighbour(experiment)}
+
+
 def collect(ctx: StageContext) -> None:
     """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
     ctx.ensure_critical(wait=False)
@@ -455,6 +460,7 @@ STAGE = Stage(
     scripts=("labnode.py", "cpu_window.py", "pod_signal.py", "oci_image.py", "node_facts.sh"),
     pods=select_pods,
     manifests=manifests,
+    settings=list_settings,
     params=params,
     seconds=seconds,
     validate=validate,

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import time
 from contextlib import suppress
+from typing import Any
 
 from lab.core.model import CommandError, NodeError, NodeFault
 from lab.experiment import NAMESPACE, Experiment
@@ -141,6 +142,12 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     }
 
 
+def list_settings(experiment: Experiment) -> dict[str, Any]:
+    """Return which of the applied pods are static pods. The steps themselves decide the order."""
+    applied = {name for step in experiment.steps for name in to_tuple(step.apply)}
+    return {f"cases/{name}.static": experiment.cases[name].static for name in experiment.pods if name in applied}
+
+
 def estimate(experiment: Experiment, options: Options) -> float:
     """Estimate the duration. How long a condition takes is unknown, so it counts as a sixth of its deadline."""
     total = 3.0 * len(pods(experiment))
@@ -160,6 +167,7 @@ STAGE = Stage(
     extra_scripts=lambda experiment: inside.select_scripts(experiment, pods(experiment)),
     pods=pods,
     manifests=manifests,
+    settings=list_settings,
     seconds=estimate,
     validate=validate,
     collect=collect,

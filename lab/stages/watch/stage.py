@@ -197,6 +197,8 @@ STAGE: Stage = Stage(
     scripts=("labnode.py", SCRIPT, "oci_image.py", "node_facts.sh"),
     pods=select_pods,
     manifests=manifests,
+    # Its manifests include its settings.
+    settings=lambda experiment: {},
     params=params,
     seconds=estimate,
     validate=validate,

@@ -1,0 +1,81 @@
+"""Changes in what the lab does on a node that matter only to some experiments.
+
+An attempt records the lab's revision. It belongs to an earlier release if a later change would have affected it, and
+stays comparable otherwise. A change that affects every attempt of a stage increments the stage's version instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from lab.core.model import JSON
+from lab.experiment import Experiment
+from lab.experiment.schema import to_tuple
+from lab.results import recorded
+from lab.results.store import Attempt
+
+SOURCES = "sources"
+"""The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
+REVISION = "revision"
+"""The key in an attempt's ``extra`` of the revision that measured it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Change:
+    """A change that ``revision`` introduced. ``before`` says what earlier revisions did."""
+
+    revision: int
+    name: str
+    before: str
+    affects: Callable[[Attempt, Experiment], bool]
+
+
+def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a step deleted a pod whose grace period is longer than one second."""
+    deleted = {name for step in recorded.read_steps(attempt) for name in to_tuple(step.get("delete"))}
+    if not deleted:
+        return False
+    specs = [pod["spec"] for pod in recorded.list_step_pods(attempt) if pod["metadata"]["name"] in deleted]
+    # A version that rejected the pod has no record of it, but belongs in the same table as the others.
+    specs += [experiment.render_spec(name) for name in experiment.pods if name in deleted]
+    return any(map(_has_grace_period, specs))
+
+
+def _has_grace_period(spec: JSON) -> bool:
+    seconds = spec.get("terminationGracePeriodSeconds")
+    return seconds not in (0, 1)
+
+
+def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
+    return any(step.get("after") for step in recorded.read_steps(attempt))
+
+
+CHANGES = (
+    Change(
+        revision=2,
+        name="delete",
+        before="`delete` gave a pod one second instead of its grace period",
+        affects=_deletes_gracefully,
+    ),
+    Change(
+        revision=2,
+        name="after",
+        before="a step did not include the kills and evictions during its `after`",
+        affects=_waits_before_a_step,
+    ),
+)
+CURRENT = max(change.revision for change in CHANGES)
+
+
+def find_revision(attempt: Attempt) -> int:
+    """Return the revision that measured an attempt. Revision 2 did not record its number, but added the sources."""
+    if REVISION in attempt.extra:
+        return int(attempt.extra[REVISION])
+    return 2 if SOURCES in attempt.extra else 1
+
+
+def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Change, ...]:
+    """Return the later changes because of which this release would measure an attempt differently."""
+    revision = find_revision(attempt)
+    return tuple(change for change in CHANGES if change.revision > revision and change.affects(attempt, experiment))

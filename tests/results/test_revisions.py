@@ -1,0 +1,113 @@
+"""Attempts of earlier releases: which of them a later change sets apart, and which of their settings are known."""
+
+import json
+import shutil
+
+import pytest
+
+from lab.core.model import ResultsError, Stamp
+from lab.experiment import Experiment
+from lab.report.finding import build_findings
+from lab.results.identity import identify, identify_plan, list_changes
+from lab.results.revisions import SOURCES
+from lab.results.store import Store
+from lab.stages import by_name
+from lab.stages.common.contract import Options
+from tests.conftest import ROOT
+from tests.results.test_identity import NEW, OLD, WEB, list_places, make_lab, measure, select_stored  # noqa: F401
+
+# ruff: noqa: F811
+STEPS = by_name["steps"]
+START = '[[steps]]\nname = "start"\napply = "web"\n'
+DELETE = START + '[[steps]]\nname = "stop"\ndelete = "web"\n'
+AFTER = START + '[[steps]]\nname = "calm"\nafter = "5 s"\nrelease = true\n'
+STATIC_PATH = '[kubelet]\nstaticPodPath = "/etc/static"\n'
+
+
+def write_pod(folder, **spec):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}}
+    pod["spec"] = {"containers": [{"name": "app", "image": "any"}], **spec}
+    (folder / "manifests/web.json").write_text(json.dumps(pod))
+    return pod
+
+
+def measure_steps(lab, cell, release, pods=(), day=1):
+    """Store an attempt with the stamp and the records of a release."""
+    raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables}), "1-pods.json": json.dumps({"items": pods})}
+    if release == "this one":
+        return measure(lab, cell, stage=STEPS, raw=raw, day=day)
+    return measure_without_settings(lab, cell, STEPS, release, raw=raw, day=day)
+
+
+def measure_without_settings(lab, cell, stage, release, **changes):
+    stamp = Stamp(inputs=identify_plan(lab.compute_stamp(stage, cell, Options()), {}).stamp.inputs)
+    extra = {SOURCES: lab.experiment.source_digest} if release == "0a67a5e7" else {}
+    return measure(lab, cell, stage=stage, stamp=stamp, extra=extra, **changes)
+
+
+@pytest.mark.parametrize("release", ["80304d0", "0a67a5e7", "this one"])
+@pytest.mark.parametrize(
+    ("steps", "grace_s", "change"),
+    [(DELETE, 45, "delete"), (DELETE, 1, ""), (DELETE, None, ""), (START, 45, ""), (AFTER, None, "after")],
+)
+def test_only_an_attempt_that_a_change_affects_gets_its_own_table(make_lab, tmp_path, release, steps, grace_s, change):
+    write_pod(tmp_path, **({"terminationGracePeriodSeconds": grace_s} if grace_s else {}))
+    lab = make_lab(steps)
+    new = measure_steps(lab, NEW, "this one", day=1)
+    old = measure_steps(lab, OLD, release, day=2)
+    groups = select_stored(lab).groups
+
+    assert list_changes(old, lab.experiment) == ()
+    if change and release == "80304d0":
+        assert [list_places(group.attempts) for group in groups] == [[new.place], [old.place]]
+        assert f"`{change}`" in build_findings(groups, (), lab.experiment)[1].describe_release()
+        assert len({group.comparisons["steps"].format_inputs(group.attempts[0]) for group in groups}) == 2
+    else:
+        assert [list_places(group.attempts) for group in groups] == [[old.place, new.place]]
+
+
+def test_the_measured_grace_period_counts_after_the_manifest_was_edited(make_lab, tmp_path):
+    pod = write_pod(tmp_path, terminationGracePeriodSeconds=45)
+    old = measure_steps(make_lab(DELETE), OLD, "80304d0", [pod])
+    write_pod(tmp_path)
+    assert [change.name for change in identify(old, make_lab(DELETE).experiment).missed_changes] == ["delete"]
+
+
+def test_swapping_the_baseline_of_stored_cpu_results_is_a_change(tmp_path):
+    shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
+    attempt = Store(ROOT / "tests/released/e38f15d/results").attempts(stage="cpu")[0]
+    assert list_changes(attempt, Experiment.load(tmp_path)) == ()
+    file = tmp_path / "manifests/cases.toml"
+    file.write_text(file.read_text().replace('["cpu-ctl", "cpu-emp"]', '["cpu-emp", "cpu-ctl"]'))
+    assert list_changes(attempt, Experiment.load(tmp_path)) == ("stages/cpu.compare",)
+
+
+@pytest.mark.parametrize("was_static", [False, True])
+@pytest.mark.parametrize("is_static", [False, True])
+def test_the_snapshots_tell_whether_a_pod_was_static(make_lab, was_static, is_static):
+    def make(static):
+        return make_lab(f"{WEB}static = {str(static).lower()}\n{STATIC_PATH}{START}")
+
+    mirror = {"name": "web-node", "annotations": {"kubernetes.io/config.mirror": "hash"}}
+    pod = {"metadata": mirror if was_static else {"name": "web"}}
+    old = measure_steps(make(was_static), OLD, "0a67a5e7", [pod])
+    assert list_changes(old, make(is_static).experiment) == (() if was_static == is_static else ("cases/web.static",))
+
+
+def test_an_unknown_setting_does_not_keep_an_attempt_from_sharing_a_table_after_an_edit(make_lab):
+    lab = make_lab()
+    measure_without_settings(lab, OLD, by_name["class"], "0a67a5e7")
+    measure(lab, NEW)
+    (group,) = select_stored(make_lab(WEB + "[cases.added]")).groups
+    assert "manifest/added" in group.comparisons["class"].changes
+
+
+def test_attempts_with_different_baselines_never_share_a_table(make_lab):
+    def make(*compare):
+        return make_lab(f"{WEB}[cases.db]\n[stages.cpu]\ncompare = {json.dumps(compare)}")
+
+    raw = {"plan.json": json.dumps({"compare": ["web", "db"]})}
+    measure_without_settings(make("web", "db"), OLD, by_name["cpu"], "0a67a5e7", raw=raw)
+    measure(make("db", "web"), NEW, stage=by_name["cpu"])
+    with pytest.raises(ResultsError, match=r"stages/cpu\.compare"):
+        select_stored(make("db", "web"))
