@@ -1,0 +1,109 @@
+"""The ledger, and its rule: a transcript may change only with the identity of its attempts, or with a reason."""
+
+import json
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+FOLDER = Path(__file__).parent
+UPDATE = "python -m tests.stages.requests.update"
+HEADER = f"# Written by `{UPDATE}`; see test_requests.py. The newest entry of a scenario is last.\n"
+CHOICES = f"""\
+Stored attempts would share a table with new ones that were measured differently. Do one of these:
+  * If every attempt of a stage can differ, increment the stage's `version`.
+  * If only some can, or the installation changed, add a `Change` with a new revision to lab/results/revisions.py.
+    Its `affects` must be true for these scenarios.
+  * If no result can differ, say why: {UPDATE} --same-results "REASON" [SCENARIO ...]
+After either of the first two, run: {UPDATE}"""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Entry:
+    """The digests of a transcript and a stamp, and the revisions of the changes that affect the scenario, by name.
+
+    ``revision`` is the lab's at the time of recording. ``same_results`` says why the previous entry's are the same.
+    """
+
+    transcript: str
+    stamp: str
+    changes: Mapping[str, int]
+    revision: int
+    same_results: str = ""
+
+    def matches(self, other: "Entry") -> bool:
+        return (self.transcript, self.stamp, self.changes) == (other.transcript, other.stamp, other.changes)
+
+    def may_follow(self, previous: "Entry") -> bool:
+        if self.transcript == previous.transcript or self.stamp != previous.stamp or self.same_results.strip():
+            return True
+        # A change sets apart only the attempts of earlier revisions.
+        return any(revision > previous.revision for revision in self.changes.values())
+
+
+class Refusal(Exception):
+    """A transcript changed, but not the identity, and there is no reason."""
+
+
+def advance(entries: Sequence[Entry], current: Entry, reason: str = "") -> list[Entry]:
+    """Return the entries of a scenario after an update, or raise Refusal. Only what the rule needs is kept."""
+    if not entries:
+        return [current]
+    newest = entries[-1]
+    if current.matches(newest):
+        return list(entries)
+    if current.transcript == newest.transcript:
+        return [current]
+    if not current.may_follow(newest):
+        current = replace(current, same_results=reason)
+    if not current.may_follow(newest):
+        raise Refusal
+    return [replace(newest, same_results=""), current]
+
+
+def find_problem(entries: Sequence[Entry], current: Entry) -> str:
+    """Say what the author has to do; return an empty string if the ledger accounts for the current behaviour."""
+    if not entries:
+        return f"The scenario is new. Run: {UPDATE}"
+    newest = entries[-1]
+    if not current.may_follow(newest):
+        return f"The requests changed, but the identity of the attempts did not.\n{CHOICES}"
+    if not current.matches(newest):
+        # Otherwise, this change of the identity would excuse a later change of the requests.
+        return f"The identity of the attempts changed. Record that with: {UPDATE}"
+    if len(entries) > 1 and not newest.may_follow(entries[-2]):
+        return f"The ledger's newest entry has neither a new identity nor a reason. Restore the ledger.\n{CHOICES}"
+    return ""
+
+
+def locate_transcript(name: str, folder: Path = FOLDER) -> Path:
+    return folder / "transcripts" / f"{name}.txt"
+
+
+def read(folder: Path = FOLDER) -> dict[str, list[Entry]]:
+    ledger = {}
+    for name, tables in tomllib.loads((folder / "ledger.toml").read_text()).items():
+        ledger[name] = [Entry(**table) for table in tables]
+    return ledger
+
+
+def write(ledger: Mapping[str, Sequence[Entry]], folder: Path = FOLDER) -> None:
+    lines = [HEADER]
+    for name, entries in sorted(ledger.items()):
+        lines.append(f"{name} = [")
+        lines += [f"  {_format_entry(entry)}," for entry in entries]
+        lines.append("]")
+    (folder / "ledger.toml").write_text("\n".join(lines) + "\n")
+
+
+def _format_entry(entry: Entry) -> str:
+    changes = ", ".join(f"{json.dumps(name)} = {revision}" for name, revision in entry.changes.items())
+    fields = [
+        f'transcript = "{entry.transcript}"',
+        f'stamp = "{entry.stamp}"',
+        f"changes = {{{changes}}}",
+        f"revision = {entry.revision}",
+    ]
+    if entry.same_results:
+        fields.append(f"same_results = {json.dumps(entry.same_results, ensure_ascii=False)}")
+    return f"{{ {', '.join(fields)} }}"

@@ -1,0 +1,108 @@
+"""Run a scenario, and return its transcript and the identity that its attempts have."""
+
+import sys
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from lab.core.model import Environment, LabError, Stamp
+from lab.experiment import Experiment
+from lab.kubernetes import distro
+from lab.kubernetes.contract import Cluster
+from lab.results import revisions
+from lab.results.store import Store
+from lab.stages import STAGES, by_name
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Options, Setup, Stage
+from tests.conftest import ROOT
+from tests.stages.requests.cluster import FakeCluster
+from tests.stages.requests.host import RecordingHost
+from tests.stages.requests.installation import SCRIPTS, install, redirect_to
+from tests.stages.requests.journal import describe_coverage
+from tests.stages.requests.ledger import Entry
+from tests.stages.requests.scenarios import Scenario
+from tests.stages.requests.transcript import collapse_polls, compute_digest
+
+OPTIONS = Options(reps=2)
+
+
+def record(scenario: Scenario, folder: Path) -> tuple[str, Entry]:
+    """Return the transcript of a scenario and its entry for the ledger. ``folder`` must be empty."""
+    experiment = scenario.load(folder)
+    stamp = _compute_stamp(scenario, experiment)
+    host = RecordingHost(FakeCluster())
+    writer = Store(folder / "results").begin(
+        cell=scenario.cell,
+        stage=scenario.stage or STAGES[0].name,
+        stamp=stamp,
+        environment=Environment(),
+        run_id="run",
+        quick=False,
+        # The attempt precedes every change, so it misses exactly those that affect it.
+        extra={revisions.REVISION: 0},
+    )
+    with redirect_to(host):
+        cluster = install(host, scenario.cell, experiment, folder, user_access=scenario.user_access)
+        if scenario.stage:
+            host.lines.clear()
+            _collect(scenario, experiment, cluster, host, writer.save)
+    text = "".join(f"{line}\n" for line in collapse_polls(host.lines))
+    for path, name in ((folder, "FOLDER"), (sys.executable, "PYTHON")):
+        text = text.replace(str(path), name)
+    text = text.replace(f"PYTHONPATH={ROOT} ", "PYTHONPATH=LAB ")
+    changes = revisions.list_missed_changes(writer.seal(), experiment)
+    entry = Entry(
+        transcript=compute_digest(text),
+        stamp=stamp.digest[:12],
+        changes={change.name: change.revision for change in changes},
+        revision=revisions.CURRENT,
+    )
+    return text, entry
+
+
+def _collect(
+    scenario: Scenario, experiment: Experiment, cluster: Cluster, host: RecordingHost, store: Callable
+) -> None:
+    def save(name: str, text: str) -> None:
+        coverage = describe_coverage(text)
+        host.lines.append(f"save {name}: {coverage}" if coverage else f"save {name}")
+        store(name, text)
+
+    stage = by_name[scenario.stage]
+    stage.validate(Setup(experiment=experiment, cells=[scenario.cell]))
+    host.cluster.leave_pod("leftover")
+    for delay_s, event in scenario.events.items():
+        host.cluster.clock.schedule(delay_s, partial(event, host.cluster))
+    host.cluster.clock.advance(0)
+    context = StageContext(
+        cluster=cluster,
+        experiment=experiment,
+        save=save,
+        params=stage.params(OPTIONS),
+        seed=0,
+        progress=lambda text: None,
+    )
+    if scenario.error:
+        with pytest.raises(LabError, match=scenario.error):
+            stage.collect(context)
+    else:
+        stage.collect(context)
+    assert context.problems == []
+
+
+def _compute_stamp(scenario: Scenario, experiment: Experiment) -> Stamp:
+    """The installation affects every stage, so its stamp has only the inputs that all stages share."""
+
+    def stamp(stage: Stage) -> Stamp:
+        return stage.stamp(experiment, SCRIPTS, OPTIONS, distro(scenario.cell.distro).script_replacements)
+
+    if scenario.stage:
+        return stamp(by_name[scenario.stage])
+    first, *others = map(stamp, STAGES)
+    shared = dict(first.inputs)
+    for other in others:
+        for name in first.difference(other):
+            shared.pop(name, None)
+    return Stamp(inputs=shared)

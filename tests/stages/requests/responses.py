@@ -1,0 +1,205 @@
+"""How the fake cluster responds to kubectl and to commands on its node.
+
+To teach it a new request, add a function with ``@responds_to(PATTERN)``. The pattern is a regular expression for the
+whole command, with its arguments joined by spaces. The function gets the cluster, the standard input and the groups
+of the pattern, and returns the standard output: a text, a JSON object, or None. The first matching pattern is used.
+"""
+
+import json
+import re
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+import yaml
+
+from lab.core.formatting import MIB
+from lab.core.model import JSON
+from lab.experiment import NAMESPACE, NODE
+from tests.stages.requests.cluster import REACTION_S, FakeCluster
+from tests.stages.requests.journal import KERNEL, KUBELET
+
+STATIC_POD_PATH = "/etc/kubernetes/manifests"
+RESPONSES: list[tuple[re.Pattern[str], Callable]] = []
+
+
+class Rejection(Exception):
+    """The command exits with status 1 and this error output."""
+
+
+class UnknownRequest(Exception):
+    """The fake has no response to a command."""
+
+
+def responds_to(pattern: str) -> Callable:
+    def register(function: Callable) -> Callable:
+        RESPONSES.append((re.compile(pattern, re.DOTALL), function))
+        return function
+
+    return register
+
+
+def respond(cluster: FakeCluster, command: str, stdin: str) -> str:
+    """Return the standard output of a command, or raise Rejection."""
+    for pattern, function in RESPONSES:
+        if match := pattern.fullmatch(command):
+            output = function(cluster, stdin, *match.groups())
+            if isinstance(output, dict):
+                return json.dumps(output)
+            return output or ""
+    raise UnknownRequest(f"the fake cluster does not know `{command}`: add it to tests/stages/requests/responses.py")
+
+
+def receive_file(cluster: FakeCluster, path: str, text: str) -> None:
+    """React to a file that the lab wrote on the node."""
+    if path.startswith(STATIC_POD_PATH):
+        cluster.clock.schedule(REACTION_S, partial(cluster.create_mirror_pod, yaml.safe_load(text)))
+
+
+# The API server.
+
+
+@responds_to(r"kubectl get pods (?:-A|-n (\S+)) -o json")
+def list_pods(cluster, stdin, namespace):
+    pods = [pod for pod in cluster.pods.values() if namespace in (None, pod["metadata"]["namespace"])]
+    return {"items": pods}
+
+
+@responds_to(r"kubectl get pod (\S+) -n \S+ -o json")
+def get_pod(cluster, stdin, name):
+    return cluster.pods[name]
+
+
+@responds_to(r"kubectl get node \S+ -o json")
+def get_node(cluster, stdin):
+    return cluster.describe_node()
+
+
+@responds_to(r"kubectl get nodes(,serviceaccounts)? -A -o json")
+def list_nodes(cluster, stdin, with_accounts):
+    items = [cluster.describe_node()]
+    if with_accounts:
+        for namespace in (NAMESPACE, "kube-system"):
+            items.append({"kind": "ServiceAccount", "metadata": {"name": "default", "namespace": namespace}})
+    return {"items": items}
+
+
+@responds_to(r"kubectl get (?:events|--raw \S+/events).*")
+def list_events(cluster, stdin):
+    return {"items": []}
+
+
+@responds_to(r"kubectl get resourcequota .*")
+def get_quota(cluster, stdin):
+    is_counted = cluster.clock.now_s >= REACTION_S
+    return {"status": {"used": {"pods": "0"}}} if is_counted else {}
+
+
+@responds_to(r"kubectl create --raw \S+dryRun=All\S* -f -")
+@responds_to(r"kubectl create -f - --dry-run=server -o name")
+def admit_pod(cluster, stdin):
+    pod = yaml.safe_load(stdin)
+    _check_admission(cluster, pod)
+    return {**pod, "status": {"qosClass": "Burstable"}}
+
+
+@responds_to(r"kubectl (?:apply|create) .*-f -.*")
+def create_objects(cluster, stdin):
+    for document in yaml.safe_load_all(stdin):
+        if document and document["kind"] == "Pod":
+            _check_admission(cluster, document)
+            cluster.create_pod(document)
+
+
+def _check_admission(cluster: FakeCluster, pod: JSON) -> None:
+    name = pod["metadata"]["name"]
+    if name in cluster.rejected_pods:
+        raise Rejection(f'Error from server (Forbidden): pods "{name}" is forbidden')
+
+
+@responds_to(r"kubectl delete ((?:pod/\S+ )+).*--grace-period=(\d+).*")
+def delete_pods(cluster, stdin, pods, grace_s):
+    for pod in pods.split():
+        cluster.delete_pod(pod.removeprefix("pod/"), int(grace_s))
+
+
+@responds_to(r"kubectl patch pod (\S+) .*--subresource resize .*")
+def resize_pod(cluster, stdin, name):
+    cluster.resize_pod(name)
+
+
+# The kubelet.
+
+
+@responds_to(r"curl .*/metrics")
+def read_metrics(cluster, stdin):
+    return 'kubelet_desired_pods{static=""} 1\n'
+
+
+@responds_to(r"curl .*/stats/summary\S*")
+def read_node_statistics(cluster, stdin):
+    memory = {"time": "2027-01-15T08:00:00Z", "availableBytes": 3500 * MIB, "workingSetBytes": 500 * MIB}
+    return {"node": {"memory": memory}}
+
+
+@responds_to(r"python3 -c .*import Summary.*")
+def read_pod_statistics(cluster, stdin):
+    """The reported usage grows by 20 MiB per second."""
+    usage_bytes = int(cluster.clock.now_s * 20 * MIB)
+    return {"pods": {f"{NAMESPACE}/{name}": usage_bytes for name in cluster.pods}}
+
+
+# The node.
+
+
+@responds_to(r"journalctl .*--show-cursor")
+def read_journal_end(cluster, stdin):
+    return cluster.journal.read_end()
+
+
+@responds_to(r"journalctl .*(--dmesg|--unit \S+) --cursor (\d+)")
+def read_journal(cluster, stdin, selector, cursor):
+    return cluster.journal.read_from(cursor, KERNEL if selector == "--dmesg" else KUBELET)
+
+
+@responds_to(r"systemd-run .*/hog\.py .*")
+def start_hog(cluster, stdin):
+    cluster.change_pressure(True)
+
+
+@responds_to(r"systemctl stop lab-press\.service")
+def stop_hog(cluster, stdin):
+    cluster.change_pressure(False)
+
+
+@responds_to(r"sh -c .* \S+/(?:hog|working_set|cpu_window)\.py .*")
+def measure(cluster, stdin):
+    """A measurement takes time. It has no output, so the cpu stage uses all tries of every window."""
+    cluster.clock.advance(10)
+
+
+@responds_to(rf"rm -f ({STATIC_POD_PATH}/\S+)")
+def remove_static_pod(cluster, stdin, path):
+    cluster.delete_pod(f"{Path(path).stem}-{NODE}", REACTION_S)
+
+
+@responds_to(r"python3 \S+/pod_inside\.py (.*)")
+def read_inside(cluster, stdin, request):
+    records = [{"kind": "start", "program": "pod-inside", "version": 1}]
+    for pod in json.loads(request):
+        for container in pod["containers"]:
+            report = "lab-write done"
+            records.append({"kind": "container", "pod": pod["name"], "name": container["name"], "report": report})
+    records.append({"kind": "end", "ok": True})
+    return "".join(json.dumps(record) + "\n" for record in records)
+
+
+@responds_to(r"kubectl get serviceaccount .*")
+@responds_to(r"kubectl delete (?:--raw \S+/events|--ignore-not-found -f -)")
+@responds_to(r"grep .*")
+@responds_to(r"sh -c .*(?:cgroup\.kill|drop_caches|nft -f|systemctl stop lab-watch).*")
+@responds_to(r"sh \S+/(?:kubelet_start|k3s_start|k3s_busybox)\.sh.*")
+@responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_signal|busybox_image)\.py.*")
+@responds_to(r"systemd-run .*/pod_watch\.py")
+def succeed(cluster, stdin):
+    """These requests change nothing that the lab waits for, and it decides nothing by their output."""

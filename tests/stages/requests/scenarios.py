@@ -1,0 +1,157 @@
+"""The scenarios. Keep each to one behaviour: a ``Change`` that affects a scenario excuses every difference in it."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from lab.core.model import Cell, Gate
+from lab.experiment import Experiment
+from tests.stages.requests.cluster import FakeCluster
+from tests.stages.requests.responses import STATIC_POD_PATH
+
+UPSTREAM = Cell(distro="upstream", version="v1.37.1")
+K3S = Cell(distro="k3s", version="v1.37.1+k3s1")
+GATES = ("PodLevelResources=false", "MutatingAdmissionPolicy=true")
+COMPONENT_GATES = ("InPlacePodVerticalScaling=false@apiserver", "MemoryQoS=true@kubelet")
+
+WEB = """
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  terminationGracePeriodSeconds: 5
+  containers:
+    - {name: app, image: example.com/app:1, resources: {requests: {cpu: 100m, memory: 64Mi}}}
+"""
+POLICY = """
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: policy}
+spec:
+  validations: [{expression: "true"}]
+"""
+PRIORITY = 'cases.low = { template = "priorityclass.yaml.j2", name = "low", value = -1 }'
+START = '{ name = "start", apply = "web" }'
+
+
+@dataclass(frozen=True, kw_only=True)
+class Scenario:
+    """An experiment, and the stage to record. Without a ``stage``, the installation is recorded.
+
+    ``cases`` is the text of cases.toml. ``events`` happen in the cluster at these seconds after the stage starts.
+    """
+
+    stage: str = ""
+    cases: str = ""
+    manifests: Mapping[str, str] = field(default_factory=lambda: {"web.yaml": WEB})
+    events: Mapping[float, Callable[[FakeCluster], object]] = field(default_factory=dict)
+    cell: Cell = UPSTREAM
+    user_access: bool = False
+    error: str = ""
+    """A part of the message with which the stage must fail."""
+
+    def load(self, folder: Path) -> Experiment:
+        (folder / "manifests").mkdir()
+        for name, text in {**self.manifests, "cases.toml": self.cases}.items():
+            (folder / "manifests" / name).write_text(text)
+        return Experiment.load(folder)
+
+
+def run_steps(*steps: str, cases: str = "", **fields) -> Scenario:
+    """Return a scenario of the steps stage. Each step is an inline table of TOML."""
+    return Scenario(stage="steps", cases=f"steps = [{', '.join(steps)}]\n{cases}", **fields)
+
+
+def add_gates(cell: Cell, *gates: str) -> Cell:
+    return Cell(distro=cell.distro, version=cell.version, gates=tuple(map(Gate.parse, gates)))
+
+
+SCENARIOS = {
+    "install-upstream": Scenario(),
+    "install-upstream-gates": Scenario(cell=add_gates(UPSTREAM, *GATES, *COMPONENT_GATES)),
+    "install-upstream-kept": Scenario(user_access=True),
+    "install-upstream-real-images": Scenario(cases="node.real_images = true"),
+    "install-k3s": Scenario(cell=K3S),
+    "install-k3s-gates": Scenario(cell=add_gates(K3S, *GATES), cases="kubelet.maxPods = 20"),
+    "class": Scenario(stage="class", cases="cases.plain = {}"),
+    "kernel": Scenario(stage="kernel"),
+    "kernel-files": Scenario(stage="kernel", cases='stages.kernel.files = ["cpuset.cpus", "pids.max"]'),
+    "kernel-writes": Scenario(stage="kernel", cases="cases.web.write_mib = 1"),
+    "quota": Scenario(stage="quota"),
+    "cpu": Scenario(stage="cpu", cases="cases.plain = {}"),
+    "eviction": Scenario(stage="eviction", cases="cases.web.memory_mib = 50"),
+    "eviction-priority": Scenario(
+        stage="eviction-priority",
+        cases=f"""
+            {PRIORITY}
+            cases.plain = {{ memory_mib = 25, priority_class = "low" }}
+            stages.eviction-priority = {{ pods = ["plain"], objects = ["low"] }}
+        """,
+    ),
+    "watch": Scenario(stage="watch", cases="node.real_images = true\nstages.watch.duration_s = 5"),
+    "watch-neighbour": Scenario(
+        stage="watch",
+        cases="""
+            node.real_images = true
+            stages.watch = { duration_s = 5, neighbour = "neighbour", sequential = true }
+        """,
+        manifests={"web.yaml": WEB, "other.yaml": WEB.replace("web", "other")},
+    ),
+    "step-apply": run_steps('{ name = "start", apply = ["web", "plain"] }', cases="cases.plain = {}"),
+    "step-apply-rejected": run_steps(
+        '{ name = "start", apply = ["web", "plain"], until = "pod web Running" }',
+        cases="cases.plain = {}",
+        events={0: lambda cluster: cluster.rejected_pods.add("web")},
+    ),
+    "step-apply-stuck": run_steps(START, events={0: lambda cluster: cluster.broken_pods.add("web")}),
+    "step-delete": run_steps(START, '{ name = "stop", delete = "web" }'),
+    "step-objects": run_steps(
+        '{ name = "start", apply = ["policy", "web"] }',
+        '{ name = "stop", delete = "policy" }',
+        manifests={"web.yaml": WEB, "policy.yaml": POLICY},
+    ),
+    "step-static": run_steps(
+        START,
+        '{ name = "stop", delete = "web" }',
+        cases=f'cases.web.static = true\nkubelet.staticPodPath = "{STATIC_POD_PATH}"',
+    ),
+    "step-resize": run_steps(
+        START,
+        '{ name = "container", resize = { pod = "web", requests = { cpu = "200m" } } }',
+        '{ name = "pod", resize = { pod = "web", level = "pod", limits = { memory = "1Gi" } } }',
+    ),
+    "step-press": run_steps(
+        START,
+        '{ name = "press", press = { available = "1000Mi" } }',
+        '{ name = "release", release = true }',
+        cases="cases.web.memory_mib = 100",
+    ),
+    "step-kubelet": run_steps(START, '{ name = "restart", kubelet = { maxPods = 20 } }'),
+    "step-upgrade": run_steps(
+        START,
+        '{ name = "apiserver", upgrade = { apiserver = "v1.37.2" } }',
+        '{ name = "kubelet", upgrade = { kubelet = "MemoryQoS=true" } }',
+    ),
+    "step-files-and-writes": run_steps(START, cases='cases.web.write_mib = 1\nstages.steps.files = "pids.max"'),
+    "step-after": run_steps(START, '{ name = "calm", after = "3 s", wait = "2 s" }'),
+    "wait-seconds": run_steps('{ name = "wait", wait = "3 s" }'),
+    "wait-node": run_steps(
+        '{ name = "wait", wait = "node MemoryPressure" }', events={2: lambda cluster: cluster.change_pressure(True)}
+    ),
+    "wait-pod": run_steps('{ name = "start", apply = "web", until = "pod web Running" }'),
+    "wait-restarted": run_steps(
+        START,
+        '{ name = "wait", wait = "pod web restarted" }',
+        events={4: lambda cluster: cluster.kill_container("web")},
+    ),
+    "wait-killed": run_steps(
+        START, '{ name = "wait", wait = "killed 1" }', events={4: lambda cluster: cluster.kill_container("web")}
+    ),
+    "wait-evicting": run_steps(
+        START, '{ name = "wait", wait = "evicting 1" }', events={4: lambda cluster: cluster.evict_pod("web")}
+    ),
+    "wait-evicted": run_steps(
+        START, '{ name = "wait", wait = "evicted 1" }', events={4: lambda cluster: cluster.evict_pod("web")}
+    ),
+    "wait-timeout": run_steps('{ name = "wait", wait = "node MemoryPressure" }', error="timed out"),
+}
