@@ -79,6 +79,55 @@ lab summary --add cells/1 --html page.html
 lab try web.yaml --live
 lab try web.yaml --versions 1.36,1.37
 """
+RELEASE_0A67A5E7 = """\
+lab bisect my-question v1.34.4 v1.37.2
+lab cure
+lab cure --beta
+lab cure --for runner
+lab diff 1.36 1.37
+lab doctor --host HOST
+lab down NODE
+lab fetch 1.36,1.37
+lab fetch 1.36,1.37 --to lab-artifacts
+lab gc
+lab plan my-question --versions 1.37
+lab run --host me@203.0.113.7
+lab run --keep always
+lab run --preset article --missing
+lab run --versions v1.34.12,v1.37.1
+lab run --versions v1.34.12,v1.37.1 --quick
+lab run --versions v1.34.12,v1.37.1 --stage cpu
+lab run --versions v1.37.1 --stages NAME --quick --results /tmp/capture
+lab run my-experiment --versions 1.36,1.37 --github
+lab run my-question --path 1.36,1.37,1.36
+lab run my-question --versions 1.36,1.37
+lab run my-question --versions 1.37 --path PodLevelResources=on,off,on
+lab run my-question --versions 1.37 --quick
+lab scan --strict
+lab scan config.toml
+lab scan deploy/ config.toml
+lab ssh NODE
+lab summary
+lab summary --add FOLDER
+lab summary --html page.html
+lab summary --plots pictures
+lab try app.yaml --real-images
+lab try app.yaml --real-images --duration 120 --image-archive example.com/app:1=app.tar --kernel-parameter cgroup_v1_proc=true
+lab try app.yaml --real-images --image-archive app:dev=app.tar
+lab try web.yaml --host lima-lab
+lab try web.yaml --keep
+lab try web.yaml --keep --node-cpus 2
+lab try web.yaml --keep --node-cpus 2 --node-memory 2Gi
+lab try web.yaml --real-images
+lab why --live
+lab why --live -n shop -l app=web
+lab why --live -n shop web-5d8f7-x2x9z
+lab why --live web-5d8f7c9b6-x2k4q -n shop
+lab why apps/ --name deployment/web
+lab why apps/ jobs.yaml
+lab why web.yaml
+lab why web.yaml --details
+"""
 GONE = """\
 lab demo
 lab diff results article --html diff.html
@@ -108,7 +157,7 @@ def received_args(monkeypatch):
     return arguments
 
 
-@pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines()])
+@pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines(), *RELEASE_0A67A5E7.splitlines()])
 def test_documented_command_lines_are_accepted(received_args, capfd, line):
     assert main(shlex.split(line)[1:]) == EXIT_OK, capfd.readouterr().err
     assert received_args or line.endswith(("nodes", "doctor"))
