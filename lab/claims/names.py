@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import TypeGuard
 
 from lab.claims.language import Claim, list_expressions
-from lab.stages.common.shapes import Each, Shape
+from lab.stages.common.declarations import Each, Shape
 
 Scope = Mapping[str, Shape]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import MIB, count, format_mib
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files, parse_cpus
@@ -30,12 +30,13 @@ class TreeLine:
 def build_observed(pod: ObservedPod) -> PodTree:
     """Build the tree from values read on a node."""
     volumes = {
-        f"{VOLUME}{name}": None if sizes["size_mib"] is None else f"{sizes['size_mib']:g} MiB"
-        for name, sizes in pod.inside.view_volumes().items()
+        f"{VOLUME}{name}": None if sizes["size_mib"].value is None else f"{sizes['size_mib'].value:g} MiB"
+        for name, sizes in pod.inside.volumes.items()
     }
     branches = []
     for container in pod.containers:
-        env = {f"{VARIABLE}{name}": value for name, value in pod.inside.view_container(container.name)["env"].items()}
+        variables = pod.inside.env.get(container.name, {})
+        env: dict[str, Any] = {f"{VARIABLE}{name}": item.value for name, item in variables.items()}
         files = {**container.cgroup.files, OOM: container.oom_score_adj, **env}
         branches.append(Branch(container.name, container.kind, files))
     return PodTree(

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.observe.lines import Record, parse_records
+from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
 
 FILE = "inside.jsonl"
@@ -30,22 +30,6 @@ class Inside:
     volumes: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
     env: Mapping[str, Mapping[str, Sourced]] = field(default_factory=dict)
     writes: Mapping[str, Sourced] = field(default_factory=dict)
-
-    def view_volumes(self) -> dict[str, Any]:
-        """Return the volumes as they are available to claims."""
-        return {name: {key: item.value for key, item in sizes.items()} for name, sizes in self.volumes.items()}
-
-    def view_container(self, name: str) -> dict[str, Any]:
-        """Return the values of a container that are available to claims."""
-        env = {variable: item.value for variable, item in self.env.get(name, {}).items()}
-        return {"env": env, "write": self.writes.get(name, Sourced()).value}
-
-    def items(self) -> Iterator[tuple[str, Sourced]]:
-        """Yield every value with its label."""
-        for kind, owners in (("volume", self.volumes), ("container", self.env)):
-            for name, values in owners.items():
-                yield from ((f"{kind} {name} {key}", item) for key, item in values.items())
-        yield from ((f"container {name} write", item) for name, item in self.writes.items())
 
 
 def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
@@ -85,9 +69,9 @@ def _list_mappings(owner: Mapping[str, Any], *keys: str) -> list[dict[str, Any]]
     return [item for key in keys if isinstance(owner.get(key), list) for item in owner[key] if isinstance(item, dict)]
 
 
-def parse_inside(text: str | None) -> list[Record]:
+def parse_inside(text: str | None, file: str = FILE) -> list[Record]:
     """Parse the output of ``pod_inside.py``, which is None if the script did not run."""
-    return [] if text is None else parse_records(text, "pod-inside")
+    return [] if text is None else add_sources(parse_records(text, "pod-inside"), file)
 
 
 def observe_inside(pod: ListedPod, records: Sequence[Record]) -> Inside:
@@ -114,20 +98,20 @@ def _read_size(record: Record | None, key: str) -> Sourced:
     if record is None:
         return Sourced()
     size = record[key]
-    return Sourced(round(size / MIB, 3) if size % MIB else size // MIB, f"{FILE}:{record['line']}")
+    return Sourced(round(size / MIB, 3) if size % MIB else size // MIB, record["source"])
 
 
 def _read_variable(record: Record | None, name: str) -> Sourced:
     if record is None or (text := record["env"].get(name)) is None:
         return Sourced()
-    return Sourced(int(text) if text.isdecimal() else text, f"{FILE}:{record['line']}")
+    return Sourced(int(text) if text.isdecimal() else text, record["source"])
 
 
 def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
     """Return the outcome in the running instance of a container, or in the last one if none runs."""
     if container.status.is_running:
         match = WRITE_REPORT.search(record["report"] or "") if record else None
-        return Sourced(match[1], f"{FILE}:{record['line']}") if record and match else Sourced()
+        return Sourced(match[1], record["source"]) if record and match else Sourced()
     ended = container.status.last_termination
     match = WRITE_REPORT.search(ended.message)
     if not match and ended.reason != "OOMKilled":

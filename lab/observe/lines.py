@@ -37,3 +37,8 @@ def parse_records(text: str, program: str, version: int = 1, *, or_version: int 
 def filter_by_kind(parsed: Iterable[Record], kind: str) -> list[Record]:
     """Return the records of one kind, in order."""
     return [record for record in parsed if record["kind"] == kind]
+
+
+def add_sources(parsed: Iterable[Record], file: str) -> list[Record]:
+    """Return the records, each with its ``source``, such as ``cgroups.jsonl:12``."""
+    return [{**record, "source": f"{file}:{record['line']}"} for record in parsed]

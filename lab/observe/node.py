@@ -11,8 +11,8 @@ from typing import Any
 from lab.core.model import Raw
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
-from lab.observe.inside import FILE, Inside, observe_inside, parse_inside
-from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.observe.inside import FILE, Inside, Sourced, observe_inside, parse_inside
+from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules import cgroups, qos
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files
@@ -24,12 +24,13 @@ from lab.rules.qos import Behaviour
 FILES = (WEIGHT, CPU_MAX, MEMORY_MAX, "memory.min", "memory.low", "memory.high", "memory.swap.max")
 COMPARED = (WEIGHT, CPU_MAX, MEMORY_MAX)
 CGROUPS = "/sys/fs/cgroup"
-EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$", re.MULTILINE)
-KEYED_VALUE = re.compile(r"^([a-zA-Z_][\w.]*) (\d+)$", re.MULTILINE)
+EXTRA_FILE_LINE = re.compile(rf"^{CGROUPS}(/.*)/([^/:]+):(.*)$")
+KEYED_VALUE = re.compile(r"^([a-zA-Z_][\w.]*) (\d+)$")
 DEFAULT_PERIOD = '"cpuCFSQuotaPeriod":"100ms"'
 DOUBLED = re.compile(r'(cpu\.max[": ]+)(\d+) ([248])00000\b')
 """Under CPU starvation the kernel doubles a cgroup's quota and period (``cfs_period_timer: period too short, scaling
 up``). The ratio is unchanged, so such values are scaled back to the period that the kubelet set."""
+AdditionalFile = Sourced | dict[str, Sourced]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,12 +38,8 @@ class ObservedCgroup:
     """A cgroup that was read at ``source``. ``more`` holds the additional files that the experiment requests."""
 
     files: Files = field(default_factory=lambda: dict.fromkeys(FILES))
-    more: Mapping[str, Any] = field(default_factory=dict)
+    more: Mapping[str, AdditionalFile] = field(default_factory=dict)
     source: str = ""
-
-    def view(self) -> dict[str, Any]:
-        """Return the values available to claims."""
-        return _build_view(self.files) | dict(self.more)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,23 +58,6 @@ class ObservedContainer:
     def oom_score_adj(self) -> int | None:
         """The value shared by all processes, or None if they differ."""
         return self.oom_score_adjs[0] if len(set(self.oom_score_adjs)) == 1 else None
-
-    def view(self) -> dict[str, Any]:
-        """Return the values available to claims."""
-        return {
-            "kind": self.kind,
-            **self.cgroup.view(),
-            **self.oom_view(),
-            "expected": _build_view(self.expected),
-        }
-
-    def oom_view(self) -> dict[str, Any]:
-        """Return the OOM killer values available to claims."""
-        return {
-            "oom_score_adj_all": list(self.oom_score_adjs),
-            "oom_score_adj": self.oom_score_adj,
-            "oom_score": self.oom_score,
-        }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -123,32 +103,6 @@ class ObservedPod:
                 return self.source(*container.path)
         return ""
 
-    def view(self) -> dict[str, Any]:
-        """Return the values available to claims."""
-        first, computed = self.first, self.expected
-        return {
-            "stored": self.listed.stored if self.listed else None,
-            "status_class": self.status_class,
-            "cgroup_class": self.cgroup_class,
-            "cgroup_path": self.path,
-            "expected_class": computed.qos if computed else None,
-            "class": self.status_class,
-            "path": self.path,
-            "pod": self.cgroup.view(),
-            "container": first.cgroup.view() if first else ObservedCgroup().view(),
-            **(first.oom_view() if first else {"oom_score_adj_all": [], "oom_score_adj": None, "oom_score": None}),
-            "expected": None
-            if computed is None
-            else {
-                "class": computed.qos,
-                "pod": _build_view(computed.files),
-                "container": _build_view({name: computed.branches[0].files[name] for name in COMPARED}),
-                "oom_score_adj": computed.branches[0].files[OOM],
-            },
-            "containers": {item.name: item.view() | self.inside.view_container(item.name) for item in self.containers},
-            "volumes": self.inside.view_volumes(),
-        }
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class NodeSnapshot:
@@ -161,11 +115,6 @@ class NodeSnapshot:
     container_formula: str
 
 
-def _build_view(files: Files) -> dict[str, Any]:
-    """Claims write ``_`` for ``.`` in file names."""
-    return {name.replace(".", "_"): value for name, value in files.items()}
-
-
 def detect_behaviour(raw: Raw) -> Behaviour:
     """Return the API server's QoS behaviour, from its reported version and feature gates."""
     version = Version.parse(json.loads(raw["apiserver-version.json"])["gitVersion"])
@@ -174,18 +123,18 @@ def detect_behaviour(raw: Raw) -> Behaviour:
     return qos.select_stored_behaviour(version.minor, pod_level, fix)
 
 
-def parse_snapshot(raw: Raw) -> NodeSnapshot:
-    """Parse pods and cgroups from a stage's raw output."""
+def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
+    """Parse pods and cgroups from a stage's raw output. The names of the stored files start with ``prefix``."""
     if DEFAULT_PERIOD in raw.get("configz.json", DEFAULT_PERIOD):
         raw = {**raw, **{name: DOUBLED.sub(_restore_period, raw[name]) for name in ("cgroups.jsonl", "pods.json")}}
     behaviour, facts = detect_behaviour(raw), parse_node_facts(raw["node-facts.txt"])
     node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
-    all_pods = parse_pod_list(raw["pods.json"])
+    all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json")
     listed = {pod.name: pod for pod in all_pods if pod.is_measured}
-    parsed = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
+    parsed = add_sources(parse_records(raw["cgroups.jsonl"], "pod-cgroups"), f"{prefix}cgroups.jsonl")
     levels, processes = filter_by_kind(parsed, "level"), filter_by_kind(parsed, "process")
-    extra = _parse_extra_files(raw.get("files.txt", ""))
-    inside = parse_inside(raw.get(FILE))
+    extra = _parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt")
+    inside = parse_inside(raw.get(FILE), prefix + FILE)
 
     def observe_pod(name: str) -> ObservedPod:
         pod, pod_levels = listed.get(name), [record for record in levels if record["pod"] == name]
@@ -232,19 +181,29 @@ def build_node_rules(facts: NodeFacts, gates: Mapping[str, bool]) -> NodeRules:
     )
 
 
-def _parse_extra_files(text: str) -> dict[str, dict[str, Any]]:
-    """Return file contents by cgroup and name. A flat-keyed file such as ``cpu.stat`` becomes a mapping."""
-    lines: dict[tuple[str, str], list[str]] = {}
-    for folder, name, line in EXTRA_FILE_LINE.findall(text):
-        lines.setdefault((folder, name.replace(".", "_")), []).append(line)
-    files: dict[str, dict[str, Any]] = {}
-    for (folder, name), content in lines.items():
-        # A single line such as `max 100000` has no keys.
-        numbers = dict(KEYED_VALUE.findall("\n".join(content))) if len(content) > 1 else {}
-        files.setdefault(folder, {})[name] = {
-            key.replace(".", "_"): int(number) for key, number in numbers.items()
-        } or content[-1]
+def _parse_extra_files(text: str, file: str) -> dict[str, dict[str, AdditionalFile]]:
+    """Return file contents by cgroup and name."""
+    lines: dict[tuple[str, str], list[Sourced]] = {}
+    for number, line in enumerate(text.splitlines(), start=1):
+        if match := EXTRA_FILE_LINE.match(line):
+            folder, name, content = match.groups()
+            lines.setdefault((folder, name.replace(".", "_")), []).append(Sourced(content, f"{file}:{number}"))
+    files: dict[str, dict[str, AdditionalFile]] = {}
+    for (folder, name), own_lines in lines.items():
+        files.setdefault(folder, {})[name] = _parse_extra_file(own_lines)
     return files
+
+
+def _parse_extra_file(lines: Sequence[Sourced]) -> AdditionalFile:
+    """Return a mapping for a flat-keyed file such as ``cpu.stat``, and otherwise the last line."""
+    # A single line such as `max 100000` has no keys.
+    if len(lines) == 1:
+        return lines[0]
+    numbers = {}
+    for line in lines:
+        if match := KEYED_VALUE.match(str(line.value)):
+            numbers[match[1].replace(".", "_")] = Sourced(int(match[2]), line.source)
+    return numbers or lines[-1]
 
 
 def _restore_period(match: re.Match[str]) -> str:
@@ -259,8 +218,9 @@ def _parse_files(contents: Mapping[str, str | None]) -> Files:
 def _parse_cgroup(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> ObservedCgroup:
     if record is None:
         return ObservedCgroup()
-    source = f"cgroups.jsonl:{record['line']}"
-    return ObservedCgroup(files=_parse_files(record["files"]), more=extra.get(record["path"], {}), source=source)
+    return ObservedCgroup(
+        files=_parse_files(record["files"]), more=extra.get(record["path"], {}), source=record["source"]
+    )
 
 
 def _observe_container(
@@ -287,7 +247,7 @@ def _observe_container(
         cgroup=cgroup,
         oom_score_adjs=tuple(int(task["oom_score_adj"]) for task in tasks if task["oom_score_adj"] is not None),
         oom_score=max(scores, default=None),
-        oom_source=f"cgroups.jsonl:{tasks[0]['line']}" if tasks and "line" in tasks[0] else "",
+        oom_source=str(tasks[0].get("source", "")) if tasks else "",
         expected=expected,
     )
 

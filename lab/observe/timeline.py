@@ -120,10 +120,15 @@ class Timeline:
                 return round(max(0.0, max(ends) - start), 1)
         return None
 
-    def find_exit_codes(self, uid: str) -> dict[str, int | None]:
-        """Return the exit code of every container's last termination."""
+    def find_terminations(self, uid: str) -> dict[str, Event]:
+        """Return the last termination of every container."""
         ends = (event for event in self.events if event.uid == uid and event.kind is Kind.TERMINATED)
-        return {event.container: event.exit_code for event in ends}
+        return {event.container: event for event in ends}
+
+    def locate_shutdown(self, uid: str) -> str:
+        """Return the source of the decision to evict or of the deletion request."""
+        starts = (event for event in self.events if event.uid == uid and event.kind in (Kind.EVICTING, Kind.DELETED))
+        return next((event.source for event in starts), "")
 
     def _learn(self, pods: Sequence[ListedPod], lines: Sequence[EvictionEvent]) -> None:
         """Remember the names behind UIDs and container IDs, which logs still use after a pod is gone."""
@@ -163,18 +168,21 @@ class Timeline:
         }
         times = {id: _parse_time(state.finished_at) for id, state in states.items()}
         codes = {id: state.exit_code for id, state in states.items() if state.exit_code is not None}
-        for _, line in lines:
+        sources = {}
+        for source, line in lines:
             if line.kind == "exited":
                 times[_get_id(line)] = line.time_s
             elif line.kind == "finished":
                 times.setdefault(_get_id(line), line.time_s)
                 codes.setdefault(_get_id(line), int(line.detail["exitCode"]))
+                sources[_get_id(line)] = source
         known = {key[-1] for key in self._seen if key[0] is Kind.TERMINATED}
         for id in (id for id in times if id in self._containers):
             (uid, name), code, reason = self._containers[id], codes.get(id), states.get(id, StateDetails()).reason
             event = partial(Event, time_s=times[id], pod=self._names[uid], uid=uid, container=name)
             if (id, True) not in known:
-                yield (id, code is not None), event(kind=Kind.TERMINATED, message=reason, exit_code=code)
+                source = sources.get(id, "")
+                yield (id, code is not None), event(kind=Kind.TERMINATED, message=reason, exit_code=code, source=source)
             if infers_oom and reason == "OOMKilled":
                 yield id, event(kind=Kind.OOM_KILL)
 

@@ -1,18 +1,20 @@
 """Compare two sets of results for `lab diff`.
 
 Each side is a set of stored attempts or a TOML file of published values, like ``results/published.toml``. Cells are
-matched by minor version and feature gates. Two single cells are always compared with each other.
+matched exactly, or else by minor version and feature gates. Two single cells are always compared with each other.
 """
 
 from __future__ import annotations
 
 import tomllib
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from itertools import product
 from pathlib import Path
 from statistics import median
-from typing import Any, cast
+from typing import Any
 
 from lab.core.markdown import bullets, escape, table
 from lab.core.model import JSON, Cell, Gate, UsageError
@@ -22,6 +24,8 @@ from lab.report.frames import list_values
 from lab.report.selection import get_software, get_sort_key
 from lab.results import identity
 from lab.results.identity import Identity
+from lab.stages.common.declarations import EXACT, SAMPLED, Rule
+from lab.stages.common.pod_values import CLASS_FIELDS
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
@@ -40,11 +44,15 @@ class CellResults:
     cell: Cell
     points: Mapping[Key, Sequence[Point]]
     units: Mapping[Key, str] = field(default_factory=dict)
+    rules: Mapping[Key, Rule] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
     software: Mapping[tuple[str, str], str] = field(default_factory=dict)
     """The versions of kernel, containerd and runc, by stage and name."""
     identities: Mapping[str, Identity] = field(default_factory=dict)
     """By stage."""
+
+
+Pair = tuple[CellResults, CellResults]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -168,6 +176,7 @@ def _build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -
         if attempt.cell.name in names and attempt.observation is not None
     ]
     values = list_values(attempts, stages)
+    values = values.loc[[rule.is_compared for rule in values.rule]]
     for attempt in attempts:
         stamp = attempt.stamp.inputs
         params = {key.removeprefix("param/"): value for key, value in stamp.items() if key.startswith("param/")}
@@ -178,10 +187,14 @@ def _build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -
             inputs[f"{attempt.stage}: nodes in parallel"] = str(count)
     measured = []
     for cell in cells:
-        rows = values[(values.cell == cell.name) & values.value.notna()]
-        groups = rows.groupby(["stage", "pod", "quantity"], sort=False)
-        points = cast(dict[Key, list[Point]], groups["value"].agg(list).to_dict())
-        units = cast(dict[Key, str], groups["unit"].max().to_dict())
+        points: dict[Key, list[Point]] = {}
+        units: dict[Key, str] = {}
+        rules: dict[Key, Rule] = {}
+        for row in values[(values.cell == cell.name) & values.value.notna()].to_dict("records"):
+            key = (row["stage"], row["pod"], row["quantity"])
+            points.setdefault(key, []).append(row["value"])
+            units[key] = row["unit"] or units.get(key, "")
+            rules[key] = row["rule"]
         effects = {row.label: row.texts[0] for finding in findings for row in finding.effects([cell])}
         software = {
             (attempt.stage, component): version
@@ -196,7 +209,13 @@ def _build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -
         }
         measured.append(
             CellResults(
-                cell=cell, points=points, units=units, effects=effects, software=software, identities=identities
+                cell=cell,
+                points=points,
+                units=units,
+                rules=rules,
+                effects=effects,
+                software=software,
+                identities=identities,
             )
         )
     return Side(name=name, cells=measured, inputs=inputs)
@@ -236,37 +255,29 @@ def _parse_cell(distro: str, label: str) -> Cell:
 
 def compare(a: Side, b: Side) -> Diff:
     """Compare the quantities of both sides. Raise UsageError if no cells match."""
-    pairs = [
-        (left, right)
-        for left in a.cells
-        for right in b.cells
-        if _get_match_key(left.cell) == _get_match_key(right.cell)
-    ]
-    if len(a.cells) == len(b.cells) == 1:
-        pairs = [(a.cells[0], b.cells[0])]
+    pairs = _pair_cells(a.cells, b.cells)
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
     merged: dict[tuple[Any, ...], list[str]] = {}
     effects: list[tuple[str, str, EffectValue, EffectValue]] = []
-    for left, right in pairs:
-        label = f"1.{left.cell.minor}" if left.cell.minor == right.cell.minor else ""
-        label = (
-            " ".join([label, *left.cell.changes]) if _get_match_key(left.cell) == _get_match_key(right.cell) else label
-        )
+    for (left, right), label in zip(pairs, _label_pairs(pairs), strict=True):
         # Published values are a selection, so only there is an absent value no difference.
         keys = left.points.keys() & right.points.keys()
         if not (a.is_published or b.is_published):
             keys = left.points.keys() | right.points.keys()
         for key in keys:
             old, new = tuple(left.points.get(key, ())), tuple(right.points.get(key, ()))
-            merged.setdefault((key, left.units.get(key) or right.units.get(key, ""), old, new), []).append(label)
+            unit = left.units.get(key) or right.units.get(key, "")
+            rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
+            merged.setdefault((key, unit, rule, old, new), []).append(label)
         shared = [name for name in left.effects if name in right.effects]
         effects += [(name, label, left.effects[name], right.effects[name]) for name in shared]
     order = {key: index for index, key in enumerate(key for left in (*a.cells, *b.cells) for key in left.points)}
     rows = [
-        Quantity(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, key, unit))
-        for (key, unit, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
+        Quantity(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, rule, unit))
+        for (key, unit, rule, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
     ]
+    rows = _drop_repeated(rows)
     software = {
         f"{name} ({version} / {other})"
         for left, right in pairs
@@ -275,6 +286,54 @@ def compare(a: Side, b: Side) -> Diff:
     }
     stamps = dict.fromkeys(text for left, right in pairs for text in _describe_stamps(left, right))
     return Diff(a=a, b=b, effects=effects, rows=rows, software=sorted(software), stamp_differences=list(stamps))
+
+
+def _pair_cells(a: Sequence[CellResults], b: Sequence[CellResults]) -> list[Pair]:
+    """Pair the cells that both sides have, and every other cell with those of its minor version and gates."""
+    if len(a) == len(b) == 1:
+        return [(a[0], b[0])]
+    shared = {left.cell.name for left in a} & {right.cell.name for right in b}
+    pairs = []
+    for left, right in product(a, b):
+        names = {left.cell.name, right.cell.name}
+        have_own_partners = len(names) > 1 and names <= shared
+        if _get_match_key(left.cell) == _get_match_key(right.cell) and not have_own_partners:
+            pairs.append((left, right))
+    return pairs
+
+
+def _label_pairs(pairs: Sequence[Pair]) -> list[str]:
+    """Name what the cells of each pair have in common: the minor version, or the releases if that is ambiguous."""
+    counts = Counter(_get_match_key(left.cell) for left, _ in pairs)
+    labels = []
+    for left, right in pairs:
+        label = f"1.{left.cell.minor}" if left.cell.minor == right.cell.minor else ""
+        if counts[_get_match_key(left.cell)] > 1:
+            label = " / ".join(dict.fromkeys((left.cell.version, right.cell.version)))
+        if _get_match_key(left.cell) == _get_match_key(right.cell):
+            label = " ".join([label, *left.cell.changes])
+        labels.append(label)
+    return labels
+
+
+def _guess_rule(points: Sequence[Point]) -> Rule:
+    """Return the rule for two published values, which declare none. Ranges and fractions are samples."""
+    is_sampled = len(points) > 2 or any(number % 1 for number in _get_numbers(points))
+    return SAMPLED if is_sampled else EXACT
+
+
+def _drop_repeated(rows: Sequence[Quantity]) -> list[Quantity]:
+    """The class and kernel stages read the same values. Where they agree, keep the stage that is about the value."""
+    about_class = {declared.quantity for declared in CLASS_FIELDS}
+    present = set(rows)
+    kept = []
+    for row in rows:
+        stage, pod, quantity = row.key
+        owner = "class" if quantity in about_class else "kernel"
+        is_incidental = stage in ("class", "kernel") and stage != owner
+        if not (is_incidental and replace(row, key=(owner, pod, quantity)) in present):
+            kept.append(row)
+    return kept
 
 
 def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
@@ -290,29 +349,24 @@ def _get_match_key(cell: Cell) -> tuple[int, tuple[str, ...]]:
     return cell.minor, cell.changes
 
 
-def classify_change(a: Sequence[Point], b: Sequence[Point], key: Key, unit: str = "") -> str:
+def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: str = "") -> str:
     """Classify a difference. There are too few repetitions, on different nodes, for a significance test."""
     if not a or not b:
         return "missing"
     if set(a) == set(b):
         return "same"
-    left, right = _get_numbers(a), _get_numbers(b)
-    if not _is_sampled(key) or not left or not right:
+    left = _get_numbers(list(map(_parse_point, a)))
+    right = _get_numbers(list(map(_parse_point, b)))
+    if not rule.is_sampled or not left or not right:
         return "changed"
+    if rule.is_cumulative:
+        return "slight" if any(left) == any(right) else "changed"
     overlap = len(left) > 1 and len(right) > 1 and max(min(left), min(right)) <= min(max(left), max(right))
     medians = median(left), median(right)
-    is_near = abs(medians[0] - medians[1]) < SLIGHT * max(map(abs, medians))
-    is_single_timing = unit == "s" and min(len(left), len(right)) == 1
+    distance = abs(medians[0] - medians[1])
+    is_near = distance < SLIGHT * max(map(abs, medians)) or distance <= rule.noise
+    is_single_timing = unit == "s" and not rule.noise and min(len(left), len(right)) == 1
     return "slight" if overlap or is_near or is_single_timing else "changed"
-
-
-def _is_sampled(key: Key) -> bool:
-    """Return whether a quantity varies between runs. For all others, any difference is a change."""
-    stage, _, quantity = key
-    if stage == "watch":
-        return quantity.endswith((" run_s", " peak_mib", " throttled_periods"))
-    # oom_score follows the memory usage of the process.
-    return stage in ("cpu", "eviction", "eviction-priority") or "oom_score" in quantity.split()
 
 
 def _get_numbers(points: Iterable[Point]) -> list[float]:

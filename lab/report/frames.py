@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import astuple, fields
+from dataclasses import fields
 
 import pandas as pd
 
 from lab.results.reading import Reading
-from lab.stages.common.contract import Stage, Value
+from lab.stages.common.contract import Stage
+from lab.stages.common.declarations import Value
+
+FIELDS = [field.name for field in fields(Value)]
 
 
 def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.DataFrame:
@@ -17,9 +20,9 @@ def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
     """
     rows = [
-        (attempt.cell.name, attempt.stage, *astuple(value))
+        (attempt.cell.name, attempt.stage, *(getattr(value, name) for name in FIELDS))
         for attempt in attempts
         if attempt.observation is not None
         for value in stages[attempt.stage].values(attempt.observation)
     ]
-    return pd.DataFrame(rows, columns=["cell", "stage", *(field.name for field in fields(Value))], dtype=object)
+    return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

@@ -38,20 +38,25 @@ class RawLines:
     """The linked lines of raw output: location and text by anchor."""
 
     lines: dict[str, tuple[str, str]] = field(default_factory=dict)
-    _texts: dict[Path, dict[str, str]] = field(default_factory=dict)
+    _files: dict[Path, dict[str, list[str]]] = field(default_factory=dict)
 
     def add(self, attempt: Attempt, source: str) -> str:
-        """Register a line such as ``cgroups.jsonl:12`` and return its anchor, which is empty if there is no source."""
+        """Register a line such as ``cgroups.jsonl:12`` and return its anchor, which is empty if there is no such line.
+
+        All links are made here, so none can point to output that the attempt does not have.
+        """
         name, _, number = source.rpartition(":")
         if not name:
             return ""
+        if attempt.path not in self._files:
+            self._files[attempt.path] = {file: text.splitlines() for file, text in attempt.raw().items()}
+        lines = self._files[attempt.path].get(name, [])
+        if not 1 <= int(number) <= len(lines):
+            return ""
         location = f"{attempt.place}/raw/{name}, line {number}"
         anchor = re.sub(r"[^A-Za-z0-9.-]+", "-", location)
-        if anchor not in self.lines:
-            if attempt.path not in self._texts:
-                self._texts[attempt.path] = attempt.raw()
-            line = self._texts[attempt.path][name].splitlines()[int(number) - 1].strip()
-            self.lines[anchor] = (location, line if len(line) <= MAX_LINE_CHARS else line[:MAX_LINE_CHARS] + " …")
+        line = lines[int(number) - 1].strip()
+        self.lines[anchor] = (location, line if len(line) <= MAX_LINE_CHARS else line[:MAX_LINE_CHARS] + " …")
         return anchor
 
 
@@ -104,16 +109,9 @@ def build_values_table(
 ) -> list[tuple[str, str, list[list[LinkedValue]]]]:
     """Return rows of pod, quantity, and the values of all repetitions for each version."""
     attempts = {attempt.cell.name: attempt for attempt in comparison.attempts}
-    values = list_values(comparison.attempts, finding.stages)
-    entries = [
-        LinkedValue(
-            text=format_value(row["value"]), unit=row["unit"], anchor=raw.add(attempts[row["cell"]], row["source"])
-        )
-        for row in values.to_dict("records")
-    ]
-    table = []
-    for key, rows in values.groupby(["pod", "quantity"], sort=False):
-        pod, quantity = map(str, key)
-        columns = [[entries[index] for index in rows.index[rows.cell == cell]] for cell in attempts]
-        table.append((finding.labels.get(pod, pod), quantity, columns))
-    return table
+    rows: dict[tuple[str, str], dict[str, list[LinkedValue]]] = {}
+    for row in list_values(comparison.attempts, finding.stages).to_dict("records"):
+        columns = rows.setdefault((row["pod"], row["quantity"]), {cell: [] for cell in attempts})
+        anchor = raw.add(attempts[row["cell"]], row["source"])
+        columns[row["cell"]].append(LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor))
+    return [(finding.labels.get(pod, pod), quantity, list(cells.values())) for (pod, quantity), cells in rows.items()]

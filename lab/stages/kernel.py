@@ -6,9 +6,7 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any
 
-from lab.core.formatting import MIB
 from lab.core.model import Raw
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
@@ -24,11 +22,13 @@ from lab.observe.node import (
     list_mismatches,
     parse_snapshot,
 )
-from lab.rules.cgroups import CPU_MAX, WEIGHT, parse_cpus
+from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.declarations import Collection, Field, Record, Scalar
+from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 
 FAILURES_FILE = "not-running.json"
 
@@ -65,15 +65,20 @@ def collect(ctx: StageContext) -> None:
     save_extra_files(ctx, "kernel", "files.txt")
 
 
-def view(node: NodeSnapshot) -> dict[str, Any]:
-    """Return ``pods``, their parent slices, and ``mismatches``, which is None unless all values were read."""
+def find_mismatches(node: NodeSnapshot) -> list[str] | None:
+    """Describe the values that differ from the formulas, or return None unless all values were read."""
     pods = node.pods.values()
-    complete = all(actual is not None for pod in pods for _, actual, _ in compare_with_expected(pod))
-    return {
-        "pods": {pod.name: pod.view() for pod in pods},
-        "parents": {name: cgroup.view() for name, cgroup in node.parents.items()},
-        "mismatches": list_mismatches(pods) if complete else None,
-    }
+    is_complete = all(actual is not None for pod in pods for _, actual, _ in compare_with_expected(pod))
+    return list_mismatches(pods) if is_complete else None
+
+
+def _select_parents(node: NodeSnapshot) -> dict[str, Cgroup]:
+    return {name: Cgroup(cgroup) for name, cgroup in node.parents.items()}
+
+
+RECORD = Record[NodeSnapshot](
+    [PODS, Collection("parents", CGROUP, _select_parents, "slice"), Field("mismatches", find_mismatches)]
+)
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
@@ -105,39 +110,30 @@ def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entr
         adjustments = " or ".join(map(str, sorted(set(container.oom_score_adjs))))
         row = f"{owner} oom_score_adj" if names_containers else "oom_score_adj"
         yield Entry((row,), format_known(adjustments or None), tone=tone)
-    for label, item in pod.inside.items():
-        yield Entry((label,), format_known(item.value))
+    for value in POD.list_table_values(pod):
+        yield Entry((value.quantity,), format_with_unit(value.value, value.unit))
 
 
 def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Sequence[str] = ()) -> Iterator[Entry]:
     """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
-    for name in FILES:
-        is_default = name in DEFAULTS and cgroup.files[name] in (None, *DEFAULTS[name])
-        file_tone: Tone = "" if name in independent else tone
-        yield Entry((f"{owner} {name}",), format_file(name, cgroup), tone=file_tone, is_default=is_default)
-    for name, content in cgroup.more.items():
-        if isinstance(content, dict):
-            for key, value in content.items():
-                yield Entry((f"{owner} {name} {key}",), format_known(value))
-        else:
-            yield Entry((f"{owner} {name}",), format_known(content))
+    for value in CGROUP.list_values(Cgroup(cgroup), key=owner):
+        file = value.quantity.removeprefix(f"{owner} ")
+        is_default = file in DEFAULTS and cgroup.files[file] in (None, *DEFAULTS[file])
+        file_tone: Tone = tone if file in FILES and file not in independent else ""
+        text = format_with_unit(value.value, value.unit)
+        yield Entry((value.quantity,), text, tone=file_tone, is_default=is_default)
 
 
 def format_file(file: str, cgroup: ObservedCgroup) -> str:
     """Format the value of a cgroup file, in CPUs or MiB where that applies."""
-    value, unit = _convert(file, cgroup)
-    return f"{format_known(value)} {unit.removesuffix('s')}".strip()
+    return format_with_unit(*convert_file(file, cgroup.files[file]))
 
 
-def _convert(file: str, cgroup: ObservedCgroup) -> tuple[float | str | None, str]:
-    """Return the value of a cgroup file, converted to CPUs or MiB, and its unit."""
-    content = cgroup.files[file]
-    if content is None or isinstance(content, int):
-        return content, ""
-    if file == CPU_MAX:
-        cpus = parse_cpus(content)
-        return (content.removesuffix(" 100000"), "") if cpus is None else (cpus, "CPUs")
-    return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
+def format_with_unit(value: Scalar, unit: str) -> str:
+    """Format a value for a table."""
+    if value is None or not unit:
+        return format_known(value)
+    return f"{format_known(value)} {unit.replace('CPUs', 'CPU')}"
 
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
@@ -158,36 +154,6 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     ]
 
 
-def values(node: NodeSnapshot) -> list[Value]:
-    """Return the cgroup settings of every pod, container and slice, and the OOM scores."""
-    measurements = []
-
-    def add(pod: str, title: str, cgroup: ObservedCgroup, source: str) -> None:
-        for name in FILES:
-            value, unit = _convert(name, cgroup)
-            measurements.append(
-                Value(pod=pod, quantity=f"{title} {name}".strip(), value=value, unit=unit, source=source)
-            )
-
-    for name, pod in node.pods.items():
-        measurements.append(Value(pod=name, quantity="slice", value=pod.slice, source=pod.cgroup.source))
-        add(name, "pod", pod.cgroup, pod.cgroup.source)
-        for container in pod.containers:
-            is_only = len(pod.containers) == 1
-            title = "container" if is_only else f"container {container.name}"
-            add(
-                name, title, container.cgroup, container.cgroup.source or pod.locate_termination_message(container.name)
-            )
-            for key, value in (("oom_score_adj", container.oom_score_adj), ("oom_score", container.oom_score)):
-                quantity = key if is_only else f"{title} {key}"
-                measurements.append(Value(pod=name, quantity=quantity, value=value, source=container.oom_source))
-        for label, item in pod.inside.items():
-            measurements.append(Value(pod=name, quantity=label, value=item.value, source=item.source))
-    for name, cgroup in sorted(node.parents.items()):
-        add("", name, cgroup, cgroup.source)
-    return measurements
-
-
 STAGE = Stage(
     name="kernel",
     title="Kernel numbers: weights, limits and OOM values",
@@ -199,10 +165,9 @@ STAGE = Stage(
     seconds=lambda experiment, options: 5.0,
     collect=collect,
     parse=parse_snapshot,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )
 
 

@@ -12,7 +12,9 @@ from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
 from lab.stages.common import inside
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.declarations import Field, Record
+from lab.stages.common.pod_values import PODS
 
 pods = partial(Experiment.select_pods, stage="class")
 
@@ -42,14 +44,15 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     return failures
 
 
-def view(node: NodeSnapshot) -> dict[str, Any]:
-    """Return ``pods``, and ``agree``: whether status and cgroup path have the same class for every pod."""
+def do_classes_agree(node: NodeSnapshot) -> bool | None:
+    """Return whether status and cgroup path have the same class for every pod, or None if one is missing."""
     pairs = [(pod.status_class, pod.cgroup_class) for pod in node.pods.values()]
-    known = all(None not in pair for pair in pairs)
-    return {
-        "pods": {name: pod.view() for name, pod in node.pods.items()},
-        "agree": all(first == second for first, second in pairs) if known else None,
-    }
+    if any(None in pair for pair in pairs):
+        return None
+    return all(first == second for first, second in pairs)
+
+
+RECORD = Record[NodeSnapshot]([PODS, Field("agree", do_classes_agree, quantity="status and cgroup agree")])
 
 
 def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
@@ -85,20 +88,6 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     ]
 
 
-def values(node: NodeSnapshot) -> list[Value]:
-    """Return the class from the status and from the cgroup, and the stored ``spec.resources``."""
-    measurements = []
-    for name, pod in node.pods.items():
-        stored = pod.listed.stored if pod.listed else None
-        for quantity, value, source in (
-            ("class", pod.status_class, pod.source("status", "qosClass")),
-            ("class of the cgroup", pod.cgroup_class, pod.cgroup.source),
-            ("pod-level block", stored, pod.source("spec", "resources")),
-        ):
-            measurements.append(Value(pod=name, quantity=quantity, value=value, source=source))
-    return measurements
-
-
 STAGE = Stage(
     name="class",
     title="QoS class: spec.resources, status and cgroup path",
@@ -109,8 +98,7 @@ STAGE = Stage(
     seconds=lambda experiment, options: 2.0 + 3.0 * len(pods(experiment)),
     collect=collect,
     parse=parse_snapshot,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )

@@ -15,7 +15,8 @@ from lab.core.model import ParseError, Raw
 from lab.experiment import Experiment
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, Value, format_known, label_pods
+from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.declarations import Collection, Field, Record, locate_pod
 
 NAMESPACE = "lab-quota"
 CHANGES: dict[str, Any] = {"namespace": NAMESPACE, "scheduled": False}
@@ -79,6 +80,7 @@ class Admission:
     dry_run: Response
     create: Response
     stored: bool
+    source: str = ""
 
     @property
     def answer(self) -> str | None:
@@ -112,6 +114,7 @@ def parse(raw: Raw) -> Answers:
                 dry_run=parse_answer(responses.get(f"answer-{name}-dry_run.json")),
                 create=parse_answer(responses.get(f"answer-{name}-create.json")),
                 stored=name in stored,
+                source=f"answer-{name}-create.json:1",
             )
             for name in dict.fromkeys([*names, *sorted(stored)])
         }
@@ -129,9 +132,10 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
     return Response(meaning="refused" if is_rejected else None, message=message)
 
 
-def view(answers: Answers) -> dict[str, Any]:
-    """Return ``pods[name].answer``."""
-    return {"pods": {name: {"answer": pod.answer} for name, pod in answers.pods.items()}}
+POD = Record[Admission](
+    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota")], locate=locate_pod
+)
+RECORD = Record[Answers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])
 
 
 def tables(answers: Answers, labels: Labels) -> list[Table]:
@@ -160,14 +164,6 @@ def notes(answers: Answers, labels: Labels) -> list[str]:
     return list(dict.fromkeys(lines))
 
 
-def values(answers: Answers) -> list[Value]:
-    """Return the outcome for every pod."""
-    return [
-        Value(pod=name, quantity="answer of the quota", value=pod.answer, source=f"answer-{name}-create.json:1")
-        for name, pod in answers.pods.items()
-    ]
-
-
 STAGE = Stage(
     name="quota",
     title="Admission with a quota that forbids BestEffort",
@@ -178,8 +174,7 @@ STAGE = Stage(
     seconds=lambda experiment, options: 5.0,
     collect=collect,
     parse=parse,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )

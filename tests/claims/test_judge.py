@@ -14,6 +14,7 @@ from lab.core.model import GATED_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.common import admission
 from lab.stages.common.contract import Stage
+from lab.stages.common.declarations import Field, Record
 from tests.captures_helper import cell_of, claims, edit_json, edit_text, load
 
 
@@ -40,13 +41,13 @@ CELL = Cell(distro="upstream", version="v1.36.3")
 COMPONENT_FILES = make_component_files(CELL)
 
 
-def stage(parse: Any = None, view: Any = None) -> Stage:
+def stage(parse: Any = None, read: Any = None) -> Stage:
     """A stage that reads one number."""
     return dataclasses.replace(
         qos_class.STAGE,
         name="number",
         parse=parse or (lambda raw: {"value": int(raw["number.txt"])}),
-        view=view or (lambda observation: observation),
+        record=Record([Field("value", read or (lambda observation: observation["value"]))]),
     )
 
 
@@ -98,7 +99,10 @@ def test_counting_restarts_that_the_lab_prevents_gives_a_warning(predict, affect
         raw[f"{admission.PREFIX}{name}.json"] = json.dumps(record)
     view = {"pods": {name: {"restarts": 0, "phase": "Running"} for name in ("web", "db", "job")}}
     subject = claim(predict=predict, falsify='"False"')
-    (verdict,) = judging.judge(stage(lambda raw: view), CELL, raw, [subject]).verdicts
+    tested_stage = dataclasses.replace(
+        stage(lambda raw: view), record=Record([Field("pods", lambda view: view["pods"])])
+    )
+    (verdict,) = judging.judge(tested_stage, CELL, raw, [subject]).verdicts
 
     assert verdict.outcome == "HELD"
     assert [name for name in ("db", "job", "web") if name in verdict.warning] == affected
@@ -232,7 +236,7 @@ def test_null_in_place_of_an_object_is_reported_instead_of_raised():
 
 
 def test_an_observation_that_the_view_cannot_read_is_kept_and_unknown():
-    tested_stage = stage(view=lambda observation: {"value": observation["other"]})
+    tested_stage = stage(read=lambda observation: observation["other"])
     result = judging.judge(tested_stage, CELL, {**COMPONENT_FILES, "number.txt": "3"}, [claim()])
 
     assert result.observation == {"value": 3}

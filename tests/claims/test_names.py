@@ -11,7 +11,8 @@ from lab.experiment import Experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.stages import by_name
-from lab.stages.common.shapes import Each, describe_view
+from lab.stages.common.declarations import Each
+from lab.stages.common.shapes import describe_view
 from tests.captures_helper import cell_of
 from tests.conftest import ROOT
 

@@ -6,7 +6,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.results.store import Store
-from lab.stages.watch.observation import parse, view
+from lab.stages.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.image_helper import build_shell_image
 
@@ -43,7 +43,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert "still ran after 12 s" in output
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
-    pods = view(parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
+    pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
     web, hog = pods["web-1"]["containers"], pods["hog-2"]["containers"]["app"]
     assert (web["app"]["ready"], web["app"]["log"]) == (True, {"workers": 7, "password": None})
     assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)

@@ -64,6 +64,10 @@ def select(events, kind):
     return [event for event in events if event.kind is kind]
 
 
+def find_exit_codes(timeline, uid):
+    return {name: event.exit_code for name, event in timeline.find_terminations(uid).items()}
+
+
 def find_uid(raw, step, name):
     items = json.loads(raw[f"{step}-pods.json"])["items"]
     return next(pod["metadata"]["uid"] for pod in items if pod["metadata"]["name"] == name)
@@ -164,7 +168,7 @@ def test_the_events_of_a_pod_without_logs(pod, expected):
     ("capture", "step", "kind", "message", "source"),
     [
         ("timeline", 1, Kind.EVICTING, 'Usage of EmptyDir volume "v" exceeds the limit "1Mi".', "1-evictions.log:24"),
-        ("timeline", 2, Kind.TERMINATED, "Completed", ""),
+        ("timeline", 2, Kind.TERMINATED, "Completed", "2-lifecycle.log:1"),
         (
             "timeline",
             3,
@@ -223,7 +227,7 @@ def test_a_pod_that_the_kubelet_rejects_is_not_evicted():
 def test_the_shutdown_time_and_the_last_exit_codes(pod, step, shutdown_s, exit_codes):
     raw = load("timeline")
     timeline, uid = replay(raw, step)[0], find_uid(raw, 2, pod)
-    assert (timeline.compute_shutdown_s(uid), timeline.find_exit_codes(uid)) == (shutdown_s, exit_codes)
+    assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (shutdown_s, exit_codes)
 
 
 # Damaged copies
@@ -244,7 +248,7 @@ def test_missing_lines_in_the_kubelet_log(pod, step, removed, shutdown_s, exit_c
     raw = load("timeline")
     remove_lines(raw, f"{step}-lifecycle.log", removed)
     timeline, uid = replay(raw, step)[0], find_uid(raw, 2, pod)
-    assert (timeline.compute_shutdown_s(uid), timeline.find_exit_codes(uid)) == (shutdown_s, exit_codes)
+    assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (shutdown_s, exit_codes)
 
 
 def test_an_exit_in_the_second_of_the_deletion_takes_no_time():
@@ -258,7 +262,7 @@ def test_an_exit_code_that_is_logged_in_the_next_step_is_added():
     raw = load("timeline")
     lines = raw["5-lifecycle.log"].splitlines(keepends=True)
     raw["5-lifecycle.log"], raw["6-lifecycle.log"] = "".join(lines[:2]), "".join(lines[2:])
-    assert replay(raw, 6)[0].find_exit_codes(find_uid(raw, 2, "loop")) == {"app": 137}
+    assert find_exit_codes(replay(raw, 6)[0], find_uid(raw, 2, "loop")) == {"app": 137}
 
 
 def test_a_late_log_line_does_not_repeat_a_termination():
@@ -301,7 +305,7 @@ def test_the_log_identifies_a_pod_that_no_list_has():
     uid, raw["1-pods.json"] = find_uid(raw, 1, "scratch"), load("resize")["5-pods.json"]
     timeline, events = replay(raw, 1)
     assert {(event.pod, event.uid) for event in events} == {("scratch", uid)}
-    assert (timeline.compute_shutdown_s(uid), timeline.find_exit_codes(uid)) == (3.4, {"app": 137})
+    assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (3.4, {"app": 137})
 
 
 @pytest.mark.parametrize(

@@ -30,6 +30,9 @@ from lab.results.identity import identify_plan
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
+from lab.stages.common.declarations import SAMPLED
+from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
+from lab.stages.steps.values import SHUTDOWN
 from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}
@@ -329,18 +332,29 @@ def test_node_output_is_escaped_in_html():
     ],
 )
 def test_change_detection(a, b, expected):
-    assert (
-        diff.classify_change(a, b, ("cpu", "web", "CPU"))
-        == diff.classify_change(a, b, ("kernel", "web", "oom_score"))
-        == expected
-    )
+    assert diff.classify_change(a, b, SAMPLED) == expected
+
+
+@pytest.mark.parametrize(
+    ("a", "b", "rule", "unit", "expected"),
+    [
+        (127, 67, COUNTER, "", "slight"),
+        (0, 67, COUNTER, "", "changed"),
+        (2.0, 4.5, SHUTDOWN, "s", "slight"),
+        (2.0, 30.0, SHUTDOWN, "s", "changed"),
+        (2.0, 30.0, SAMPLED, "s", "slight"),
+        ("1048576", "4194304", MEMORY_USAGE, "", "slight"),
+    ],
+)
+def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected):
+    assert diff.classify_change([a], [b], rule, unit) == expected
 
 
 def test_a_diff_starts_with_a_summary_of_effects():
     findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
     sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
     text = diff.render(diff.compare(*sides), LABELS)
-    assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 4 of ")
+    assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
     assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
         diff.load_side("1.33", Path("results"), lambda folder: findings)

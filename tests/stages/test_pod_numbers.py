@@ -14,11 +14,11 @@ from tests.captures_helper import ROOT
 FOLDER = ROOT / "tests" / "captures_shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
 SNAPSHOT = parse_snapshot(RAW)
-PODS = kernel.view(SNAPSHOT)["pods"]
+PODS = kernel.STAGE.view(SNAPSHOT)["pods"]
 
 
 def test_every_number_matches_the_formulas():
-    assert kernel.view(SNAPSHOT)["mismatches"] == []
+    assert kernel.STAGE.view(SNAPSHOT)["mismatches"] == []
     assert not [note for note in kernel.notes(SNAPSHOT, {}) if "not explained" in note]
 
 

@@ -14,6 +14,7 @@ from typing_extensions import TypeVar
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
+from lab.stages.common.declarations import Record, Value
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -50,18 +51,6 @@ class Setup:
     cells: Sequence[Cell]
     expressions: Sequence[str] = ()
     node: NodeSettings | None = None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Value:
-    """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is like ``cgroups.jsonl:12``."""
-
-    pod: str
-    quantity: str
-    value: float | int | str | None
-    unit: str = ""
-    repetition: int = 1
-    source: str = ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -145,9 +134,9 @@ class Stage(Generic[ObservationT]):
     ``validate`` raises UsageError before a node starts. ``seconds`` estimates the duration. A ``quiet`` stage needs
     exclusive use of this machine.
 
-    ``parse`` reads only raw output, never the current experiment, and raises ParseError if it is malformed. ``view``
-    returns the names available to claims. Both use None for missing values. ``tables``, ``notes`` and ``values``
-    feed all reports and never raise. The stage's plot shows its first table, unless it has a ``chart``.
+    ``parse`` reads only raw output, never the current experiment, and raises ParseError if it is malformed. ``record``
+    declares the measured values. Both use None for missing values. ``tables`` and ``notes`` feed all reports and never
+    raise. The stage's plot shows its first table, unless it has a ``chart``.
     """
 
     name: str
@@ -158,10 +147,9 @@ class Stage(Generic[ObservationT]):
     manifests: Callable[[Experiment], dict[str, str]]
     collect: Callable[[StageContext], None]
     parse: Callable[[Raw], ObservationT]
-    view: Callable[[ObservationT], dict[str, Any]]
+    record: Record[ObservationT]
     tables: Callable[[ObservationT, Labels], list[Table]]
     notes: Callable[[ObservationT, Labels], list[str]]
-    values: Callable[[ObservationT], list[Value]]
     seconds: Callable[[Experiment, Options], float]
     settings: Callable[[Experiment], dict[str, Any]] | None = None
     params: Callable[[Options], dict[str, Any]] = lambda options: {}
@@ -170,6 +158,14 @@ class Stage(Generic[ObservationT]):
     """The node scripts that only some experiments need."""
     quiet: bool = False
     chart: Callable[[Axes, Columns, Labels], None] | None = None
+
+    def view(self, observation: ObservationT) -> dict[str, Any]:
+        """Return the names available to claims."""
+        return self.record.build_view(observation)
+
+    def values(self, observation: ObservationT) -> list[Value]:
+        """Return a row for every value."""
+        return self.record.list_values(observation)
 
     def stamp(
         self,

@@ -9,7 +9,7 @@ import json
 import math
 import statistics
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any
 
@@ -34,10 +34,10 @@ from lab.stages.common.contract import (
     Stage,
     Table,
     Tone,
-    Value,
     format_range,
     label_pods,
 )
+from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Record, locate_pod
 from lab.stages.cpu.window import MAX_OUTSIDE_PODS, Usage, parse_window
 from lab.stages.qos_class import choose_tone
 
@@ -252,15 +252,63 @@ def compute_ratio(shares: Shares) -> float | None:
     return round(last / first, 4) if first else None
 
 
-def view(shares: Shares) -> dict[str, Any]:
-    """Return ``pods[name].cores`` (the median), ``.all`` and ``ratio``; all are None if a slot has no valid window."""
-    pods = {
-        name: {"cores": statistics.median(cores), "all": cores} if is_complete(shares) else {"cores": None, "all": None}
-        for name, cores in group_cores(shares).items()
-    }
-    first, last = (pods[shares.compare[end]] for end in (0, -1))
-    legacy = {"control": first["cores"], "control_all": first["all"], "empty": last["cores"], "empty_all": last["all"]}
-    return {"pods": pods, "ratio": compute_ratio(shares), **legacy}
+def _select_pod_cores(shares: Shares) -> dict[str, list[float] | None]:
+    """Return the cores of every pod in its windows. All are missing if a slot has no valid window."""
+    if not is_complete(shares):
+        return dict.fromkeys(shares.compare)
+    return dict(group_cores(shares))
+
+
+def _compute_median(cores: list[float] | None) -> float | None:
+    return statistics.median(cores) if cores else None
+
+
+def _read_cores(shares: Shares, position: int) -> list[float] | None:
+    return _select_pod_cores(shares)[shares.compare[position]]
+
+
+def _select_compared_pod(shares: Shares) -> dict[str, Shares]:
+    return {shares.compare[-1]: shares} if len(shares.compare) > 1 else {}
+
+
+def _declare_usage(cgroup: str, quantity: str) -> Field[ValidWindow | None]:
+    return Field(
+        "",
+        lambda window: window.usage.cores[cgroup] if window else None,
+        lambda window: window.source if window else "",
+        quantity=quantity,
+        unit="cores",
+        rule=SAMPLED,
+    )
+
+
+WINDOW = Record[ValidWindow | None](
+    [_declare_usage("target-container", "CPU received"), _declare_usage("neighbour-pod", "CPU of the neighbour")],
+    locate=lambda place, slot, window: replace(place, repetition=slot[0], pod=slot[1]),
+)
+POD = Record[list[float] | None](
+    [
+        Field("cores", _compute_median, quantity="CPU received, median", unit="cores", rule=NOT_COMPARED),
+        Alias(Field("all", lambda cores: cores)),
+    ],
+    locate=locate_pod,
+)
+COMPARED_POD = Record[Shares](
+    [Field("", compute_ratio, quantity="CPU against the first pod", rule=SAMPLED)], locate=locate_pod
+)
+RECORD = Record[Shares](
+    [
+        Collection("", WINDOW, lambda shares: dict(zip(shares.slots, select_valid(shares), strict=True))),
+        Collection("", COMPARED_POD, _select_compared_pod),
+        Collection("pods", POD, _select_pod_cores, "pod"),
+        Alias(Field("ratio", compute_ratio)),
+        # The names of earlier releases.
+        Alias(Field("control", lambda shares: _compute_median(_read_cores(shares, 0)))),
+        Alias(Field("control_all", lambda shares: _read_cores(shares, 0))),
+        Alias(Field("empty", lambda shares: _compute_median(_read_cores(shares, -1)))),
+        Alias(Field("empty_all", lambda shares: _read_cores(shares, -1))),
+    ]
+)
 
 
 def tables(shares: Shares, labels: Labels) -> list[Table]:
@@ -382,23 +430,6 @@ def notes(shares: Shares, labels: Labels) -> list[str]:
     ]
 
 
-def values(shares: Shares) -> list[Value]:
-    """Return the cores of the pod and the neighbour in every valid window, and the ratio."""
-    measurements = []
-    for (pair, name), window in zip(shares.slots, select_valid(shares), strict=True):
-        source = "" if window is None else window.source
-        for cgroup, quantity in (("target-container", "CPU received"), ("neighbour-pod", "CPU of the neighbour")):
-            cores = None if window is None else window.usage.cores[cgroup]
-            measurements.append(
-                Value(pod=name, quantity=quantity, value=cores, unit="cores", repetition=pair, source=source)
-            )
-    if len(shares.compare) > 1:
-        measurements.append(
-            Value(pod=shares.compare[-1], quantity="CPU against the first pod", value=compute_ratio(shares))
-        )
-    return measurements
-
-
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:
     """Draw one line per cell, with a point for every window and the ratio on the right, and mark the requests."""
     names = label_pods(dict.fromkeys(name for _, shares in columns for name in shares.compare), labels)
@@ -467,9 +498,8 @@ STAGE = Stage(
     quiet=True,
     collect=collect,
     parse=parse,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
     chart=draw,
 )

@@ -1,11 +1,11 @@
-"""The observation of the eviction stage: all repetitions, and the names that claims use."""
+"""The observation of the eviction stage: all repetitions, and what holds for all of them."""
 
 from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import TypeVar
 
 from lab.core.model import Raw
 from lab.stages.eviction.repetition import Repetition, parse_repetition, shorten_names
@@ -17,6 +17,46 @@ class Evictions:
 
     pods: Mapping[str, str]
     repetitions: tuple[Repetition, ...]
+
+    @property
+    def held(self) -> list[bool] | None:
+        """Whether the hog held its target in each repetition."""
+        return require_all([entry.held for entry in self.repetitions])
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the hog always held its target."""
+        return all(self.held or [False])
+
+    @property
+    def orders(self) -> list[tuple[str, ...]] | None:
+        """The order of each repetition, if all are valid."""
+        return require_all([entry.order for entry in self.repetitions]) if self.is_valid else None
+
+    @property
+    def rankings(self) -> list[tuple[str, ...]] | None:
+        """The kubelet's first ranking in each repetition."""
+        return require_all([entry.first_ranking for entry in self.repetitions])
+
+    @property
+    def models(self) -> list[str] | None:
+        """The ranking models that fit every repetition, if all are valid."""
+        fitting = require_all([entry.models for entry in self.repetitions])
+        if fitting is None or not self.is_valid:
+            return None
+        return sorted(set.intersection(*map(set, fitting)))
+
+    @property
+    def oom_kills(self) -> int | None:
+        """The kills by the kernel in all repetitions."""
+        kills = require_all([entry.oom_kills for entry in self.repetitions])
+        return None if kills is None else sum(kills)
+
+    @property
+    def critical_last(self) -> bool | None:
+        """Whether the kubelet always ranked the critical pods last."""
+        answers = require_all([entry.critical_last for entry in self.repetitions])
+        return None if answers is None else all(answers)
 
 
 def parse(raw: Raw) -> Evictions:
@@ -35,26 +75,3 @@ def require_all(samples: Sequence[T | None]) -> list[T] | None:
     """Return the values of all repetitions, or None if any is missing."""
     known = [value for value in samples if value is not None]
     return known if known and len(known) == len(samples) else None
-
-
-def view(evictions: Evictions) -> dict[str, Any]:
-    """Return the names for claims. ``orders`` and ``models`` are None unless the hog always held its target."""
-    entries = evictions.repetitions
-    held = require_all([entry.held for entry in entries])
-    is_held = held is not None and all(held)
-    orders = require_all([entry.order for entry in entries]) if is_held else None
-    fitting = require_all([entry.models for entry in entries]) if is_held else None
-    rankings = require_all([entry.first_ranking for entry in entries])
-    kills, last = (
-        require_all([entry.oom_kills for entry in entries]),
-        require_all([entry.critical_last for entry in entries]),
-    )
-    return {
-        # Lists, as claims compare them with lists.
-        "orders": None if orders is None else [list(order) for order in orders],
-        "rankings": None if rankings is None else [list(ranked) for ranked in rankings],
-        "models": None if fitting is None else sorted(set.intersection(*map(set, fitting))),
-        "oom_kills": None if kills is None else sum(kills),
-        "critical_last": None if last is None else all(last),
-        "held": held,
-    }

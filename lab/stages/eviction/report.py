@@ -1,10 +1,10 @@
-"""The tables, notes and values of the eviction stage."""
+"""The tables and notes of the eviction stage."""
 
 from __future__ import annotations
 
 import dataclasses
 import statistics
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 
 from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
@@ -16,11 +16,10 @@ from lab.stages.common.contract import (
     Labels,
     Measurement,
     Table,
-    Value,
     format_known,
     format_range,
 )
-from lab.stages.eviction.observation import Evictions, view
+from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
 NOISE_MIB = 6
@@ -96,8 +95,7 @@ def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: L
 
 
 def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Table:
-    combined = view(evictions)
-    fitting = combined["models"]
+    fitting = evictions.models
     texts = {}
     for name, model in ranking.select_applicable_models(pods).items():
         answer = UNKNOWN
@@ -105,7 +103,7 @@ def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Tab
             answer = "yes" if name in fitting else "no"
         texts[f"The order fits {model.title} (`{name}`)"] = answer
     texts["Repetitions"] = str(len(evictions.repetitions))
-    texts["Kernel OOM kills"] = format_known(combined["oom_kills"])
+    texts["Kernel OOM kills"] = format_known(evictions.oom_kills)
     return Table(("Result",), [Entry((name,), text) for name, text in texts.items()], "details")
 
 
@@ -139,25 +137,3 @@ def notes(evictions: Evictions, labels: Labels) -> list[str]:
         undecided = [f"the ranking model cannot be determined: {entry.undecided}"] if entry.undecided else []
         lines += [f"repetition {entry.repetition}: {text}" for text in (*undecided, *entry.problems)]
     return lines
-
-
-def values(evictions: Evictions) -> list[Value]:
-    """Return the position, time and available memory of every eviction, the working sets and the OOM kills."""
-    return [
-        Value(pod=pod, quantity=quantity, value=value, unit=unit, repetition=entry.repetition, source=source)
-        for entry in evictions.repetitions
-        for pod, quantity, value, unit, source in _iter_values(entry, evictions.pods)
-    ]
-
-
-def _iter_values(entry: Repetition, pods: Mapping[str, str]) -> Iterator[tuple[str, str, float | None, str, str]]:
-    positions = {eviction.pod: (position, eviction) for position, eviction in enumerate(entry.evicted, start=1)}
-    for name, short in pods.items():
-        position, eviction = positions.get(name, (None, None))
-        source = f"{entry.repetition}-kubelet.log:{eviction.line}" if eviction else ""
-        yield name, "evicted as number", position, "", source
-        yield name, "evicted after", eviction.after_s if eviction else None, "s", source
-        yield name, "available when evicted", eviction.available_mib if eviction else None, "MiB", source
-        yield name, "working set", entry.working_sets_mib.get(short), "MiB", ""
-    yield "", "first reclaim after", entry.first_reclaim_s, "s", ""
-    yield "", "kills by the kernel", entry.oom_kills, "", ""

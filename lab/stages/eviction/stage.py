@@ -34,9 +34,10 @@ from lab.stages.common.contract import (
 )
 from lab.stages.eviction import headroom, working_sets
 from lab.stages.eviction.headroom import Headroom
-from lab.stages.eviction.observation import parse, view
+from lab.stages.eviction.observation import parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, shorten_names
-from lab.stages.eviction.report import notes, tables, values
+from lab.stages.eviction.report import notes, tables
+from lab.stages.eviction.values import RECORD
 
 FAST_STATISTICS = ("--housekeeping-interval=3s",)
 """The hog waits for two samples of each pod's working set; by default cAdvisor takes one every 10 to 20 seconds.
@@ -231,10 +232,9 @@ STAGE = Stage(
     validate=lambda setup: validate(setup, select_pods("eviction", setup.experiment)),
     collect=partial(collect, "eviction"),
     parse=parse,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )
 
 PRIORITY_STAGE = dataclasses.replace(

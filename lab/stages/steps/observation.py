@@ -5,17 +5,16 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
 
 from lab.core.formatting import count
-from lab.core.model import Extended, Raw
+from lab.core.model import Raw
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import inside
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
-from lab.observe.pods import ListedPod
-from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.observe.pods import ListedPod, PodLines
+from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 
@@ -27,7 +26,25 @@ class Ending:
     """How a pod and its containers have ended so far. ``shutdown_s`` is None until an eviction or deletion is over."""
 
     shutdown_s: float | None
-    exit_codes: Mapping[str, int | None]
+    source: str
+    terminations: Mapping[str, Event]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeStatus:
+    """The conditions of the node, and its ``capacity`` and ``allocatable`` resources."""
+
+    conditions: Mapping[str, str]
+    resources: Mapping[str, dict[str, str]]
+    lines: PodLines
+
+    def locate(self, *path: str | int) -> str:
+        """Return the source of a field of the status."""
+        return self.lines.source("status", *path)
+
+    def locate_condition(self, name: str) -> str:
+        """Return the source of a condition."""
+        return self.locate("conditions", list(self.conditions).index(name), "status")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -36,6 +53,7 @@ class PodSnapshot:
 
     listed: ListedPod
     observed: ObservedPod
+    ending: Ending
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -54,16 +72,9 @@ class PodSnapshot:
         mismatch = "" if status.qos_class == self.observed.cgroup_class else f" (status: {status.qos_class})"
         return f"{self.observed.cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}{mismatch}{restarts}"
 
-    def view(self, ending: Ending) -> dict[str, Any]:
-        """Return the names available to claims."""
-        view, status = self.observed.view(), self.listed.status
-        for container in self.listed.containers:
-            values = view["containers"][container.name]
-            values |= {"restarts": container.status.restart_count, "ended": container.status.last_termination.reason}
-            view["containers"][container.name] = Extended(values, {"exit_code": ending.exit_codes.get(container.name)})
-        view |= {"uid": self.listed.uid, "phase": status.phase, "reason": status.reason, "message": status.message}
-        view |= {"restarts": status.restarts, "resize": self.listed.resize}
-        return Extended(view, {"shutdown_s": ending.shutdown_s})
+    def locate(self, field: str) -> str:
+        """Return the source of a field of the status."""
+        return self.listed.source("status", field)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -74,11 +85,12 @@ class Snapshot:
     """
 
     number: int
-    node: Mapping[str, Any]
+    node: NodeStatus
     available_mib: int | None
     events: tuple[Event, ...]
     has_api_events: bool
     ranking: tuple[str, ...] | None
+    ranking_source: str
     pods: Mapping[str, PodSnapshot]
     endings: Mapping[str, Ending]
     binaries: tuple[str, ...]
@@ -87,32 +99,9 @@ class Snapshot:
         """Return the events of one kind."""
         return [event for event in self.events if event.kind is kind]
 
-    def view(self) -> dict[str, Any]:
-        """Return the names available to claims. A pod that is gone can be named, but is not listed in ``pods``."""
-        kills = self.select(Kind.OOM_KILL)
-        containers = tuple("/".join(filter(None, (event.pod, event.container))) for event in kills)
-        gone = {
-            name: {
-                "shutdown_s": ending.shutdown_s,
-                "containers": {key: {"exit_code": code} for key, code in ending.exit_codes.items()},
-            }
-            for name, ending in self.endings.items()
-            if name not in self.pods
-        }
-        return {
-            "node": self.node,
-            "available_mib": self.available_mib,
-            "killed": tuple(event.pod for event in kills),
-            "killed_containers": None if any(event.container == UNKNOWN_CONTAINER for event in kills) else containers,
-            "evicted": None if self.ranking is None else tuple(event.pod for event in self.select(Kind.EVICTING)),
-            "ranked": self.ranking,
-            "pods": Extended({name: pod.view(self.endings[name]) for name, pod in self.pods.items()}, gone),
-            "programs": self.binaries,
-        }
-
-    def source(self, source: str) -> str:
-        """Prefix a source location with the step number."""
-        return f"{self.number}-{source}" if source else ""
+    def locate_first(self, kind: Kind) -> str:
+        """Return the source of the first event of one kind, or an empty string."""
+        return next((event.source for event in self.select(kind)), "")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -133,24 +122,17 @@ class StepResult:
     hangs: str
     duration_s: float | None
     snapshot: Snapshot | None
+    files: frozenset[str]
+    """The names of its raw files that have content, without the number of the step."""
 
-    def view(self) -> dict[str, Any]:
-        """Return the names available to claims."""
-        state = None if self.problem else self.snapshot
-        missing = ("node", "available_mib", "killed", "killed_containers", "evicted", "ranked", "pods", "programs")
-        values = {
-            "number": self.number,
-            "verb": self.action,
-            "to": ", ".join(self.upgrade.values()),
-            "answer": self.answer,
-            "message": None if self.answer is None else self.message,
-            "problem": self.problem,
-            "hangs": self.hangs,
-            **(state.view() if state else dict.fromkeys(missing)),
-        }
-        # The scheduler's victims are deleted, so only events tell of them.
-        victims = [event.pod for event in state.select(Kind.PREEMPTED)] if state and state.has_api_events else None
-        return Extended(values, {"duration_s": self.duration_s if state else None, "preempted": victims})
+    @property
+    def state(self) -> Snapshot | None:
+        """The snapshot, if the step finished."""
+        return None if self.problem else self.snapshot
+
+    def locate(self, file: str) -> str:
+        """Return the source of the first line of one of its files, or an empty string if there is none."""
+        return f"{self.number}-{file}:1" if file in self.files else ""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -158,11 +140,6 @@ class StepResults:
     """The results of all steps by name, in execution order."""
 
     steps: Mapping[str, StepResult]
-
-    def view(self) -> dict[str, Any]:
-        """Return the names available to claims."""
-        # A step that is named by a number is addressed by that number.
-        return {"steps": {step.name: step.view() for step in self.steps.values()}}
 
 
 def parse(raw: Raw) -> StepResults:
@@ -186,6 +163,7 @@ def parse(raw: Raw) -> StepResults:
             hangs=step_files.get("hangs.txt", "").strip(),
             duration_s=float(step_files["duration.txt"]) if "duration.txt" in step_files else None,
             snapshot=_parse_snapshot(files, number, timeline) if is_complete else None,
+            files=frozenset(file for file, text in step_files.items() if text),
         )
     return StepResults(steps=steps)
 
@@ -194,8 +172,8 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
 
-    observed = parse_snapshot(files).pods
-    pods = {name: PodSnapshot(listed=pod.listed, observed=pod) for name, pod in observed.items() if pod.listed}
+    observed = parse_snapshot(files, f"{number}-").pods
+    listed = {name: pod.listed for name, pod in observed.items() if pod.listed}
     evidence = Evidence(
         pods=locate("pods.json"),
         events=locate("events.json") if "events.json" in files else None,
@@ -203,30 +181,37 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
         kernel_log=locate("kernel.log"),
     )
     events = timeline.add(evidence)
-    uids = {event.pod: event.uid for event in timeline.events} | {name: pod.listed.uid for name, pod in pods.items()}
-    running = {name for name, pod in pods.items() if not pod.listed.status.is_finished}
+    uids = {event.pod: event.uid for event in timeline.events} | {name: pod.uid for name, pod in listed.items()}
+    running = {name for name, pod in listed.items() if not pod.status.is_finished}
+    endings = {
+        name: Ending(
+            shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
+            source=timeline.locate_shutdown(uid),
+            terminations=timeline.find_terminations(uid),
+        )
+        for name, uid in uids.items()
+    }
+    pods = {
+        name: PodSnapshot(listed=pod, observed=observed[name], ending=endings[name]) for name, pod in listed.items()
+    }
+    ranking, ranking_source = _find_ranking(locate("evictions.log")) if "evictions.log" in files else (None, "")
     return Snapshot(
         number=number,
-        node=_parse_node(files["node.json"]),
+        node=_parse_node(locate("node.json")),
         available_mib=int(files["available.txt"].split()[1]) >> 10 if "available.txt" in files else None,
         events=events,
         has_api_events=evidence.events is not None,
-        ranking=_find_ranking(files["evictions.log"]) if "evictions.log" in files else None,
+        ranking=ranking,
+        ranking_source=ranking_source,
         pods=pods,
-        endings={
-            name: Ending(
-                shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
-                exit_codes=timeline.find_exit_codes(uid),
-            )
-            for name, uid in uids.items()
-        },
+        endings=endings,
         binaries=_describe_binaries(files),
     )
 
 
-def _parse_node(text: str) -> Mapping[str, Any]:
+def _parse_node(file: File) -> NodeStatus:
     """Return the conditions and the resources. Like cgroup files, quantities are plain numbers in strings."""
-    status = json.loads(text)["status"]
+    status = json.loads(file[1])["status"]
     resources = {
         key: {
             name: f"{float(parse_quantity(value)):.3f}".rstrip("0").rstrip(".") for name, value in status[key].items()
@@ -234,12 +219,17 @@ def _parse_node(text: str) -> Mapping[str, Any]:
         for key in ("capacity", "allocatable")
         if key in status
     }
-    return Extended({entry["type"]: entry["status"] for entry in status["conditions"]}, resources)
+    conditions = {entry["type"]: entry["status"] for entry in status["conditions"]}
+    return NodeStatus(conditions=conditions, resources=resources, lines=PodLines(*file))
 
 
-def _find_ranking(log: str) -> tuple[str, ...]:
-    rankings = [event.pods for event in parse_events(log) if event.kind == "ranked"]
-    return tuple(map(strip_namespace, rankings[0])) if rankings else ()
+def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
+    """Return the first ranking and its source."""
+    name, text = log
+    for event in parse_events(text):
+        if event.kind == "ranked":
+            return tuple(map(strip_namespace, event.pods)), f"{name}:{event.line}"
+    return (), ""
 
 
 def _describe_binaries(files: Raw) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The tables, notes and values of the steps stage."""
+"""The tables and notes of the steps stage."""
 
 from __future__ import annotations
 
@@ -7,10 +7,11 @@ from dataclasses import replace
 
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.contract import Entry, Labels, Table, Tone, Value, format_known, format_range, label_pods
-from lab.stages.kernel import format_file
+from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, format_range, label_pods
+from lab.stages.kernel import format_file, format_with_unit
 from lab.stages.qos_class import choose_tone
 from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults
+from lab.stages.steps.values import POD
 
 ROUTINE = (Kind.STARTED, Kind.READY, Kind.UNREADY)
 WITH_MESSAGE = (Kind.PREEMPTED, Kind.EVICTING, Kind.RESIZE_PENDING, Kind.RESIZE_FAILED)
@@ -34,8 +35,9 @@ def tables(results: StepResults, labels: Labels) -> list[Table]:
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
             states += hide_unchanged(*_iter_state((name, label), pods[pod], names_containers=names_containers))
-            for key, item in pods[pod].observed.inside.items():
-                seen += hide_unchanged(Entry((name, label, key), format_known(item.value)))
+            for value in POD.list_table_values(pods[pod]):
+                text = format_with_unit(value.value, value.unit)
+                seen += hide_unchanged(Entry((name, label, value.quantity), text))
     return [
         Table(("Step",), outcomes),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels))),
@@ -105,30 +107,3 @@ def notes(results: StepResults, labels: Labels) -> list[str]:
         reasons += [f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}" for event in events]
         lines += [f"{name}: {reason}" for reason in reasons if reason]
     return lines
-
-
-def values(results: StepResults) -> list[Value]:
-    """Return the response to every step and the state of the pods after it. The repetition is the step number."""
-    return [
-        Value(pod=pod, quantity=f"{name}: {quantity}", value=value, repetition=step.number, source=source)
-        for name, step in results.steps.items()
-        for pod, quantity, value, source in _iter_values(step)
-    ]
-
-
-def _iter_values(step: StepResult) -> Iterator[tuple[str, str, float | str | None, str]]:
-    yield "", "answer", step.answer, f"{step.number}-answer.json:1"
-    if step.snapshot is None or step.problem:
-        return
-    locate = step.snapshot.source
-    for name, pod in step.snapshot.pods.items():
-        listed, cgroup, first = pod.listed, pod.observed.cgroup, pod.observed.first
-        yield name, "class", listed.status.qos_class, locate(listed.source("status", "qosClass"))
-        yield name, "class of the cgroup", pod.observed.cgroup_class, locate(cgroup.source)
-        yield name, "pod cpu.weight", cgroup.files[WEIGHT], locate(cgroup.source)
-        yield name, "oom_score_adj", first.oom_score_adj if first else None, locate(first.oom_source if first else "")
-        yield name, "phase", listed.status.phase, locate(listed.source("status", "phase"))
-        yield name, "restarts", listed.status.restarts, locate(listed.source("status", "containerStatuses"))
-        yield from ((name, label, item.value, locate(item.source)) for label, item in pod.observed.inside.items())
-    for number, eviction in enumerate(step.snapshot.select(Kind.EVICTING), start=1):
-        yield eviction.pod, "evicted as number", number, eviction.source

@@ -23,9 +23,10 @@ from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Stage
 from lab.stages.kernel import list_extra_files, save_extra_files
 from lab.stages.steps.actions import ActionResult, execute, restarts_component, validate
-from lab.stages.steps.observation import StepResults, parse
-from lab.stages.steps.report import notes, tables, values
+from lab.stages.steps.observation import parse
+from lab.stages.steps.report import notes, tables
 from lab.stages.steps.settling import PodsStuck
+from lab.stages.steps.values import RECORD
 from lab.stages.steps.waits import SECONDS, SETTLED, Baseline, names_pod, wait_for
 
 EVENTS = f"/api/v1/namespaces/{NAMESPACE}/events"
@@ -172,8 +173,7 @@ STAGE = Stage(
     validate=validate,
     collect=collect,
     parse=parse,
-    view=StepResults.view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )

@@ -1,16 +1,15 @@
-"""Parse the raw output of the watch stage, and present it to claims."""
+"""Parse the raw output of the watch stage."""
 
 from __future__ import annotations
 
 import json
 import re
-import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.model import JSON, Raw
+from lab.core.model import Raw
 from lab.experiment.secrets import MASK
 from lab.kubernetes.status import StateDetails
 from lab.observe.lines import Record, filter_by_kind, parse_records
@@ -80,6 +79,7 @@ class WatchedPod:
 
     containers: Mapping[str, WatchedContainer]
     qos: str | None = None
+    qos_source: str = ""
     is_cpu_shared: bool = False
     """Whether it has a pod-level CPU limit."""
     usage: Usage = Usage()
@@ -87,24 +87,6 @@ class WatchedPod:
     warnings: Sequence[str] = ()
     events: Sequence[Event] = ()
     invalid: Sequence[str] = ()
-
-    def view(self) -> JSON:
-        """Return the values for claims. A lower bound is missing, and so is whatever may be an invalid timing."""
-        containers = {}
-        # The pod's counter includes those of its containers and outlives them, so it can prove them complete.
-        kills = sum(container.usage.oom_kills or 0 for container in self.containers.values())
-        has_all_kills = self.usage.is_exact and self.usage.oom_kills == kills
-        for name, container in self.containers.items():
-            exact = container.usage if container.usage.is_exact else Usage()
-            timings = {"run_s": container.run_s, "throttled_periods": exact.throttled_periods, "log": container.log}
-            containers[name] = {
-                **{key: getattr(container, key) for key in ("ready", "restarts", "reason", "exit_code")},
-                "peak_mib": exact.peak_mib,
-                "oom_kills": (container.usage if has_all_kills else exact).oom_kills,
-                **(dict.fromkeys(timings) if self.invalid else timings),
-            }
-        peak_mib = self.usage.peak_mib if self.usage.is_exact else None
-        return {"containers": containers, "qos": self.qos, "peak_mib": peak_mib}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -167,6 +149,7 @@ class _Window:
         return WatchedPod(
             containers=containers,
             qos=pod.status.qos_class,
+            qos_source=pod.source("status", "qosClass"),
             is_cpu_shared="cpu" in pod.spec.get("resources", {}).get("limits", {}),
             usage=self._read_usage(pod, pod.spec, 1),
             problem=problem,
@@ -226,7 +209,6 @@ class _Window:
             "reason": pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state"),
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "run_s": self._locate(instance) if instance else "",
-            **dict.fromkeys(("peak_mib", "oom_kills", "throttled_periods"), usage.source),
         }
         log = {}
         for line in lines:
@@ -265,23 +247,3 @@ def _parse_value(text: str) -> float | str | None:
     if match := _NUMBER.fullmatch(text):
         return float(text) if match.lastindex else int(text)
     return text
-
-
-def view(watched: Watched) -> JSON:
-    """Return ``runs[i].pods``, and ``pods``, which combines the repetitions."""
-    runs = [{"pods": {name: pod.view() for name, pod in run.items()}} for run in watched.runs]
-    return {**_combine(runs), "runs": runs}
-
-
-def _combine(values: Sequence[Any], name: str = "") -> Any:
-    """Return the median of quantities, and any other value only if all repetitions agree."""
-    if all(isinstance(value, dict) for value in values):
-        keys = dict.fromkeys(key for value in values for key in value)
-        return {key: _combine([value.get(key) for value in values], key) for key in keys}
-    if all(value == values[0] for value in values):
-        return values[0]
-    # A median of 0 would hide the repetitions in which the container failed.
-    if name in ("restarts", "oom_kills") and 0 in values:
-        return None
-    is_quantity = name != "exit_code" and all(type(value) in (int, float) for value in values)
-    return statistics.median(values) if is_quantity else None

@@ -13,15 +13,15 @@ from lab.experiment.secrets import strip_values
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
 from lab.stages.common.contention import summarize_load
-from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table, Value
+from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.watch.collect import SCRIPT, collect, select_pods, validate
-from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse, view
+from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse
+from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
 UNREPRESENTATIVE = (
     "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
     "25 times more, and the threads of a process share one CPU."
 )
-UNITS = {"run_s": "s", "peak_mib": "MiB"}
 WINDOW_OVERHEAD_S = 10.0
 _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
@@ -128,25 +128,27 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     return list(map(printable, remarks))
 
 
-def _flatten(container: JSON) -> JSON:
-    values = {key: value for key, value in container.items() if key != "log"}
-    values |= {f"log {name}": value for name, value in (container["log"] or {}).items()}
-    values["ready"] = {True: "true", False: "false"}.get(values["ready"])
-    return {key: printable(value) if isinstance(value, str) else value for key, value in values.items()}
-
-
 HEALTHY = {"ready": "true", "restarts": "0", "reason": "Completed", "exit_code": "0", "oom_kills": "0"}
 """The values that can show the failure of a container, and their text if they do not."""
 
 
+def _collect_texts(watched: Watched) -> dict[tuple[str, str], list[str]]:
+    """Return the text of every repetition by pod and quantity. A pod has its own values only with a pod-level limit."""
+    points: dict[tuple[str, str], list[str]] = {}
+    for index, run in enumerate(watched.runs):
+        for name, pod in run.items():
+            for value in POD.list_table_values(pod):
+                is_hidden = value.quantity.startswith(POD_TITLE) and not pod.usage.limit_mib
+                if value.value is not None and not is_hidden:
+                    texts = points.setdefault((name, value.quantity), [UNKNOWN] * len(watched.runs))
+                    texts[index] = str(value.value)
+    return points
+
+
 def tables(watched: Watched, labels: Labels) -> list[Table]:
     """Return a column per container, with the values of all repetitions where they differ."""
-    points: dict[tuple[str, str], list[str]] = {}
-    for value in (value for value in values(watched) if value.value is not None):
-        texts = points.setdefault((value.pod, value.quantity), [UNKNOWN] * len(watched.runs))
-        texts[value.repetition - 1] = str(value.value)
     entries = []
-    for (pod, quantity), texts in points.items():
+    for (pod, quantity), texts in _collect_texts(watched).items():
         container, _, name = quantity.partition(" ")
         mark = " (unrepresentative)" if watched.is_user_mode and name in ("run_s", "throttled_periods") else ""
         containers = [run[pod].containers.get(container) for run in watched.runs if pod in run]
@@ -174,22 +176,6 @@ def notes(watched: Watched, labels: Labels) -> list[str]:
     return lines
 
 
-def values(watched: Watched) -> list[Value]:
-    """Return the values of every container in every repetition, and the peak of pods with a pod-level limit."""
-    measurements = []
-    for number, run in enumerate(watched.runs, start=1):
-        for name, pod in run.items():
-            pod_view = pod.view()
-            entries = [("(pod)", "peak_mib", pod_view["peak_mib"], pod.usage.source)] if pod.usage.limit_mib else []
-            for owner, container in pod.containers.items():
-                flat = _flatten(pod_view["containers"][owner])
-                entries += [(owner, key, value, container.sources.get(key, "")) for key, value in flat.items()]
-            for owner, key, value, source in entries:
-                entry = Value(pod=name, quantity=f"{owner} {key}", value=value, repetition=number, source=source)
-                measurements.append(replace(entry, unit=UNITS.get(key, "")))
-    return measurements
-
-
 STAGE: Stage = Stage(
     name="watch",
     title="Containers with their own images",
@@ -204,8 +190,7 @@ STAGE: Stage = Stage(
     validate=validate,
     collect=collect,
     parse=parse,
-    view=view,
+    record=RECORD,
     tables=tables,
     notes=notes,
-    values=values,
 )

@@ -67,7 +67,7 @@ def build_view(*changes: dict[str, object]) -> dict[str, object]:
     observation = observation_of(STAGE, VERSION, load(VERSION, STAGE))
     [known] = observation.repetitions
     repetitions = tuple(dataclasses.replace(known, **changed) for changed in changes)
-    return eviction.view(dataclasses.replace(observation, repetitions=repetitions))
+    return eviction.STAGE.view(dataclasses.replace(observation, repetitions=repetitions))
 
 
 def test_the_view_intersects_the_models_and_sums_the_kills():

@@ -57,7 +57,7 @@ def damage(raw, *changes):
 
 
 def read_container(raw, pod, container="app"):
-    return stage.view(stage.parse(raw))["pods"][pod]["containers"][container]
+    return stage.STAGE.view(stage.parse(raw))["pods"][pod]["containers"][container]
 
 
 def read_outcome(raw, name):
@@ -94,7 +94,7 @@ def watched():
     ],
 )
 def test_container_values(watched, pod, container, expected):
-    values = stage.view(watched)["pods"][pod]["containers"][container]
+    values = stage.STAGE.view(watched)["pods"][pod]["containers"][container]
     assert tuple(values[key] for key in FIELDS) == expected
 
 
@@ -103,7 +103,7 @@ def test_container_values(watched, pod, container, expected):
     [("ready-1", {"workers": 4, "ratio": 0.5, "mode": "fast"}), ("restarted-2", {"run": 1}), ("no-command-12", None)],
 )
 def test_log_values_are_those_of_the_last_termination(watched, pod, log):
-    assert stage.view(watched)["pods"][pod]["containers"]["app"]["log"] == log
+    assert stage.STAGE.view(watched)["pods"][pod]["containers"]["app"]["log"] == log
 
 
 @pytest.mark.parametrize(
@@ -152,7 +152,7 @@ def test_notes_explain_a_failure(watched, pod, texts):
 
 
 def test_every_value_links_to_its_raw_line(watched):
-    values = {(value.pod, value.quantity): value for value in stage.values(watched) if value.value is not None}
+    values = {(value.pod, value.quantity): value for value in stage.STAGE.values(watched) if value.value is not None}
     assert all(value.source for value in values.values())
     lines = {
         ("restarted-2", "app peak_mib"): 29,
@@ -226,7 +226,7 @@ def test_timings_without_kvm_are_marked(engine, row):
     ],
 )
 def test_damage_changes_only_the_values_that_depend_on_it(watched, pod, changes, expected):
-    before = stage.view(watched)["pods"][pod]["containers"]["app"]
+    before = stage.STAGE.view(watched)["pods"][pod]["containers"]["app"]
     assert all(before[key] != value for key, value in expected.items())
     assert read_container(damage(RAW, *changes), pod) == before | expected
 
@@ -302,7 +302,7 @@ def test_an_absent_field_makes_its_claim_unknown(index, change):
 
 def test_repetitions_are_combined_by_their_median():
     watched = stage.parse(BUILD)
-    builds = [stage.view(watched)["pods"][pod]["containers"]["build"] for pod in ("plain", "empty-block")]
+    builds = [stage.STAGE.view(watched)["pods"][pod]["containers"]["build"] for pod in ("plain", "empty-block")]
     assert [(build["log"]["compile_s"], build["run_s"]) for build in builds] == [(1.37, 1.374), (1.71, 1.872)]
     assert read_tables(stage, watched)["log compile_s", "plain: build"] == "1.21, 1.55, 1.37"
 

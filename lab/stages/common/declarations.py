@@ -1,0 +1,398 @@
+"""Declare the measured values of a stage.
+
+A :class:`Record` lists the values of one kind of object, such as a pod. The view that claims read, the names that
+`lab plan` accepts, and the rows of tables, `lab export` and `lab diff` with their links all derive from it.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import KW_ONLY, dataclass, replace
+from typing import Any, Generic, TypeAlias, TypeVar
+
+from lab.core.model import Extended
+from lab.core.texts import printable
+from lab.observe.inside import Sourced
+
+T = TypeVar("T")
+Scalar: TypeAlias = float | int | str | None
+Shape: TypeAlias = "Mapping[str, Shape] | Each | None"
+"""A record, a collection, or a value whose content is not checked."""
+Keys: TypeAlias = Mapping[str, Sequence[str]]
+"""The names that an experiment gives to each kind of thing, such as its pods."""
+NONE = "none"
+"""The exported text of what is known to be empty. An empty cell is a missing value."""
+
+
+@dataclass(frozen=True, slots=True)
+class Each:
+    """A mapping whose keys are ``names`` of some ``kind``, or a list if that is empty. None allows any key."""
+
+    item: Shape
+    kind: str = ""
+    names: Sequence[str] | None = None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Rule:
+    """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
+
+    A cumulative counter grows with the time that a run took, so only whether it is zero counts.
+    """
+
+    is_compared: bool = True
+    is_sampled: bool = False
+    noise: float = 0.0
+    is_cumulative: bool = False
+
+
+EXACT = Rule()
+SAMPLED = Rule(is_sampled=True)
+NOT_COMPARED = Rule(is_compared=False)
+"""For what differs between any two runs, is not measured, or only summarises values that are compared."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Value:
+    """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is like ``cgroups.jsonl:12``.
+
+    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`.
+    """
+
+    pod: str
+    quantity: str
+    value: Scalar
+    unit: str = ""
+    repetition: int = 1
+    source: str = ""
+    name: str = ""
+    rule: Rule = EXACT
+    table_order: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Place:
+    """Where the values of a record belong. Their quantities start with ``step`` and ``title``."""
+
+    pod: str = ""
+    repetition: int = 1
+    step: str = ""
+    title: str = ""
+
+
+TOP = Place()
+
+
+class Declaration(ABC, Generic[T]):
+    """A line of a record."""
+
+    @abstractmethod
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add what claims can read."""
+
+    @abstractmethod
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows."""
+
+    @abstractmethod
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return the names that claims may use."""
+
+
+# Compared by identity, so that a stage is hashable.
+@dataclass(frozen=True, eq=False)
+class Record(Generic[T]):
+    """The values of one kind of object.
+
+    Add new values to ``extras``, which claims read by name. ``listed`` also decides what a claim gets when it counts,
+    compares or iterates over the record. ``locate`` returns the place of an object from that of its parent and its key.
+    """
+
+    listed: Sequence[Declaration[T]]
+    extras: Sequence[Declaration[T]] = ()
+    locate: Callable[[Place, Any, T], Place] = lambda place, key, item: place
+
+    def build_view(self, item: T) -> dict[str, Any]:
+        """Return what claims can read."""
+        listed: dict[str, Any] = {}
+        extras: dict[str, Any] = {}
+        self.add_to_view(item, listed, extras)
+        return Extended(listed, extras) if extras else listed
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add what claims can read to the view of another record."""
+        for declaration in self.listed:
+            declaration.add_to_view(item, listed, extras)
+        for declaration in self.extras:
+            declaration.add_to_view(item, extras, extras)
+
+    def list_values(self, item: T, place: Place = TOP, key: Any = "") -> list[Value]:
+        """Return a row for every value."""
+        place = self.locate(place, key, item)
+        values: list[Value] = []
+        for declaration in (*self.listed, *self.extras):
+            values += declaration.iter_values(item, place)
+        return values
+
+    def list_table_values(self, item: T) -> list[Value]:
+        """Return the rows that have a ``table_order``, in that order."""
+        values = [value for value in self.select_tabulated().list_values(item) if value.table_order]
+        return sorted(values, key=lambda value: value.table_order)
+
+    def select_tabulated(self) -> Record[T]:
+        """Return the record without the fields that no table shows, whose sources take time to find."""
+        kept: list[Declaration[T]] = []
+        for declaration in (*self.listed, *self.extras):
+            if isinstance(declaration, Include | Nested | Collection):
+                kept.append(replace(declaration, record=declaration.record.select_tabulated()))
+            elif isinstance(declaration, Field) and declaration.table_order:
+                kept.append(declaration)
+        return Record(kept, locate=self.locate)
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return the names that claims may use."""
+        shape: dict[str, Shape] = {}
+        for declaration in (*self.listed, *self.extras):
+            shape |= declaration.describe(keys)
+        return shape
+
+
+@dataclass(frozen=True)
+class Field(Declaration[T]):
+    """A value. Claims read it as ``name``; without a name it is only exported.
+
+    ``read`` returns None if it is missing. A list is exported as one text, and a mapping as a row per key. ``source``
+    returns its ``file:line``, unless ``read`` returns :class:`Sourced` values.
+    """
+
+    name: str
+    read: Callable[[T], Any]
+    source: Callable[[T], str] = lambda item: ""
+    _: KW_ONLY
+    quantity: str | Callable[[T], str] | None = None
+    """Its name in reports, after the title of the record; by default ``name``. A function also replaces the title."""
+    unit: str = ""
+    rule: Rule = EXACT
+    convert: Callable[[Any], tuple[Scalar, str]] | None = None
+    """Returns the number and the unit for reports, if these differ from what claims read."""
+    applies: Callable[[T], bool] = lambda item: True
+    """Whether the object has such a value at all. If not, there is no row."""
+    table_order: int = 0
+    """If positive, the stage's table of pod values shows it, after those with a lower number."""
+    shape: Callable[[Keys], Shape] = lambda keys: None
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the value without its sources."""
+        if self.name:
+            listed[self.name] = _strip_sources(self.read(item))
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows. A missing value has no source."""
+        if not self.applies(item):
+            return
+        content = self.read(item)
+        if content == "":
+            content = NONE
+        for quantity, leaf in _iter_leaves(self._name_quantity(item, place), content):
+            value = _strip_sources(leaf)
+            source = ""
+            if value is not None:
+                source = leaf.source if isinstance(leaf, Sourced) else self.source(item)
+            number, unit = self.convert(value) if self.convert else (_to_scalar(value), self.unit)
+            yield Value(
+                pod=place.pod,
+                quantity=f"{place.step}: {quantity}" if place.step else quantity,
+                value=number,
+                unit=unit,
+                repetition=place.repetition,
+                source=source,
+                name=self.name,
+                rule=self.rule,
+                table_order=self.table_order,
+            )
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return its name."""
+        return {self.name: self.shape(keys)} if self.name else {}
+
+    def _name_quantity(self, item: T, place: Place) -> str:
+        if callable(self.quantity):
+            return self.quantity(item)
+        quantity = self.name if self.quantity is None else self.quantity
+        return f"{place.title} {quantity}".strip()
+
+
+@dataclass(frozen=True)
+class FieldPerKey(Declaration[T]):
+    """Values whose names depend on the experiment or the node. ``kind`` selects the names that claims may use."""
+
+    kind: str
+    list_names: Callable[[T], Iterable[str]]
+    declare: Callable[[str], Field[T]]
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the values that the object has."""
+        for name in self.list_names(item):
+            self.declare(name).add_to_view(item, listed, extras)
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows of the values that the object has."""
+        for name in self.list_names(item):
+            yield from self.declare(name).iter_values(item, place)
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return the names of its kind."""
+        return dict.fromkeys(keys.get(self.kind, ()))
+
+
+@dataclass(frozen=True)
+class Include(Declaration[T]):
+    """The values of another record, as if they were declared here. All are missing if ``select`` returns None."""
+
+    record: Record[Any]
+    select: Callable[[T], Any]
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the values of the other record."""
+        part = self.select(item)
+        if part is not None:
+            self.record.add_to_view(part, listed, extras)
+            return
+        listed |= dict.fromkeys(_list_names(self.record.listed))
+        extras |= dict.fromkeys(_list_names(self.record.extras))
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows of the other record."""
+        part = self.select(item)
+        if part is not None:
+            yield from self.record.list_values(part, place)
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return the names of the other record."""
+        return self.record.describe(keys)
+
+
+@dataclass(frozen=True)
+class Nested(Declaration[T]):
+    """Another record under a name."""
+
+    name: str
+    record: Record[Any]
+    select: Callable[[T], Any]
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the view of the other record."""
+        listed[self.name] = self.record.build_view(self.select(item))
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows of the other record."""
+        yield from self.record.list_values(self.select(item), place, self.name)
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return its name."""
+        return {self.name: self.record.describe(keys)}
+
+
+@dataclass(frozen=True)
+class Collection(Declaration[T]):
+    """Records by key, such as the pods by name. Without a ``name`` they are only exported.
+
+    ``kind`` is what the keys name; without one, claims get a list. ``unlisted`` has members that claims read by key,
+    but do not get when they iterate.
+    """
+
+    name: str
+    record: Record[Any]
+    select: Callable[[T], Mapping[Any, Any]]
+    kind: str = ""
+    unlisted: Collection[T] | None = None
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the view of every member."""
+        if not self.name:
+            return
+        members = self._build_views(item)
+        if self.unlisted:
+            members = Extended(members, self.unlisted._build_views(item))
+        listed[self.name] = members if self.kind else list(members.values())
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield the rows of every member."""
+        for key, member in self.select(item).items():
+            yield from self.record.list_values(member, place, key)
+        if self.unlisted:
+            yield from self.unlisted.iter_values(item, place)
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return its name."""
+        if not self.name:
+            return {}
+        return {self.name: Each(self.record.describe(keys), self.kind, keys.get(self.kind))}
+
+    def _build_views(self, item: T) -> dict[Any, Any]:
+        return {key: self.record.build_view(member) for key, member in self.select(item).items()}
+
+
+@dataclass(frozen=True)
+class Alias(Declaration[T]):
+    """Another way for claims to read values that have their rows elsewhere."""
+
+    declaration: Field[T] | Nested[T]
+
+    def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
+        """Add the value."""
+        self.declaration.add_to_view(item, listed, extras)
+
+    def iter_values(self, item: T, place: Place) -> Iterator[Value]:
+        """Yield nothing."""
+        yield from ()
+
+    def describe(self, keys: Keys) -> dict[str, Shape]:
+        """Return its name."""
+        return self.declaration.describe(keys)
+
+
+def locate_pod(place: Place, name: str, item: object) -> Place:
+    """Return the place of a record whose key is the name of a pod."""
+    return replace(place, pod=name)
+
+
+def locate_repetition(place: Place, number: int, item: object) -> Place:
+    """Return the place of a record whose key is the number of a repetition."""
+    return replace(place, repetition=number)
+
+
+def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
+    """Return a ``locate`` function that formats the key as the title, as in ``volume {}``."""
+    return lambda place, key, item: replace(place, title=template.format(key))
+
+
+def _list_names(declarations: Iterable[Declaration[Any]]) -> list[str]:
+    return [name for declaration in declarations for name in declaration.describe({})]
+
+
+def _strip_sources(content: Any) -> Any:
+    if isinstance(content, Sourced):
+        return content.value
+    if type(content) is dict:
+        return {key: _strip_sources(child) for key, child in content.items()}
+    return content
+
+
+def _iter_leaves(quantity: str, content: Any) -> Iterator[tuple[str, Any]]:
+    if not isinstance(content, dict):
+        yield quantity, content
+        return
+    for key, child in content.items():
+        yield from _iter_leaves(f"{quantity} {key}", child)
+
+
+def _to_scalar(value: Any) -> Scalar:
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, list | tuple):
+        return printable(", ".join(map(str, value))) or NONE
+    if value is None or isinstance(value, int | float):
+        return value
+    return printable(value)

@@ -1,0 +1,101 @@
+"""The values of the eviction stage."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Record, locate_repetition
+from lab.stages.eviction.observation import Evictions
+from lab.stages.eviction.repetition import Evicted, Repetition
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Victim:
+    """A pod in one repetition. ``position`` and ``eviction`` are None if it was not evicted."""
+
+    repetition: Repetition
+    short_name: str
+    position: int | None
+    eviction: Evicted | None
+
+    def locate(self) -> str:
+        """Return the source of its eviction."""
+        return f"{self.repetition.repetition}-kubelet.log:{self.eviction.line}" if self.eviction else ""
+
+
+def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
+    victims = {}
+    for entry in evictions.repetitions:
+        positions = {eviction.pod: position for position, eviction in enumerate(entry.evicted, start=1)}
+        for name, short_name in evictions.pods.items():
+            position = positions.get(name)
+            eviction = entry.evicted[position - 1] if position else None
+            victim = Victim(repetition=entry, short_name=short_name, position=position, eviction=eviction)
+            victims[entry.repetition, name] = victim
+    return victims
+
+
+def _to_lists(orders: list[tuple[str, ...]] | None) -> list[list[str]] | None:
+    """Claims compare these with lists."""
+    return None if orders is None else [list(order) for order in orders]
+
+
+VICTIM = Record[Victim](
+    [
+        Field("", lambda pod: pod.position, Victim.locate, quantity="evicted as number", rule=SAMPLED),
+        Field(
+            "",
+            lambda pod: pod.eviction.after_s if pod.eviction else None,
+            Victim.locate,
+            quantity="evicted after",
+            unit="s",
+            rule=SAMPLED,
+        ),
+        Field(
+            "",
+            lambda pod: pod.eviction.available_mib if pod.eviction else None,
+            Victim.locate,
+            quantity="available when evicted",
+            unit="MiB",
+            rule=SAMPLED,
+        ),
+        Field(
+            "",
+            lambda pod: pod.repetition.working_sets_mib.get(pod.short_name),
+            quantity="working set",
+            unit="MiB",
+            rule=SAMPLED,
+        ),
+    ],
+    locate=lambda place, key, pod: replace(place, repetition=key[0], pod=key[1]),
+)
+
+REPETITION = Record[Repetition](
+    [
+        Field("", lambda entry: entry.first_reclaim_s, quantity="first reclaim after", unit="s", rule=SAMPLED),
+        Field("", lambda entry: entry.oom_kills, quantity="kills by the kernel", rule=SAMPLED),
+        # The diff compares the position of each pod instead.
+        Field("", lambda entry: entry.order, quantity="order", rule=NOT_COMPARED),
+        Field("", lambda entry: entry.first_ranking, quantity="first ranking"),
+        Field("", lambda entry: entry.held, quantity="the hog held its target"),
+    ],
+    locate=locate_repetition,
+)
+
+RECORD = Record[Evictions](
+    [
+        Collection("", VICTIM, _select_victims),
+        Collection("", REPETITION, lambda evictions: {entry.repetition: entry for entry in evictions.repetitions}),
+        Alias(Field("orders", lambda evictions: _to_lists(evictions.orders))),
+        Alias(Field("rankings", lambda evictions: _to_lists(evictions.rankings))),
+        Field("models", lambda evictions: evictions.models, quantity="ranking models that fit"),
+        Field(
+            "oom_kills",
+            lambda evictions: evictions.oom_kills,
+            quantity="kills by the kernel, all repetitions",
+            rule=NOT_COMPARED,
+        ),
+        Field("critical_last", lambda evictions: evictions.critical_last, quantity="critical pods ranked last"),
+        Alias(Field("held", lambda evictions: evictions.held)),
+    ]
+)

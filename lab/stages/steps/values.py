@@ -1,0 +1,260 @@
+"""The values of the steps stage. The repetition of a value is the number of its step."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.observe.pods import Container
+from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
+from lab.stages.common import pod_values
+from lab.stages.common.declarations import (
+    NONE,
+    NOT_COMPARED,
+    SAMPLED,
+    Collection,
+    Each,
+    Field,
+    FieldPerKey,
+    Include,
+    Keys,
+    Nested,
+    Record,
+    Rule,
+    Scalar,
+    locate_by_title,
+    locate_pod,
+)
+from lab.stages.steps.observation import Ending, NodeStatus, PodSnapshot, Snapshot, StepResult, StepResults
+
+SHUTDOWN = Rule(is_sampled=True, noise=5.0)
+CONTAINER_TITLE = locate_by_title("container {}")
+
+
+@dataclass(frozen=True, slots=True)
+class StepContainer:
+    """A container after a step."""
+
+    pod: PodSnapshot
+    listed: Container
+    measured: pod_values.PodContainer
+
+    def locate(self, *path: str) -> str:
+        """Return the source of a field of its status."""
+        return self.pod.listed.source(*self.listed.path, *path) if self.listed.path else ""
+
+
+@dataclass(frozen=True, slots=True)
+class Termination:
+    """The last termination of a container. Its source is the kubelet's log, or else the status."""
+
+    event: Event
+    locate_status: Callable[[], str] = lambda: ""
+
+    def locate(self) -> str:
+        """Return the source of its exit code."""
+        return self.event.source or self.locate_status()
+
+
+def _find_termination(item: StepContainer) -> Termination | None:
+    event = item.pod.ending.terminations.get(item.listed.name)
+    return Termination(event, item.locate) if event else None
+
+
+def _select_terminations(ending: Ending) -> dict[str, Termination]:
+    return {name: Termination(event) for name, event in ending.terminations.items()}
+
+
+def _select_containers(pod: PodSnapshot) -> dict[str, StepContainer]:
+    measured = pod_values.select_containers(pod.observed)
+    return {item.name: StepContainer(pod, item, measured[item.name]) for item in pod.listed.containers}
+
+
+def _select_gone_pods(state: Snapshot) -> dict[str, Ending]:
+    return {name: ending for name, ending in state.endings.items() if name not in state.pods}
+
+
+def _select_evictions(state: Snapshot) -> dict[int, tuple[int, Event]]:
+    return {number: (number, event) for number, event in enumerate(state.select(Kind.EVICTING), start=1)}
+
+
+def _list_pods(state: Snapshot, kind: Kind) -> tuple[str, ...]:
+    return tuple(event.pod for event in state.select(kind))
+
+
+def _list_killed_containers(state: Snapshot) -> tuple[str, ...] | None:
+    kills = state.select(Kind.OOM_KILL)
+    if any(event.container == UNKNOWN_CONTAINER for event in kills):
+        return None
+    return tuple("/".join(filter(None, (event.pod, event.container))) for event in kills)
+
+
+def _list_preempted(state: Snapshot) -> list[str] | None:
+    """The scheduler's victims are deleted, so only events tell of them."""
+    return list(_list_pods(state, Kind.PREEMPTED)) if state.has_api_events else None
+
+
+def _convert_reason(reason: str | None) -> tuple[Scalar, str]:
+    """A status without a reason was read, so it is not a missing value."""
+    return reason or NONE, ""
+
+
+def _describe_resources(keys: Keys) -> Each:
+    return Each(None, "resource", keys.get("resource"))
+
+
+def _declare_condition(name: str) -> Field[NodeStatus]:
+    return Field(name, lambda node: node.conditions[name], lambda node: node.locate_condition(name))
+
+
+def _declare_resources(name: str) -> Field[NodeStatus]:
+    return Field(name, lambda node: node.resources.get(name), lambda node: node.locate(name), shape=_describe_resources)
+
+
+TERMINATION = Record[Termination]([Field("exit_code", lambda ended: ended.event.exit_code, Termination.locate)])
+SHUTDOWN_TIME = Record[Ending](
+    [Field("shutdown_s", lambda ending: ending.shutdown_s, lambda ending: ending.source, unit="s", rule=SHUTDOWN)]
+)
+
+CONTAINER = Record[StepContainer](
+    [
+        Include(pod_values.CONTAINER, lambda item: item.measured),
+        Field("restarts", lambda item: item.listed.status.restart_count, lambda item: item.locate("restartCount")),
+        Field(
+            "ended",
+            lambda item: item.listed.status.last_termination.reason,
+            StepContainer.locate,
+            convert=_convert_reason,
+        ),
+    ],
+    extras=[
+        Include(TERMINATION, _find_termination),
+    ],
+    locate=CONTAINER_TITLE,
+)
+
+POD = Record[PodSnapshot](
+    [
+        Include(pod_values.POD_ITSELF, lambda pod: pod.observed),
+        Collection("containers", CONTAINER, _select_containers, "container"),
+        Include(pod_values.VOLUMES, lambda pod: pod.observed),
+        # That of the first container. A pod's only container has this row itself.
+        Field(
+            "",
+            lambda pod: pod.observed.containers[0].oom_score_adj,
+            lambda pod: pod.observed.containers[0].oom_source,
+            quantity="oom_score_adj",
+            applies=lambda pod: len(pod.observed.containers) > 1,
+        ),
+        Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
+        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase")),
+        Field(
+            "reason", lambda pod: pod.listed.status.reason, lambda pod: pod.locate("reason"), convert=_convert_reason
+        ),
+        Field("message", lambda pod: pod.listed.status.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
+        Field("restarts", lambda pod: pod.listed.status.restarts, lambda pod: pod.locate("containerStatuses")),
+        Field("resize", lambda pod: pod.listed.resize, lambda pod: pod.locate("conditions")),
+    ],
+    extras=[
+        Include(SHUTDOWN_TIME, lambda pod: pod.ending),
+    ],
+    locate=locate_pod,
+)
+
+GONE_CONTAINER = replace(TERMINATION, locate=CONTAINER_TITLE)
+GONE_POD = Record[Ending](
+    [
+        Include(SHUTDOWN_TIME, lambda ending: ending),
+        Collection("containers", GONE_CONTAINER, _select_terminations, "container"),
+    ],
+    locate=locate_pod,
+)
+
+NODE = Record[NodeStatus](
+    [FieldPerKey("condition", lambda node: node.conditions, _declare_condition)],
+    extras=[_declare_resources("capacity"), _declare_resources("allocatable")],
+)
+
+EVICTION = Record[tuple[int, Event]](
+    [Field("", lambda entry: entry[0], lambda entry: entry[1].source, quantity="evicted as number")],
+    locate=lambda place, number, entry: replace(place, pod=entry[1].pod),
+)
+
+STATE = Record[Snapshot](
+    [
+        Nested("node", NODE, lambda state: state.node),
+        Field(
+            "available_mib",
+            lambda state: state.available_mib,
+            lambda state: f"{state.number}-available.txt:1",
+            unit="MiB",
+            rule=SAMPLED,
+        ),
+        Field(
+            "killed",
+            lambda state: _list_pods(state, Kind.OOM_KILL),
+            lambda state: state.locate_first(Kind.OOM_KILL),
+            quantity="OOM-killed pods",
+        ),
+        Field(
+            "killed_containers",
+            _list_killed_containers,
+            lambda state: state.locate_first(Kind.OOM_KILL),
+            quantity="OOM-killed containers",
+        ),
+        Field(
+            "evicted",
+            lambda state: None if state.ranking is None else _list_pods(state, Kind.EVICTING),
+            lambda state: state.locate_first(Kind.EVICTING),
+        ),
+        Field("ranked", lambda state: state.ranking, lambda state: state.ranking_source),
+        Collection(
+            "pods", POD, lambda state: state.pods, "pod", unlisted=Collection("pods", GONE_POD, _select_gone_pods)
+        ),
+        Field("programs", lambda state: state.binaries, rule=NOT_COMPARED),
+        Collection("", EVICTION, _select_evictions),
+    ],
+    extras=[
+        Field("preempted", _list_preempted, lambda state: state.locate_first(Kind.PREEMPTED)),
+    ],
+)
+
+STEP = Record[StepResult](
+    [
+        Field("number", lambda step: step.number, rule=NOT_COMPARED),
+        Field("verb", lambda step: step.action, rule=NOT_COMPARED),
+        Field("to", lambda step: ", ".join(step.upgrade.values()), rule=NOT_COMPARED),
+        Field("answer", lambda step: step.answer, lambda step: step.locate("answer.json")),
+        Field(
+            "message",
+            lambda step: None if step.answer is None else step.message,
+            lambda step: step.locate("answer.json"),
+            rule=NOT_COMPARED,
+        ),
+        # These texts contain times and UIDs, so the diff compares only whether there is one.
+        Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
+        Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
+        Field("hangs", lambda step: step.hangs, lambda step: step.locate("hangs.txt"), rule=NOT_COMPARED),
+        Field("", lambda step: bool(step.hangs), lambda step: step.locate("hangs.txt"), quantity="has stuck pods"),
+        Include(STATE, lambda step: step.state),
+    ],
+    extras=[
+        Field(
+            "duration_s",
+            lambda step: step.duration_s if step.state else None,
+            lambda step: step.locate("duration.txt"),
+            unit="s",
+            rule=SAMPLED,
+        ),
+    ],
+    locate=lambda place, name, step: replace(place, step=str(name), repetition=step.number),
+)
+
+
+def _select_steps(results: StepResults) -> dict[Any, StepResult]:
+    """A step that is named by a number is addressed by that number."""
+    return {step.name: step for step in results.steps.values()}
+
+
+RECORD = Record[StepResults]([Collection("steps", STEP, _select_steps, "step")])

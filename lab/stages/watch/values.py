@@ -1,0 +1,143 @@
+"""The values of the watch stage. A lower bound is missing, and so is whatever may be an invalid timing."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.core.model import Extended
+from lab.observe.inside import Sourced
+from lab.stages.common.declarations import (
+    SAMPLED,
+    Alias,
+    Collection,
+    Field,
+    Record,
+    locate_by_title,
+    locate_repetition,
+)
+from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
+
+POD_TITLE = "(pod)"
+
+
+@dataclass(frozen=True, slots=True)
+class PodContainer:
+    """A container with its pod."""
+
+    pod: WatchedPod
+    watched: WatchedContainer
+
+    @property
+    def exact_usage(self) -> Usage:
+        """Its counters, unless they are lower bounds."""
+        return self.watched.usage if self.watched.usage.is_exact else Usage()
+
+    @property
+    def oom_kills(self) -> int | None:
+        """The pod's counter includes those of its containers and outlives them, so it can prove them complete."""
+        kills = sum(container.usage.oom_kills or 0 for container in self.pod.containers.values())
+        if self.pod.usage.is_exact and self.pod.usage.oom_kills == kills:
+            return self.watched.usage.oom_kills
+        return self.exact_usage.oom_kills
+
+    @property
+    def log(self) -> dict[str, Sourced] | None:
+        """The values that it logged, which may be timings."""
+        if self.pod.invalid or self.watched.log is None:
+            return None
+        return {name: Sourced(value, self.watched.sources[f"log {name}"]) for name, value in self.watched.log.items()}
+
+    def accept_timing(self, value: float | None) -> float | None:
+        """Return a timing, or None if the window was invalid."""
+        return None if self.pod.invalid else value
+
+
+def _locate(name: str) -> Callable[[PodContainer], str]:
+    return lambda item: item.watched.sources.get(name, "")
+
+
+def _locate_usage(item: PodContainer) -> str:
+    return item.watched.usage.source
+
+
+def _select_containers(pod: WatchedPod) -> dict[str, PodContainer]:
+    return {name: PodContainer(pod, container) for name, container in pod.containers.items()}
+
+
+def _combine_runs(watched: Watched) -> Any:
+    return _combine([RUN.build_view(run)["pods"] for run in watched.runs])
+
+
+def _combine(values: Sequence[Any], name: str = "") -> Any:
+    """Return the median of quantities, and any other value only if all repetitions agree."""
+    if all(isinstance(value, dict) for value in values):
+        keys = dict.fromkeys(key for value in values for key in value)
+        combined = {key: _combine([value.get(key) for value in values], key) for key in keys}
+        extras = [value.extras for value in values if isinstance(value, Extended)]
+        return Extended(combined, _combine(extras)) if extras else combined
+    if all(value == values[0] for value in values):
+        return values[0]
+    # A median of 0 would hide the repetitions in which the container failed.
+    if name in ("restarts", "oom_kills") and 0 in values:
+        return None
+    is_quantity = name != "exit_code" and all(type(value) in (int, float) for value in values)
+    return statistics.median(values) if is_quantity else None
+
+
+CONTAINER = Record[PodContainer](
+    [
+        Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2),
+        Field("restarts", lambda item: item.watched.restarts, _locate("restarts"), table_order=2),
+        Field("reason", lambda item: item.watched.reason, _locate("reason"), table_order=2),
+        Field("exit_code", lambda item: item.watched.exit_code, _locate("exit_code"), table_order=2),
+        Field(
+            "peak_mib", lambda item: item.exact_usage.peak_mib, _locate_usage, unit="MiB", rule=SAMPLED, table_order=2
+        ),
+        Field("oom_kills", lambda item: item.oom_kills, _locate_usage, table_order=2),
+        Field(
+            "run_s",
+            lambda item: item.accept_timing(item.watched.run_s),
+            _locate("run_s"),
+            unit="s",
+            rule=SAMPLED,
+            table_order=2,
+        ),
+        Field(
+            "throttled_periods",
+            lambda item: item.accept_timing(item.exact_usage.throttled_periods),
+            _locate_usage,
+            rule=SAMPLED,
+            table_order=2,
+        ),
+        Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2),
+    ],
+    locate=locate_by_title("{}"),
+)
+
+POD = Record[WatchedPod](
+    [
+        Collection("containers", CONTAINER, _select_containers, "container"),
+        Field("qos", lambda pod: pod.qos, lambda pod: pod.qos_source),
+        Field(
+            "peak_mib",
+            lambda pod: pod.usage.peak_mib if pod.usage.is_exact else None,
+            lambda pod: pod.usage.source,
+            unit="MiB",
+            rule=SAMPLED,
+            table_order=1,
+        ),
+    ],
+    locate=lambda place, name, pod: replace(place, pod=name, title=POD_TITLE),
+)
+
+RUN = Record[Mapping[str, WatchedPod]]([Collection("pods", POD, lambda run: run, "pod")], locate=locate_repetition)
+
+RECORD = Record[Watched](
+    [
+        Alias(Field("pods", _combine_runs, shape=lambda keys: RUN.describe(keys)["pods"])),
+        Collection("runs", RUN, lambda watched: dict(enumerate(watched.runs, start=1))),
+    ]
+)
