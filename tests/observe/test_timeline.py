@@ -177,7 +177,7 @@ def test_the_events_of_a_pod_without_logs(pod, expected):
             "",
         ),
         ("timeline", 5, Kind.DELETED, "", "5-lifecycle.log:1"),
-        ("timeline", 5, Kind.TERMINATED, "", ""),
+        ("timeline", 5, Kind.TERMINATED, "", "5-lifecycle.log:3"),
         ("timeline", 9, Kind.PREEMPTED, "Preempted in order to admit critical pod", ""),
         (
             "resize",
