@@ -32,6 +32,8 @@ def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] =
         suffix = "" if is_first else f" ({format_facts(finding.group)})"
         for cell in finding.group.cells:
             cases = suites.setdefault(cell.name + suffix, {})
+            if finding.doubts:
+                cases["experiment", "files are valid"] = "error", "\n".join(finding.doubts)
             for claim in finding.claims:
                 message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
                 cases.setdefault((claim.stage, claim.id), ("skipped", message))

@@ -48,6 +48,8 @@ class Finding:
     labels: Mapping[str, str]
     others: Sequence[Group] = ()
     heading: str = ""
+    doubts: Sequence[str] = ()
+    """What errors in the experiment's files leave undecided."""
 
     @property
     def measured_stages(self) -> list[str]:

@@ -143,6 +143,7 @@ def list_failures(finding: Finding) -> list[str]:
         if outcome is not Outcome.MISSED
     ]
     lines += [f"{OUTCOME_LABELS[Outcome.UNKNOWN]}: {text}" for text in finding.list_failed_stages()]
+    lines += [f"⚠️ {text}" for text in finding.doubts]
     return lines + [f"⚠️ {text}. Measure again with `lab run --missing`" for text in finding.list_changes()]
 
 
