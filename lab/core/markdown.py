@@ -10,7 +10,11 @@ from lab.core.texts import printable
 _MARKUP = re.compile(
     r"""
     \\. | (`+)(?!`) .+? (?<!`)\1(?!`) | `+  # already literal: an escape, a code span, unmatched backticks
-    | (?P<active> <(?=[A-Za-z/!?]) | (?<=\])\( )  # the start of an HTML tag, or of a link's target
+    | (?<=[^\W_])_+(?=[^\W_])  # within a word, underscores are literal too
+    | (?P<active>
+        <(?=[A-Za-z/!?]) | (?<=\])\(  # the start of an HTML tag, or of a link's target
+        | _ | (?<=[\])])\*(?=[)\[('])  # Kubernetes quotes '_' and patterns such as ([a-z]*)? in its messages
+    )
     """,
     re.VERBOSE,
 )
@@ -18,8 +22,8 @@ _BLOCK_START = re.compile(r"^(\d+(?=[.)](?: |$))|(?=[#>\[~]|[-+*] |```[^`]*$|[-*
 
 
 def escape(text: str) -> str:
-    """Return one line without HTML, links or control characters. Labels keep their emphasis and code spans."""
-    entities = {"<": "&lt;", "(": "&#40;"}
+    """Return one line without HTML, links or control characters. Labels keep ``*emphasis*`` and code spans."""
+    entities = {"<": "&lt;", "(": "&#40;", "_": "\\_", "*": "\\*"}
     return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), printable(" ".join(text.split())))
 
 
