@@ -55,7 +55,7 @@ class Request(NamedTuple):
 def try_pod(
     paths: Annotated[list[str], typer.Argument(help="Manifests, directories, or - for standard input.")],
     versions: Annotated[
-        str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: the last two known; one with --keep).")
+        str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: 1.36,1.37; the newest with --keep).")
     ] = "",
     namespace: Annotated[
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
@@ -163,7 +163,6 @@ def _show_rejection(workload: Workload) -> bool:
 def _make_plan(
     workloads: Sequence[Workload], folder: Path, tables: JSON, request: Request, nodes: NodeFlags
 ) -> tuple[Plan, Lab]:
-    from lab.kubernetes import releases
     from lab.nodes import preflight
     from lab.nodes.local import kernel
     from lab.nodes.local.provider import USER_MODE, choose_engine
@@ -179,9 +178,7 @@ def _make_plan(
         raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
     preflight.require([preflight.check_system(provider.is_local)])
     distro = choose_distro(provider)
-    cells = make_cells(
-        open_releases(), distro, versions or ",".join(releases.KNOWN[distro][-1 if keep else -2 :]), gates, ()
-    )
+    cells = make_cells(open_releases(), distro, versions or choose_default_versions(distro, keep=keep), gates, ())
     is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
     kubelet = adhoc.DEFAULT_EVICTION if keep or chosen.memory_mib else {}
     experiment = adhoc.build_experiment(workloads, folder, kubelet=kubelet, **tables)
@@ -191,6 +188,17 @@ def _make_plan(
     options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=experiment.node.memory_mib)
     lab = make_lab(experiment, provider.name, options, results, artifacts)
     return adhoc.build_plan(lab, workloads, cells, cpu=cpu, keep=keep), lab
+
+
+def choose_default_versions(distro: str, *, keep: bool) -> str:
+    """Return the last minor version without the QoS fix and the first one with it, or the newest for a kept node."""
+    from lab.kubernetes.releases import KNOWN
+    from lab.rules.qos import CLASS_GATES, FIX_GATE
+
+    if keep:
+        return str(KNOWN[distro][-1])
+    fixed_minor = CLASS_GATES[FIX_GATE]
+    return f"1.{fixed_minor - 1},1.{fixed_minor}"
 
 
 def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, gates: Sequence[str]) -> int:
