@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from lab.core.texts import UnreadableText, read_text
-from lab.manifest.read import Item, identify_file, read
+from lab.manifest.read import Item, identify_file, is_special_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
@@ -227,6 +227,8 @@ def _find_replaced(replacements: Iterable[Object]) -> Iterator[Patch]:
 
 
 def _read_objects(file: str) -> list[Object]:
+    if is_special_file(file):
+        return []
     with suppress(UnreadableText):
         return _parse_objects(read_text(file))
     return []

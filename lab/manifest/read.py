@@ -184,6 +184,11 @@ def find_files(
                 yield os.path.join(directory, name)
 
 
+def is_special_file(path: str | os.PathLike[str]) -> bool:
+    """Return whether this is a named pipe, a socket or a device. Reading one may never end."""
+    return os.path.exists(path) and not os.path.isfile(path) and not os.path.isdir(path)
+
+
 def identify_file(path: str) -> object:
     """Return a value that is equal for all names of a file."""
     try:

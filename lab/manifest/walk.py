@@ -21,7 +21,16 @@ from lab.manifest import fragments
 from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import NAMES, Kustomizations
 from lab.manifest.podspecs import search
-from lab.manifest.read import MANIFEST_SUFFIXES, SUFFIXES, Item, Problem, find_files, identify_file, read
+from lab.manifest.read import (
+    MANIFEST_SUFFIXES,
+    SUFFIXES,
+    Item,
+    Problem,
+    find_files,
+    identify_file,
+    is_special_file,
+    read,
+)
 from lab.manifest.scope import Located, Placement, Scopes
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
@@ -85,6 +94,8 @@ class Walker:
             is_expected = named or file.lower().endswith(SUFFIXES)
             if not is_expected and file.lower().endswith(_ARCHIVES):
                 self._skip_file(file, Reason.ARCHIVE, self._live)
+            elif is_expected and not named and is_special_file(path):
+                self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
             elif is_expected or (os.path.isfile(path) and not is_binary(path)):
                 try:
                     text = read_text(path)
