@@ -16,6 +16,7 @@ from lab.claims import blocks, language
 from lab.core.bundled import BUNDLED
 from lab.core.model import Cell, UsageError
 from lab.core.texts import decode_text, read_text
+from lab.manifest.read import is_special_file
 
 State = Literal["clean", "dirty", "untracked", "no-git"]
 
@@ -39,11 +40,21 @@ class ClaimFile:
     claims: tuple[language.Claim, ...]
     state: State
     warnings: tuple[str, ...] = ()
+    errors: tuple[str, ...] = ()
+    """Why some claims are missing from ``claims``. Only commands that read results accept such a file."""
 
     @property
     def heading(self) -> str:
         """The question that the experiment asks, or an empty string."""
         return blocks.find_heading(self.text)
+
+    def list_loose_claims(self) -> list[language.Claim]:
+        """Return the claims that are not in a top-level ``yaml`` block. Releases up to 80304d0 did not read them."""
+        lines: set[int] = set()
+        for block in blocks.find_blocks(self.text):
+            if block.kind == "probable":
+                lines.update(block.lines)
+        return [claim for claim in self.claims if claim.line in lines]
 
     @property
     def uncountable_reasons(self) -> tuple[str, ...]:
@@ -72,13 +83,31 @@ class Revision:
 
 def read(path: Path) -> ClaimFile:
     """Read and parse CLAIM.md. Raise UsageError if it is unreadable or invalid."""
-    text = read_text(path)
+    file = read_valid_claims(path)
+    if file.errors:
+        raise UsageError("\n".join(file.errors))
+    return file
+
+
+def read_valid_claims(path: Path) -> ClaimFile:
+    """Read as much of CLAIM.md as is valid, and record the errors of the rest."""
+    try:
+        text = _read_regular_file(path)
+    except UsageError as error:
+        return ClaimFile(path=path, text="", claims=(), state=_read_state(path), errors=(str(error),))
     warnings: list[str] = []
-    claims = language.parse_claims(text, warnings.append)
+    errors: list[str] = []
+    claims = language.parse_claims(text, warnings.append, errors.append)
     state = _read_state(path)
     if state in ("untracked", "no-git") and read_released(path).keys() == {claim.digest for claim in claims}:
         state = "clean"
-    return ClaimFile(path=path, text=text, claims=claims, state=state, warnings=tuple(warnings))
+    return ClaimFile(path=path, text=text, claims=claims, state=state, warnings=tuple(warnings), errors=tuple(errors))
+
+
+def _read_regular_file(path: Path) -> str:
+    if is_special_file(path):
+        raise UsageError(f"{path}: not a regular file")
+    return read_text(path)
 
 
 def read_released(path: Path) -> dict[str, datetime]:

@@ -82,14 +82,17 @@ class Claim:
         return sha256_json({key: getattr(self, key) for key in ("id", "stage", *_EXPRESSIONS)})
 
 
-def parse_claims(text: str, warn: Callable[[str], None] = lambda text: None) -> tuple[Claim, ...]:
+def parse_claims(
+    text: str, warn: Callable[[str], None] = lambda text: None, on_error: Callable[[str], None] | None = None
+) -> tuple[Claim, ...]:
     """Parse the ``yaml`` blocks, each a claim or a list of claims. Raise UsageError with all errors and their lines.
 
-    ``warn`` receives what looks like a claim but is not read.
+    ``warn`` receives what looks like a claim but is not read. With ``on_error``, the valid claims are returned.
     """
     claims: dict[str, Claim] = {}
     errors = []
-    for block in find_blocks(text):
+    # A retired copy without `yaml` must not take the id of its successor.
+    for block in sorted(find_blocks(text), key=lambda block: block.kind != "standard"):
         try:
             for claim in _parse_block(block):
                 if (first := claims.setdefault(claim.id, claim)) is not claim:
@@ -101,14 +104,16 @@ def parse_claims(text: str, warn: Callable[[str], None] = lambda text: None) -> 
                 errors.append(str(error))
             else:
                 warn(f"{error}. This text is ignored")
+    if not claims and not errors:
+        errors.append(str(_make_error(1, "no claim found; write each claim as a mapping in a ```yaml block")))
     if errors:
-        raise UsageError("\n".join(errors))
-    if not claims:
-        raise _make_error(1, "no claim found; write each claim as a mapping in a ```yaml block")
+        if on_error is None:
+            raise UsageError("\n".join(errors))
+        on_error("\n".join(errors))
     if "\ufffd" in text:
         line = text.count("\n", 0, text.index("\ufffd")) + 1
         warn(str(_make_error(line, "a character is not UTF-8 and is shown as \ufffd; save the file as UTF-8")))
-    return tuple(claims.values())
+    return tuple(sorted(claims.values(), key=lambda claim: claim.line))
 
 
 def _parse_block(block: Block) -> list[Claim]:

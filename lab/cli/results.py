@@ -12,17 +12,15 @@ import typer
 
 from lab.cli import console, legacy
 from lab.core.files import write_atomically
-from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
 
 if TYPE_CHECKING:
-    from lab.claims.history import ClaimFile
     from lab.experiment import Experiment
     from lab.report.finding import Finding
     from lab.report.selection import Selection
     from lab.results.reading import Reading
-    from lab.results.store import Attempt, Store
+    from lab.results.store import Store
 
 ResultsOption = Annotated[Path | None, typer.Option("--results", help="Results folder (default: the experiment's).")]
 JunitOption = Annotated[
@@ -32,69 +30,18 @@ FolderArgument = Annotated[Path | None, typer.Argument(help="The experiment: a f
 FolderOption = Annotated[Path | None, typer.Option("--experiment", help="Experiment folder (default: current folder).")]
 
 
-def _read_attempts(experiment: Experiment, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
-    """Judge all stored attempts. Only ``migrate`` writes anything."""
-    from lab.claims import history
-    from lab.results import migration
-    from lab.results.reading import read_all
-
-    file = history.read(experiment.folder / "CLAIM.md")
-    attempts = store.attempts()
-    _report_stray_files(attempts)
-    if migrate:
-        # A folder named by --results may belong to another experiment.
-        migration.migrate(attempts, file, store_assumed=store.root.resolve() == experiment.results.resolve())
-    readings = read_all(attempts, file)
-    if assumed := sum(reading.claims_assumed for reading in readings):
-        console.warn(
-            f"{store.root}: cannot verify that the claims predate {count(assumed, 'attempt')} of an older lab. "
-            "Run `lab summary` once with the original git history and keep its claims.json files"
-        )
-    return file, readings
-
-
-def _report_stray_files(attempts: Sequence[Attempt]) -> None:
-    for attempt in attempts:
-        for name in attempt.stray_files:
-            console.warn(f"ignoring {attempt.path / name}: it is not listed in SHA256SUMS")
-
-
-def _read_findings(experiment: Experiment, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
-    return _select(experiment, *_read_attempts(experiment, store, migrate=migrate))
-
-
-def _select(experiment: Experiment, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Finding], Selection]:
-    from lab.report.finding import build_findings
-    from lab.report.selection import select
-
-    selection = select(readings, experiment)
-    findings = build_findings(selection.groups, file.claims, experiment, file.heading)
-    for text in dict.fromkeys(text for finding in findings for text in finding.list_changes()):
-        console.warn(text.replace("`", ""))
-    return findings, selection
-
-
-def _open(folder: Path | None, results: Path | None) -> tuple[Experiment, Store]:
-    from lab.claims import history
-    from lab.experiment import Experiment
-    from lab.results.store import Store
-
-    experiment = Experiment.find(folder)
-    for warning in (*experiment.misnamed, *experiment.warnings, *history.read(experiment.folder / "CLAIM.md").warnings):
-        console.warn(warning)
-    return experiment, Store(results or experiment.results)
-
-
 def write_summary(experiment: Experiment, store: Store) -> list[Finding]:
     """Write ``summary.md`` and return its findings."""
-    findings, selection = _read_findings(experiment, store, migrate=True)
+    from lab.cli.reader import Reader
+
+    findings, selection = Reader(experiment, is_validated=True).read_findings(store, migrate=True)
     _write_reports(experiment, store, findings, selection)
     return findings
 
 
 def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> str:
     """Return the conclusion."""
-    from lab.report import summary
+    from lab.report import summary_check
     from lab.report.finding import format_conclusion
     from lab.report.runs import sort_newest_first
 
@@ -103,7 +50,7 @@ def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Find
         _write_charts(store, findings[0])
     if upgrade := format_upgrades(selection.attempts, experiment):
         write_atomically(store.root / "upgrade.md", upgrade)
-    write_atomically(store.root / "summary.md", summary.render(findings, selection, _read_notes(store)))
+    write_atomically(store.root / "summary.md", summary_check.render_marked(findings, selection, _read_notes(store)))
     lines = [format_conclusion(findings[0]) if findings else "No results yet."]
     for other in findings[1:]:
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
@@ -159,7 +106,7 @@ def _mention_quick(store: Store) -> str:
 
 def _read_notes(store: Store) -> str:
     notes = store.root / "notes.md"
-    return read_text(notes) if notes.exists() else ""
+    return read_text(notes) if notes.is_file() else ""
 
 
 def summary(
@@ -179,27 +126,18 @@ def summary(
     as_json: console.JsonOption = False,
 ) -> int:
     """Write results/summary.md from the stored results and print the conclusion."""
+    from lab.cli.reader import open_results
     from lab.report import ci, page, pictures
-    from lab.report import summary as document
     from lab.report.runs import sort_newest_first
 
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
-    experiment, store = _open(folder, results)
+    reader, store = open_results(folder, results)
     for other in add or ():
-        from lab.claims import history
-        from lab.results.importing import import_results
-        from lab.results.store import Store
-
-        _report_stray_files(Store(other).attempts())
-        if not import_results(other, store, history.read(experiment.folder / "CLAIM.md")):
-            raise UsageError(f"--add {other}: no results found")
-    findings, selection = _read_findings(experiment, store, migrate=not check)
+        reader.add_results(other, store)
+    findings, selection = reader.read_findings(store, migrate=not check)
     if check:
-        path = store.root / "summary.md"
-        is_current = path.exists() and read_text(path) == document.render(findings, selection, _read_notes(store))
-        console.show(f"{path} is {'up to date' if is_current else 'out of date: run `lab summary`'}.")
-        return EXIT_OK if is_current else EXIT_FALSIFIED
+        return _check_summary(store, findings, selection)
     if not findings:
         raise UsageError(f"{store.root} has no valid results; {_mention_quick(store) or 'run `lab run` first'}")
     if html:
@@ -209,7 +147,7 @@ def summary(
             write_atomically(plots / name, data)
     if junit:
         write_atomically(junit, ci.render_junit(findings))
-    result = _write_reports(experiment, store, findings, selection)
+    result = _write_reports(reader.experiment, store, findings, selection)
     if as_json:
         console.show_json(serialize_verdicts(selection.attempts))
     else:
@@ -217,6 +155,16 @@ def summary(
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
+
+
+def _check_summary(store: Store, findings: Sequence[Finding], selection: Selection) -> int:
+    from lab.report import summary_check
+
+    path = store.root / "summary.md"
+    text = read_text(path) if path.is_file() else ""
+    answer = summary_check.check(text, findings, selection, _read_notes(store))
+    console.show(f"{path} {answer.text}.")
+    return EXIT_OK if answer.is_current else EXIT_FALSIFIED
 
 
 def diff(
@@ -232,15 +180,17 @@ def diff(
     """Compare two versions, two sets of results, or results and published numbers."""
     from rich.markdown import Markdown
 
+    from lab.cli.reader import open_results
     from lab.report import diff as comparison
     from lab.report import page
     from lab.results.store import Store
 
-    experiment, store = _open(folder, results)
+    reader, store = open_results(folder, results)
+    experiment = reader.experiment
 
     @functools.cache
     def read(root: Path) -> Sequence[Finding]:
-        return _read_findings(experiment, Store(root))[0]
+        return reader.read_findings(Store(root))[0]
 
     # Published numbers ship with the experiment, even if --results points elsewhere.
     candidates = [root / "published.toml" for root in (store.root, experiment.folder / "results")]
@@ -266,10 +216,13 @@ def export(
     results: ResultsOption = None,
 ) -> None:
     """Write every measured value to a CSV file, for pandas or a spreadsheet."""
+    from lab.cli.reader import open_results
     from lab.report import export as table
     from lab.stages import by_name
 
-    frame = table.build_frame(_read_findings(*_open(folder, results))[1], by_name)
+    reader, store = open_results(folder, results)
+    _, selection = reader.read_findings(store)
+    frame = table.build_frame(selection, by_name)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
 
@@ -280,8 +233,10 @@ def judge(
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Write nothing, not even the summary.")] = False,
 ) -> int:
     """Judge all stored results against the current claims. Exit code 4 if a stored file was changed."""
-    experiment, store = _open(folder, results)
-    file, readings = _read_attempts(experiment, store, migrate=not dry_run)
+    from lab.cli.reader import open_results
+
+    reader, store = open_results(folder, results)
+    file, readings = reader.read_attempts(store, migrate=not dry_run)
     rows = [
         [verdict.outcome.value, reading.place, f"{verdict.claim}: {verdict.reason}"]
         for reading in readings
@@ -292,5 +247,5 @@ def judge(
     if dry_run:
         console.show(f"{len(readings)} attempts are intact.")
     else:
-        console.show(_write_reports(experiment, store, *_select(experiment, file, readings)))
+        console.show(_write_reports(reader.experiment, store, *reader.select(file, readings)))
     return EXIT_OK

@@ -73,6 +73,7 @@ def make_lab(
     from lab.kubernetes import Kubernetes
     from lab.nodes import load_provider
     from lab.results.store import Store
+    from lab.runner.claim_check import drop_retired
     from lab.runner.run import Lab
 
     cache, path = get_cache_folder(), experiment.folder / "CLAIM.md"
@@ -80,6 +81,8 @@ def make_lab(
     scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
     nodes = replace(nodes, kernel_parameters=tuple(experiment.node.kernel_parameters))
     backend = load_provider(provider)(cache, artifacts, nodes, console.say)
+    # `lab try` has no claims.
+    claims = history.read(path) if path.exists() else history.ClaimFile(path=path, text="", claims=(), state="clean")
     return Lab(
         provider=backend,
         kubernetes=Kubernetes(
@@ -91,8 +94,7 @@ def make_lab(
         ),
         experiment=experiment,
         scripts=scripts,
-        # `lab try` has no claims.
-        claims=history.read(path) if path.exists() else history.ClaimFile(path=path, text="", claims=(), state="clean"),
+        claims=drop_retired(claims, experiment),
         store=Store(results or experiment.results),
         logs=cache / "logs",
         log=console.say,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
@@ -18,8 +18,9 @@ from lab.core.model import JSON, UsageError
 from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
-from lab.experiment.files import find_misnamed, hash_folder, read_cases, read_folder
+from lab.experiment.files import could_change_measurements, find_misnamed, hash_folder, read_cases, read_folder
 from lab.experiment.loads import build_command
+from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.program import Program
 from lab.experiment.render import render_objects, render_pod
 from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
@@ -27,7 +28,7 @@ from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
 from lab.manifest.workloads import CONFIG_KINDS, get_mapping
 
-__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment"]
+__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment", "find_folder"]
 
 TEMPLATES = Path(__file__).resolve().parent / "templates"
 
@@ -53,6 +54,10 @@ class Experiment:
     warnings: tuple[str, ...] = ()
     misnamed: tuple[str, ...] = ()
     """Errors about a misnamed ``cases.toml``. They stop a run, but stored results remain readable."""
+    mistakes: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    """The invalid quantities and misspelt fields of each pod. They stop only a run that uses the pod."""
+    load_error: str = ""
+    """Why ``manifests/`` cannot be loaded. Such an experiment is empty, and only serves to read stored results."""
     source_digest: str = ""
     """The hash of the files in ``manifests/``. Unlike their rendering, it does not depend on the lab's release."""
     renders_legacy: bool = False
@@ -81,15 +86,28 @@ class Experiment:
         warnings = [*manifests.warnings, *(f"{path}: {warning}" for warning in experiment.warnings)]
         misnamed = []
         for file in find_misnamed(folder):
-            if file.name.lower().startswith("case") and not path.exists():
+            if file.name.lower().startswith("case") and not path.exists() and could_change_measurements(file):
                 misnamed.append(f"{file} is not read: rename it to {path}")
             else:
                 warnings.append(
                     f"{file} is not read: only cases.toml and .yaml, .yml and .json files in manifests/ are"
                 )
+        mistakes = dict(manifests.mistakes)
+        for name, case in experiment.cases.items():
+            if texts := _list_template_mistakes(case):
+                mistakes[name] = [f"{path}: cases.{name}: {text}" for text in texts]
         return replace(
-            experiment, warnings=tuple(warnings), misnamed=tuple(misnamed), source_digest=hash_folder(path.parent)
+            experiment,
+            warnings=tuple(warnings),
+            misnamed=tuple(misnamed),
+            mistakes=mistakes,
+            source_digest=hash_folder(path.parent),
         )
+
+    @classmethod
+    def from_error(cls, folder: Path, error: str) -> Experiment:
+        """Return the empty experiment that stands for one that cannot be loaded."""
+        return replace(cls.from_cases(folder, {}, {}), load_error=error)
 
     @classmethod
     def from_cases(cls, folder: Path, data: JSON, cases: dict[str, Case]) -> Experiment:
@@ -97,6 +115,7 @@ class Experiment:
         converted, helpers = legacy.convert(data)
         converted, warnings = legacy.tolerate(converted)
         file = decode(converted, CasesFile)
+        warnings += _list_resize_warnings(file.steps)
         for name, table in file.cases.items():
             manifest = cases.get(name, Case())
             if manifest.objects:
@@ -136,15 +155,8 @@ class Experiment:
     @classmethod
     def find(cls, path: Path | None) -> Experiment:
         """Load the experiment at ``path``, else in the working directory or a parent, else the bundled one."""
-        if path and not path.is_dir():
-            raise UsageError(f"folder {path} does not exist")
-        for folder in [path] if path else [Path.cwd(), *Path.cwd().parents]:
-            if (folder / "CLAIM.md").exists():
-                return cls.load(folder)
-        if path:
-            raise UsageError(
-                f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`"
-            )
+        if folder := find_folder(path):
+            return cls.load(folder)
         return replace(cls.load(BUNDLED), results=Path("results"))
 
     @property
@@ -215,9 +227,12 @@ class Experiment:
         variables = {key: value for key, value in structs.asdict(case).items() if key not in undefined}
         try:
             text = self.templates.get_template(case.template).render(variables, command=_choose_command(case, changes))
-            yaml.safe_load(text)
-        except (jinja2.TemplateError, yaml.YAMLError) as error:
+            document = yaml.safe_load(text)
+        except Exception as error:
+            # A template is the user's code, so it can raise anything, as {{ 1 / 0 }} does.
             raise UsageError(f"cases.{name}: cannot render template {case.template!r}: {error}") from error
+        if not isinstance(document, dict) or "kind" not in document or not get_mapping(document, "metadata"):
+            raise UsageError(f"cases.{name}: template {case.template!r} must give an object with a kind and metadata")
         return text
 
     def substitute(self, name: str, **changes: Any) -> Substituted | None:
@@ -264,6 +279,34 @@ class Experiment:
         in_steps = [name for step in self.steps for name in to_tuple(step.apply)]
         default = tuple(name for name, case in self.cases.items() if case.objects and name not in in_steps)
         return to_tuple(self.get_settings(stage).objects, default)
+
+
+def find_folder(path: Path | None) -> Path | None:
+    """Return ``path``, else the working directory or the parent that has a CLAIM.md, else None."""
+    if path and not path.is_dir():
+        raise UsageError(f"folder {path} does not exist")
+    for folder in [path] if path else [Path.cwd(), *Path.cwd().parents]:
+        if (folder / "CLAIM.md").exists():
+            return folder
+    if path:
+        raise UsageError(f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`")
+    return None
+
+
+def _list_template_mistakes(case: Case) -> list[str]:
+    own = {"requests": case.requests, "limits": case.limits}
+    return [*list_invalid_quantities(own), *list_invalid_quantities(case.pod_resources)]
+
+
+def _list_resize_warnings(steps: Sequence[Step]) -> list[str]:
+    """The API server's refusal is a result, which the experiment may be about."""
+    warnings = []
+    for step in steps:
+        if step.resize is None:
+            continue
+        for text in list_invalid_quantities({"requests": step.resize.requests, "limits": step.resize.limits}):
+            warnings.append(f"step {step.name!r}: {text}; the API server will refuse this resize")
+    return warnings
 
 
 def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:

@@ -3,24 +3,26 @@
 import re
 import tomllib
 import unicodedata
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import JSON, ParseError, UsageError, sha256_json
+from lab.core.model import JSON, UsageError, sha256_json
 from lab.core.texts import read_text
+from lab.experiment.mistakes import find_quantity_error, is_tolerated, list_pod_mistakes
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
-from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, read
+from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, is_special_file, read
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import drop_nulls, get_mapping
+from lab.manifest.yaml_values import MAX_DEPTH
 from lab.nodes.integrity import compute_checksum
-from lab.rules.quantities import parse_quantity
-from lab.rules.validation import find_validation_errors, is_resource_name
+from lab.rules.validation import find_validation_errors
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _CASES = re.compile(r"cases?\.(toml|tml)(\.\w+)?")
+_MEASURED_TABLES = ("defaults", "images", "kubelet", "node", "stages", "steps")
 _IGNORED = (".bak", ".orig", ".old", ".swp", ".example")
 _SERVER_METADATA = (
     "creationTimestamp", "generation", "managedFields", "ownerReferences", "resourceVersion", "selfLink", "uid",
@@ -36,13 +38,14 @@ class Manifests:
     objects: dict[str, list[JSON]] = field(default_factory=dict)
     origins: dict[str, str] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
+    mistakes: dict[str, list[str]] = field(default_factory=dict)
 
 
 def read_folder(folder: Path) -> Manifests:
     """Read all manifests in a directory tree. Raise UsageError with all errors."""
     manifests, files, errors = Manifests(), dict[tuple[str, str], str](), []
     objects: list[tuple[str, str, JSON]] = []
-    for item in _read_items(folder):
+    for item in _read_items(folder, manifests.warnings.append):
         try:
             if isinstance(item, Problem):
                 raise UsageError(str(item))
@@ -54,6 +57,8 @@ def read_folder(folder: Path) -> Manifests:
             if _has_pod(kind, item.value):
                 manifests.pods[name], manifests.metadata[name] = _read_pod(item, kind, name)
                 manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
+                mistakes = list_pod_mistakes(manifests.pods[name])
+                manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
                 if count := _describe_count(item.value):
                     manifests.warnings.append(f"{item.file}: {kind} {name} has {count}, but the lab runs one pod")
             else:
@@ -82,9 +87,11 @@ def find_misnamed(folder: Path) -> Iterator[Path]:
 
 def read_cases(path: Path) -> JSON:
     """Parse ``cases.toml``; raise UsageError with the line and the likely cause of a syntax error."""
+    if is_special_file(path):
+        raise UsageError(f"{path}: not a regular file")
     text = read_text(path)
     try:
-        return tomllib.loads(text)
+        data = tomllib.loads(text)
     except RecursionError:
         raise UsageError(f"{path}: not TOML: it is nested too deeply") from None
     except tomllib.TOMLDecodeError as error:
@@ -93,6 +100,40 @@ def read_cases(path: Path) -> JSON:
         raise UsageError(
             str(describe_error(Text(text, strict=True), str(path), number, f"not TOML: {error}"))
         ) from None
+    except ValueError as error:
+        # Python limits the digits of an integer.
+        raise UsageError(f"{path}: not TOML: {error}") from None
+    if _measure_depth(data) > MAX_DEPTH:
+        raise UsageError(f"{path}: nested deeper than {MAX_DEPTH} levels")
+    return data
+
+
+def _measure_depth(data: JSON) -> int:
+    """Count the levels without recursion: a dotted key can have any number of parts."""
+    depth = 0
+    level: list[Any] = [data]
+    while level:
+        depth += 1
+        children: list[Any] = []
+        for value in level:
+            if isinstance(value, dict):
+                children.extend(value.values())
+            elif isinstance(value, list):
+                children.extend(value)
+        level = children
+    return depth
+
+
+def could_change_measurements(path: Path) -> bool:
+    """Return whether a file that looks like ``cases.toml`` may have more than labels, presets and unrelated keys."""
+    try:
+        data = read_cases(path)
+    except UsageError:
+        return True
+    if any(data.get(key) for key in _MEASURED_TABLES):
+        return True
+    cases = get_mapping(data, "cases")
+    return any(get_mapping(cases, name).keys() - {"label"} for name in cases)
 
 
 def hash_folder(folder: Path) -> str:
@@ -101,13 +142,16 @@ def hash_folder(folder: Path) -> str:
     return sha256_json({path.relative_to(folder).as_posix(): compute_checksum(path) for path in files})
 
 
-def _read_items(folder: Path) -> Iterator[Item | Problem]:
+def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Problem]:
     def fail(error: OSError) -> None:
         if folder.is_dir():
             raise UsageError(f"{error.filename}: cannot be read: {error.strerror}")
 
     for path in sorted(map(Path, find_files(str(folder), fail, MANIFEST_SUFFIXES))):
-        if path.name.startswith(".") or not path.is_file():
+        if path.name.startswith("."):
+            continue
+        if not path.is_file():
+            warn(f"{path} is not read: it is not a regular file")
             continue
         for item in read(Text(read_text(path), strict=True), str(path)):
             if isinstance(item, Item) and item.kind:
@@ -167,7 +211,7 @@ def _read_pod(item: Item, kind: str, name: str) -> tuple[JSON, JSON]:
 
 
 def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:
-    errors = list(find_validation_errors(spec))
+    errors = [error for error in find_validation_errors(spec) if not is_tolerated(error)]
     for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
         resources = owner.get("resources")
         if isinstance(resources, dict):
@@ -181,17 +225,3 @@ def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:
         # Experiments may state an overhead alone, but the API server accepts one only with a RuntimeClass.
         spec.setdefault("runtimeClassName", f"lab-{name}")
     return dict(spec)
-
-
-def find_quantity_error(quantities: Any) -> str:
-    """Return why a value is not a valid ``requests`` or ``limits``, or an empty string."""
-    if not isinstance(quantities, Mapping | None):
-        return f"requests and limits must map resource names to quantities, not {quantities!r}"
-    for name, quantity in (quantities or {}).items():
-        if not is_resource_name(str(name)):
-            return f"unknown resource {name}; did you mean cpu or memory?"
-        try:
-            parse_quantity(quantity)
-        except ParseError:
-            return f"{name} must be a quantity such as 100m or 64Mi, not {quantity!r}"
-    return ""

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.model import UsageError, sha256_json
+from lab.manifest.read import is_special_file
 from lab.nodes.host import compute_sha256
 
 
@@ -29,6 +30,8 @@ class Program:
             problem = "there is no such file or folder"
         elif path.is_dir() and not (path / "go.mod").exists():
             problem = "the folder has no go.mod; name a Go module or an executable file"
+        elif is_special_file(path):
+            problem = "it is not a regular file"
         elif path.is_file() and not os.access(path, os.X_OK):
             problem = f"it is not executable: chmod +x {path}"
         if problem:

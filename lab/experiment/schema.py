@@ -8,7 +8,7 @@ from msgspec import Meta, field
 
 from lab.core.model import GATE_PATTERN, JSON, VERSION_PATTERN, canonical_json
 from lab.experiment.decode import Table
-from lab.experiment.files import find_quantity_error
+from lab.experiment.mistakes import find_quantity_error
 from lab.nodes import kernel_parameters
 
 POD = "pod.yaml.j2"

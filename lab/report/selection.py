@@ -51,6 +51,12 @@ class Comparison:
         """The changes in the lab since these attempts that would have affected them."""
         return self.identities[self.attempts[0].cell.name].missed_changes
 
+    @property
+    def experiment_error(self) -> str:
+        """Why it is unknown whether these attempts are current, or an empty string."""
+        errors = [identity.experiment_error for identity in self.identities.values()]
+        return next(filter(None, errors), "")
+
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
@@ -95,6 +101,13 @@ class Selection:
     def attempts(self) -> list[Reading]:
         """The selected attempts of all environments."""
         return [attempt for group in self.groups for attempt in group.attempts]
+
+    def list_excluded_names(self) -> list[str]:
+        """Return the names of the replaced and the invalid attempts."""
+        names = [format_attempt(attempt) for attempt in self.replaced]
+        for invalid in self.left_out.values():
+            names += invalid
+        return names
 
 
 def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:

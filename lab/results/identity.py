@@ -8,9 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from pathlib import Path
 from typing import Any
 
-from lab.core.model import Stamp
+from yaml import YAMLError
+
+from lab.claims.judge import MALFORMED
+from lab.core.model import LabError, Stamp
 from lab.experiment import HELPERS, Experiment
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
@@ -25,6 +29,8 @@ RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 SETTINGS = ("stages/", "cases/")
 """Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
 LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
+INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
+"""What an experiment that `lab plan` rejects can raise when it is used anyway, as for a step's unknown pod."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,6 +50,8 @@ class Identity:
     missed_changes: tuple[Change, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
+    experiment_error: str = ""
+    """Why the experiment's files cannot be compared with the attempt. It may or may not be current."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -78,6 +86,42 @@ def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identi
 
 def identify(attempt: Attempt, experiment: Experiment) -> Identity:
     """Return the identity of a stored attempt. Unchanged files get the digests of this release's rendering."""
+    if experiment.load_error:
+        return _identify_alone(attempt, experiment.folder, experiment.load_error)
+    try:
+        return _identify_with_files(attempt, experiment)
+    except INPUT_ERRORS as error:
+        return _identify_alone(attempt, experiment.folder, describe_input_error(error))
+
+
+def describe_input_error(error: Exception) -> str:
+    """Return the message of one of INPUT_ERRORS."""
+    if isinstance(error, LabError | OSError):
+        return str(error)
+    return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
+
+
+def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
+    """Return what an attempt itself says about its identity."""
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
+    empty = Experiment.from_error(folder, error)
+    missed_changes = list_missed_changes(attempt, empty)
+    # Releases differ in the built-in cases that a stage uses.
+    built_in = {f"manifest/{name}" for name in HELPERS}
+    inputs = {name: value for name, value in identity.inputs.inputs.items() if name not in built_in}
+    return Identity(
+        inputs=Stamp(inputs=inputs),
+        environment=identity.environment,
+        stamp=mark_changes(identity.stamp, missed_changes),
+        settings=identity.settings or recorded.recover_settings(attempt, empty),
+        missed_changes=missed_changes,
+        is_legacy=attempt.claim_digests is None,
+        is_edited=True,
+        experiment_error=error,
+    )
+
+
+def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     stage = by_name[attempt.stage]
     identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
@@ -111,8 +155,13 @@ def mark_changes(stamp: Stamp, missed_changes: Sequence[Change]) -> Stamp:
 
 
 def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
-    """Return the inputs that were edited since an attempt was measured. It is current if there are none."""
+    """Return the inputs that were edited since an attempt was measured.
+
+    It is current if there are none, unless its identity has an ``experiment_error``.
+    """
     identity = identify(attempt, experiment)
+    if identity.experiment_error:
+        return ()
     inputs = {name: value for name, value in identity.inputs.inputs.items() if name.startswith(RUN_INPUTS)}
     inputs |= by_name[attempt.stage].hash_inputs(_restore_path(attempt, experiment))
     # The node settings are the size of a local node, but only the minimum for any other.

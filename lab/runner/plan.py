@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import partial
@@ -10,6 +11,7 @@ from functools import partial
 from lab.core.model import ResultsError, UsageError
 from lab.experiment import Experiment, isolation
 from lab.experiment.images import list_sources
+from lab.experiment.schema import to_tuple
 from lab.nodes import hugepages
 from lab.nodes.contract import Provider
 from lab.nodes.digitalocean.provider import DropletProvider
@@ -118,6 +120,8 @@ def validate(plan: Plan, lab: Lab) -> None:
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
         checks.append(partial(stage.validate, setup))
     errors = list(experiment.misnamed)
+    for name in _list_used_pods(plan, experiment):
+        errors += experiment.mistakes.get(name, ())
     for check in checks:
         try:
             check()
@@ -128,10 +132,25 @@ def validate(plan: Plan, lab: Lab) -> None:
     prepare_images(plan, lab)
 
 
+def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
+    """List the pods that the planned stages need on the node. A step records a rejection as its result."""
+    names: list[str] = []
+    for stage in plan.stages:
+        if stage.name == "steps":
+            continue
+        # The stage's own check reports invalid settings.
+        with suppress(UsageError):
+            names += stage.pods(experiment)
+            names += to_tuple(experiment.get_settings(stage.name).neighbour)
+    return names
+
+
 def list_warnings(plan: Plan, lab: Lab) -> list[str]:
     """List what the user should know before a node boots."""
     about_claims = [*lab.claims.warnings, *claim_check.list_warnings(lab.claims.claims, lab.experiment)]
     warnings = [*lab.experiment.warnings, *about_claims, *explain_conflicts(plan, lab)]
+    for mistakes in lab.experiment.mistakes.values():
+        warnings += mistakes
     if plan.cells and isinstance(lab.provider, DropletProvider):
         warnings += lab.provider.list_size_warnings()
     return warnings

@@ -78,7 +78,7 @@ def test_a_pod_may_share_its_name_with_its_service_account(write):
 
 
 def test_all_errors_of_the_manifests_are_reported_at_once(write):
-    containers = [{"name": "app", "resources": {"requests": {"memory": "64 Mi"}}}]
+    containers = [{"name": "app", "resources": {"requests": {"memory": ["64Mi"]}}}]
     files = {
         "a.yaml": build("Job"),
         "b.yaml": build("Pod", containers=containers).replace("web", "api"),
@@ -99,10 +99,10 @@ def test_tabs_are_read_as_by_lab_why(write, text):
 @pytest.mark.parametrize(
     ("name", "text", "reason"),
     [
-        ("cases.TOML", "", "rename it"),
-        ("Cases.toml", "", "rename it"),
-        ("cases.toml.txt", "", "rename it"),
-        ("../cases.toml", "", "rename it"),
+        ("cases.TOML", "node.cpus = 4", "rename it"),
+        ("Cases.toml", "node.cpus = 4", "rename it"),
+        ("cases.toml.txt", "node.cpus = 4", "rename it"),
+        ("../cases.toml", "node.cpus = 4", "rename it"),
         ("cases.toml", "[cases.a]\nlabel = “a”\n", "cases.toml:2: not TOML"),
         ("cases.toml", "[cases.a]\nlabel = “a”\n", "typographic quote"),
         ("cases.toml", "a = " + "[" * 5000 + "]" * 5000, "nested too deeply"),

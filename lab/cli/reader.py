@@ -1,0 +1,171 @@
+"""Read stored results for the subcommands. Errors in the experiment's files are warnings here."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from lab.claims import history, language
+from lab.claims.history import ClaimFile
+from lab.cli import console
+from lab.core.formatting import count
+from lab.core.model import Cell, UsageError
+from lab.experiment import Experiment, find_folder
+from lab.report.finding import Finding, build_findings
+from lab.report.selection import Selection, select
+from lab.results import migration
+from lab.results.identity import INPUT_ERRORS, describe_input_error
+from lab.results.importing import import_results
+from lab.results.reading import Reading, read_all
+from lab.results.store import Attempt, Store
+from lab.runner import claim_check
+from lab.stages import by_name
+from lab.stages.common.contract import Setup
+
+UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
+
+
+def open_results(path: Path | None, results: Path | None) -> tuple[Reader, Store]:
+    """Return a reader for the experiment at ``path``, and its results or those in ``results``."""
+    experiment = _load_experiment(path)
+    return Reader(experiment), Store(results or experiment.results)
+
+
+def _load_experiment(path: Path | None) -> Experiment:
+    # A folder that has lost its CLAIM.md still has results to show.
+    has_results = path is not None and (path / "results").is_dir()
+    folder = path if has_results else find_folder(path)
+    if folder is None:
+        return Experiment.find(None)
+    try:
+        return Experiment.load(folder)
+    except INPUT_ERRORS as error:
+        return Experiment.from_error(folder, describe_input_error(error))
+
+
+class Reader:
+    """Judges and selects attempts, and prints each warning once.
+
+    An experiment ``is_validated`` if a run has checked its files and printed their warnings.
+    """
+
+    def __init__(self, experiment: Experiment, *, is_validated: bool = False) -> None:
+        self.experiment = experiment
+        self._is_validated = is_validated
+        self._warned: set[str] = set()
+        self._errors: list[str] = []
+        self._claims = history.read_valid_claims(experiment.folder / "CLAIM.md")
+        if experiment.load_error:
+            self._errors.append(experiment.load_error)
+        else:
+            self._check_claims()
+        if not is_validated:
+            self._warn([*experiment.misnamed, *experiment.warnings, *self._claims.warnings])
+            for mistakes in experiment.mistakes.values():
+                self._warn(mistakes)
+            self._warn([*self._errors, *self._claims.errors])
+
+    def add_results(self, folder: Path, store: Store) -> None:
+        """Import the attempts of another results folder."""
+        attempts = Store(folder).attempts()
+        if errors := _drop_undecidable(self._claims, [attempt.cell for attempt in attempts]).errors:
+            self._warn(errors)
+            raise UsageError(f"--add {folder}: correct CLAIM.md first; it decides which of the attempts are valid")
+        self._report_stray_files(attempts)
+        if not import_results(folder, store, self._claims):
+            raise UsageError(f"--add {folder}: no results found")
+
+    def read_attempts(self, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
+        """Judge all stored attempts. Only ``migrate`` writes anything."""
+        attempts = store.attempts()
+        self._report_stray_files(attempts)
+        cells = list(dict.fromkeys(attempt.cell for attempt in attempts))
+        if cells and not self._is_validated:
+            self._warn(self._list_step_errors(cells))
+        file = _drop_undecidable(self._claims, cells)
+        self._warn(file.errors)
+        # A part of the claims must not be recorded as all that existed.
+        if migrate and not file.errors:
+            # A folder named by --results may belong to another experiment.
+            is_own = store.root.resolve() == self.experiment.results.resolve()
+            migration.migrate(attempts, file, store_assumed=is_own)
+        readings = read_all(attempts, file)
+        if assumed := sum(reading.claims_assumed for reading in readings):
+            console.warn(
+                f"{store.root}: cannot verify that the claims predate {count(assumed, 'attempt')} of an older lab. "
+                "Run `lab summary` once with the original git history and keep its claims.json files"
+            )
+        return file, readings
+
+    def read_findings(self, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
+        """Judge all stored attempts, and select those that reports show."""
+        return self.select(*self.read_attempts(store, migrate=migrate))
+
+    def select(self, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Finding], Selection]:
+        """Select the attempts that reports show."""
+        selection = select(readings, self.experiment)
+        findings = []
+        for finding in build_findings(selection.groups, file.claims, self.experiment, file.heading):
+            self._warn(text.replace("`", "") for text in finding.list_changes())
+            doubts = self._list_doubts(finding, file)
+            self._warn(doubts)
+            findings.append(replace(finding, doubts=doubts))
+        return findings, selection
+
+    def _list_doubts(self, finding: Finding, file: ClaimFile) -> list[str]:
+        """Reports are committed, so these texts have no paths of this machine."""
+        doubts = [UNJUDGED] if file.errors else []
+        unknown = [table for table in finding.group.comparisons.values() if table.experiment_error]
+        if not unknown:
+            return doubts
+        if not self._errors:
+            self._warn(table.experiment_error for table in unknown)
+        stages = ", ".join(table.stage for table in unknown)
+        return [*doubts, f"manifests/ has errors, so the lab cannot tell whether these results are current: {stages}"]
+
+    def _check_claims(self) -> None:
+        try:
+            self._claims = claim_check.drop_retired(self._claims, self.experiment)
+        except INPUT_ERRORS as error:
+            self._errors.append(describe_input_error(error))
+
+    def _list_step_errors(self, cells: Sequence[Cell]) -> list[str]:
+        if self._errors:
+            return []
+        # Steps that k3s cannot execute are valid as long as another distribution was measured.
+        upstream = [cell for cell in cells if cell.distro == "upstream"]
+        try:
+            by_name["steps"].validate(Setup(experiment=self.experiment, cells=upstream or cells))
+        except INPUT_ERRORS as error:
+            self._errors.append(describe_input_error(error))
+        return self._errors
+
+    def _report_stray_files(self, attempts: Sequence[Attempt]) -> None:
+        for attempt in attempts:
+            for name in attempt.stray_files:
+                self._warn([f"ignoring {attempt.path / name}: it is not listed in SHA256SUMS"])
+
+    def _warn(self, texts: Iterable[str]) -> None:
+        for text in texts:
+            if text not in self._warned:
+                self._warned.add(text)
+                console.warn(text)
+
+
+def _drop_undecidable(file: ClaimFile, cells: Sequence[Cell]) -> ClaimFile:
+    """Turn the claims of an unknown stage, and those whose ``when`` fails for one of the cells, into errors."""
+    claims = []
+    errors = list(file.errors)
+    for claim in file.claims:
+        if claim.stage not in by_name:
+            errors.append(f"CLAIM.md line {claim.line}: claim {claim.id}: unknown stage {claim.stage}")
+            continue
+        try:
+            for cell in cells:
+                language.applies(claim, cell)
+        except UsageError as error:
+            errors.append(str(error))
+        else:
+            claims.append(claim)
+    return replace(file, claims=tuple(claims), errors=tuple(errors))

@@ -1,0 +1,58 @@
+"""Tell the errors that make a pod unreadable from the mistakes that an API server can be asked about.
+
+Releases up to 80304d0 loaded an experiment with such mistakes, so they never stop the loading.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from lab.core.model import ParseError
+from lab.rules.quantities import parse_quantity
+from lab.rules.validation import find_validation_errors, is_resource_name
+
+_TOLERATED_FIELDS = ("overhead", "runtimeClassName", "priorityClassName", "restartPolicy", "restartPolicyRules")
+
+
+def find_quantity_error(quantities: Any) -> str:
+    """Return why a value does not have the form of ``requests`` or ``limits``, or an empty string."""
+    if not isinstance(quantities, Mapping | None):
+        return f"requests and limits must map resource names to quantities, not {quantities!r}"
+    for name, quantity in (quantities or {}).items():
+        if not is_resource_name(str(name)):
+            return f"unknown resource {name}; did you mean cpu or memory?"
+        if isinstance(quantity, bool) or not isinstance(quantity, str | int | float):
+            return _describe_quantity(name, quantity)
+    return ""
+
+
+def is_tolerated(error: str) -> bool:
+    """Return whether a validation error is about the spelling of a field that holds no requests or limits."""
+    return any(error.endswith(f"(did you mean `{field}`?)") for field in _TOLERATED_FIELDS)
+
+
+def list_pod_mistakes(spec: Mapping[str, Any]) -> list[str]:
+    """List the misspelt fields and invalid quantities of a pod that has no other errors."""
+    mistakes = list(find_validation_errors(spec))
+    for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
+        mistakes += list_invalid_quantities(owner.get("resources"))
+    return mistakes
+
+
+def list_invalid_quantities(resources: Mapping[Any, Any] | None) -> list[str]:
+    """List the requests and limits that Kubernetes cannot parse, such as ``128MB``."""
+    if not resources:
+        return []
+    mistakes = []
+    for key in ("requests", "limits"):
+        for name, quantity in (resources.get(key) or {}).items():
+            try:
+                parse_quantity(quantity)
+            except ParseError:
+                mistakes.append(_describe_quantity(name, quantity))
+    return mistakes
+
+
+def _describe_quantity(name: str, quantity: object) -> str:
+    return f"{name} must be a quantity such as 100m or 64Mi, not {quantity!r}"

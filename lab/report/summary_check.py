@@ -1,0 +1,90 @@
+"""Decide whether a stored ``summary.md`` is current.
+
+Its last line is a marker with digests of the results and of the text, so no release has to parse another's layout.
+Later releases must find the marker and compute both digests exactly as this one does.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lab import __version__
+from lab.core.model import sha256_json, sha256_text
+from lab.report import summary, unmarked_summary
+from lab.report.finding import Finding
+from lab.report.selection import Selection
+
+_MARKER = re.compile(r"\n<!-- node lab (?P<release>\S+), results (?P<results>\w+), text (?P<text>\w+) -->\n")
+_DIGEST_CHARS = 16
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """The result of a check. ``text`` continues a sentence that starts with the file's name."""
+
+    is_current: bool
+    text: str
+
+
+def render_marked(findings: Sequence[Finding], selection: Selection, notes: str) -> str:
+    """Render the summary with its marker."""
+    text = summary.render(findings, selection, notes)
+    digests = f"results {_hash_results(selection)}, text {_hash_text(text)}"
+    return f"{text}\n<!-- node lab {__version__}, {digests} -->\n"
+
+
+def check(text: str, findings: Sequence[Finding], selection: Selection, notes: str) -> Answer:
+    """Compare the text of a summary, which is empty if there is none, with the stored results."""
+    if not text:
+        return _reject("is out of date")
+    marker = _MARKER.search(text)
+    is_own = marker is not None and marker["release"] == __version__
+    if is_own and text == render_marked(findings, selection, notes):
+        return Answer(is_current=True, text="is up to date")
+    if any(finding.doubts for finding in findings):
+        return Answer(is_current=False, text="cannot be verified: correct the errors in the experiment's files")
+    if is_own:
+        return _reject("is out of date")
+    if marker:
+        difference = _compare_marker(text, marker, selection)
+    elif unmarked_summary.is_recognized(text):
+        difference = unmarked_summary.find_difference(text, selection, notes)
+    else:
+        return _reject("cannot be verified, because it has neither a marker nor the tables of an earlier release")
+    if difference:
+        return _reject(f"is out of date ({difference})")
+    return Answer(is_current=True, text="is up to date: another release wrote it from the same attempts and verdicts")
+
+
+def _reject(reason: str) -> Answer:
+    return Answer(is_current=False, text=f"{reason}: run `lab summary`")
+
+
+def _compare_marker(text: str, marker: re.Match[str], selection: Selection) -> str:
+    if marker["text"] != _hash_text(text.replace(marker[0], "", 1)):
+        return "it was edited"
+    if marker["results"] != _hash_results(selection):
+        return "attempts, verdicts or inputs have changed"
+    return ""
+
+
+def _hash_text(text: str) -> str:
+    return sha256_text(text)[:_DIGEST_CHARS]
+
+
+def _hash_results(selection: Selection) -> str:
+    """Hash only what is independent of the layout and of how attempts are grouped into tables."""
+    shown = {}
+    for group in selection.groups:
+        for table in group.comparisons.values():
+            for attempt in table.attempts:
+                shown[attempt.place] = {
+                    "run": attempt.run_id,
+                    "started": attempt.started,
+                    "is_edited": bool(table.changes),
+                    "is_verified": not table.experiment_error,
+                    "verdicts": {verdict.claim: verdict.outcome.value for verdict in attempt.verdicts},
+                }
+    return sha256_json({"shown": shown, "excluded": sorted(selection.list_excluded_names())})[:_DIGEST_CHARS]

@@ -1,0 +1,114 @@
+"""Compare a summary of a release before 0.3.0, which has no marker, with the stored results.
+
+These layouts are final: one of f2e5ea6, and one that e38f15d to 0a67a5e7 share for verdicts and attempts.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from lab.report.selection import Selection
+
+_FIRST_TITLE = "# Summary of results\n"
+_ATTEMPTS_HEADER = ["Stage", "Version", "Attempt", "Run", "Inputs"]
+_LATER_LAYOUT = re.compile(r"^#+ Diagnostics$|^<!-- node lab ", re.MULTILINE)
+_CELL_SEPARATOR = re.compile(r"(?<!\\)\|")
+_CLAIM_ID = re.compile(r"\(`([^`]+)`\)$")
+_FIRST_STAGE = re.compile(r"## Stage: .* \((?P<stage>[\w-]+)\)")
+_FIRST_ATTEMPT = re.compile(r"- (?P<cell>v\d[^:]*): attempt (?P<number>\d+) of \d+, run (?P<run>[^,]+),")
+_ATTEMPT_NAME = re.compile(r"\b\w+-v\d\S* [\w-]+ attempt \d+")
+_CHANGED = re.compile(r"changed since \S+ was measured")
+
+
+class _Attempt(NamedTuple):
+    stage: str
+    cell: str
+    number: str
+    run: str
+
+    def __str__(self) -> str:
+        return f"attempt {self.number} of {self.stage} on {self.cell}"
+
+
+class _Verdict(NamedTuple):
+    claim: str
+    cell: str
+    outcome: str
+
+
+def is_recognized(text: str) -> bool:
+    """Return whether an earlier release wrote the text. A later summary that has lost its marker was edited."""
+    return not _LATER_LAYOUT.search(text) and bool(_read_attempts(text))
+
+
+def find_difference(text: str, selection: Selection, notes: str) -> str:
+    """Describe the first difference in attempts, verdicts or changed inputs; an empty string if there is none."""
+    attempts = set()
+    verdicts = set()
+    for attempt in selection.attempts:
+        attempts.add(_Attempt(attempt.stage, attempt.cell.label, str(attempt.number), attempt.run_id))
+        for verdict in attempt.verdicts:
+            verdicts.add(_Verdict(verdict.claim, attempt.cell.label, verdict.outcome.value))
+    if other_attempts := attempts ^ _read_attempts(text):
+        return f"{max(other_attempts)} was added, replaced or removed"
+    excluded = set(selection.list_excluded_names()) ^ set(_ATTEMPT_NAME.findall(text))
+    if other_names := excluded - set(_ATTEMPT_NAME.findall(notes)):
+        return f"{min(other_names)} was added or removed"
+    if other_verdicts := verdicts ^ set(_read_verdicts(text)):
+        first = min(other_verdicts)
+        return f"the verdict of {first.claim} on {first.cell} differs"
+    tables = [table for group in selection.groups for table in group.comparisons.values()]
+    if any(table.changes for table in tables) != bool(_CHANGED.search(text)):
+        return "the experiment's inputs have changed"
+    return ""
+
+
+def _read_attempts(text: str) -> set[_Attempt]:
+    if text.startswith(_FIRST_TITLE):
+        return set(_read_first_attempts(text))
+    attempts = set()
+    for header, row in _read_rows(text):
+        if header == _ATTEMPTS_HEADER:
+            attempts.add(_Attempt(*row[:4]))
+    return attempts
+
+
+def _read_first_attempts(text: str) -> Iterator[_Attempt]:
+    stage = ""
+    for line in text.splitlines():
+        if heading := _FIRST_STAGE.fullmatch(line):
+            stage = heading["stage"]
+        elif item := _FIRST_ATTEMPT.match(line):
+            yield _Attempt(stage, item["cell"], item["number"], item["run"])
+
+
+def _read_verdicts(text: str) -> Iterator[_Verdict]:
+    for header, row in _read_rows(text):
+        if header[:2] == ["claim", "title"]:
+            claim = row[0]
+            first_column = 2
+        elif header[0] == "Claim" and (match := _CLAIM_ID.search(row[0])):
+            claim = match[1]
+            first_column = 1
+        else:
+            continue
+        for cell, label in zip(header[first_column:], row[first_column:], strict=True):
+            if label != "-":
+                # Later releases put a symbol before the word.
+                yield _Verdict(claim, cell, label.rpartition(" ")[2].upper())
+
+
+def _read_rows(text: str) -> Iterator[tuple[list[str], list[str]]]:
+    """Yield every complete row of every table, with the table's header."""
+    header: list[str] = []
+    for line in text.splitlines():
+        if not line.startswith("|"):
+            header = []
+            continue
+        row = [cell.strip() for cell in _CELL_SEPARATOR.split(line)[1:-1]]
+        if not header:
+            header = row
+        elif len(row) == len(header) and not line.startswith(("|:", "|-")):
+            yield header, row
