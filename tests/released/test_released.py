@@ -17,7 +17,10 @@ import pytest
 
 from lab.claims import history
 from lab.cli.main import main
+from lab.experiment import Experiment
+from lab.results.identity import list_changes
 from lab.results.reading import Reading, read_all
+from lab.results.revisions import CHANGES, list_missed_changes
 from lab.results.store import Store
 
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/views.json"))
@@ -72,3 +75,16 @@ def test_the_experiment_loads(folder, capfd):
 def test_an_untouched_folder_is_current(folder, capfd):
     assert main(["summary", str(folder)]) == 0
     assert "changed since" not in capfd.readouterr().err + (folder / "results/summary.md").read_text()
+
+
+def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
+    folder = Path(__file__).parent / "0a67a5e7"
+    experiment = Experiment.load(folder)
+    attempts = {attempt.stage: attempt for attempt in Store(folder / "results").attempts()}
+    names = {"delete", "after"}
+
+    assert attempts.keys() == {"kernel", "steps"}
+    assert {change.name for change in CHANGES if change.affects(attempts["steps"], experiment)} >= names
+    for attempt in attempts.values():
+        assert list_changes(attempt, experiment) == ()
+        assert names.isdisjoint(change.name for change in list_missed_changes(attempt, experiment))
