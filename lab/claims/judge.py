@@ -12,7 +12,6 @@ from lab.claims import language, names
 from lab.claims.language import Claim
 from lab.core.model import GATED_COMPONENTS, Cell, LabError, Missing, Verdict
 from lab.core.version import Version
-from lab.kubernetes import distro
 from lab.kubernetes.node_facts import parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
@@ -102,11 +101,14 @@ def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
         "apiserver": json.loads(_require(raw, "apiserver-version.json"))["gitVersion"],
         "kubelet": parse_kubelet_version(_require(raw, "node-facts.txt")),
     }
-    plain, is_release = Version.parse(cell.version).plain, distro(cell.distro).is_release(cell.version)
+    plain = Version.parse(cell.version).plain
     for component, version in versions.items():
-        # A custom build (verified by its hash) may report a -dirty suffix.
-        # A component of a distribution may omit the distribution's suffix.
-        is_same = version in (cell.version, plain) if is_release else re.match(rf"{re.escape(plain)}(?!\d)", version)
+        if cell.is_custom_build:
+            # It is verified by its hash, and may report a -dirty suffix.
+            is_same = re.match(rf"{re.escape(plain)}(?!\d)", version) is not None
+        else:
+            # A component of a distribution may omit the distribution's suffix.
+            is_same = version in (cell.version, plain)
         if not is_same:
             return f"the {component} was {version}, which does not match {cell.name}"
     return ""

@@ -42,12 +42,13 @@ def write_summary(experiment: Experiment, store: Store) -> list[Finding]:
 def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> str:
     """Return the conclusion."""
     from lab.report import summary_check
+    from lab.report.chart_files import update_charts
     from lab.report.finding import format_conclusion
     from lab.report.runs import sort_newest_first
 
     findings = sort_newest_first(findings)
     if findings:
-        _write_charts(store, findings[0])
+        update_charts(store.root, findings[0])
     if upgrade := format_upgrades(selection.attempts, experiment):
         write_atomically(store.root / "upgrade.md", upgrade)
     write_atomically(store.root / "summary.md", summary_check.render_marked(findings, selection, _read_notes(store)))
@@ -56,17 +57,6 @@ def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Find
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
     return "\n".join(lines) + f" More: {store.root / 'summary.md'}"
-
-
-def _write_charts(store: Store, finding: Finding) -> None:
-    """Write the charts that the summary shows."""
-    from lab.report.summary import list_charted_stages
-
-    for stage in list_charted_stages(finding):
-        # Importing matplotlib takes about a second, which a summary without charts does not need.
-        from lab.report.pictures import render_file
-
-        write_atomically(store.root / f"{stage}.svg", render_file(finding, stage, "svg"))
 
 
 def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
@@ -127,7 +117,7 @@ def summary(
 ) -> int:
     """Write results/summary.md from the stored results and print the conclusion."""
     from lab.cli.reader import open_results
-    from lab.report import ci, page, pictures
+    from lab.report import ci
     from lab.report.runs import sort_newest_first
 
     if check and (add or html or plots or junit):
@@ -140,9 +130,14 @@ def summary(
         return _check_summary(store, findings, selection)
     if not findings:
         raise UsageError(f"{store.root} has no valid results; {_mention_quick(store) or 'run `lab run` first'}")
+    # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
+        from lab.report import page
+
         write_atomically(html, page.render(findings, selection, _read_notes(store)))
     if plots:
+        from lab.report import pictures
+
         for name, data in pictures.render_files(sort_newest_first(findings)[0]).items():
             write_atomically(plots / name, data)
     if junit:

@@ -183,6 +183,11 @@ class Cell:
         return int(match[1])
 
     @property
+    def is_custom_build(self) -> bool:
+        """Whether its binaries come from a folder. Their hash then follows the ``+``."""
+        return re.search(r"\+[0-9a-f]{8}$", self.version) is not None
+
+    @property
     def name(self) -> str:
         """Folder name: ``upstream-v1.37.2+PodLevelResourcesFixKubeletQOSClass=false``."""
         return "+".join([f"{self.distro}-{self.version}", *self.changes])

@@ -227,7 +227,7 @@ class Experiment:
         variables = {key: value for key, value in structs.asdict(case).items() if key not in undefined}
         try:
             text = self.templates.get_template(case.template).render(variables, command=_choose_command(case, changes))
-            document = yaml.safe_load(text)
+            document = yaml.load(text, Loader=yaml.CSafeLoader)
         except Exception as error:
             # A template is the user's code, so it can raise anything, as {{ 1 / 0 }} does.
             raise UsageError(f"cases.{name}: cannot render template {case.template!r}: {error}") from error
@@ -258,7 +258,7 @@ class Experiment:
 
     def render_spec(self, name: str, **changes: Any) -> JSON:
         """Return the spec of a pod as it is applied, with the overhead of its RuntimeClass."""
-        for document in yaml.safe_load_all(self.render(name, **changes)):
+        for document in yaml.load_all(self.render(name, **changes), Loader=yaml.CSafeLoader):
             if document["kind"] == "Pod":
                 spec = dict(document["spec"])
                 runtime = self.index_objects().get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})

@@ -89,12 +89,6 @@ class Distro(ABC):
         self._scripts = scripts
 
     @classmethod
-    def is_release(cls, version: str) -> bool:
-        """Report whether a version is a published release. A custom build has its hash after the ``+``."""
-        build = version.partition("+")[2]
-        return not build or (cls.version_suffix != "" and f"+{build}".startswith(cls.version_suffix))
-
-    @classmethod
     def check_gates(cls, cell: Cell) -> None:
         """Reject per-component feature gates if the components share a process."""
         for gate in cell.gates:

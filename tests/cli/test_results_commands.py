@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+from pathlib import Path
 
 from lab.cli.main import main
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_RESULTS, EXIT_USAGE
@@ -107,3 +108,20 @@ def test_the_summary_writes_the_chart_that_it_shows(tmp_path):
     assert main(["summary", str(folder)]) == EXIT_OK
     assert "(cpu.svg)" in (folder / "results/summary.md").read_text()
     assert "<svg" in (folder / "results/cpu.svg").read_text()
+
+
+def test_the_chart_is_drawn_again_only_for_other_results_or_labels(tmp_path, monkeypatch):
+    folder = Path(shutil.copytree(ROOT / "tests/released/e38f15d", tmp_path / "experiment"))
+    drawn = []
+    monkeypatch.setattr("lab.report.pictures.render_file", lambda *args: drawn.append(args[1]) or b"<svg/>")
+
+    def count_drawings():
+        assert main(["summary", str(folder)]) == 0
+        return len(drawn)
+
+    assert [count_drawings(), count_drawings()] == [1, 1]
+    shutil.rmtree(folder / "results/upstream-v1.36.5/cpu")
+    assert count_drawings() == 2
+    cases = folder / "manifests/cases.toml"
+    cases.write_text(cases.read_text() + '\n[cases.added]\nlabel = "Added"\n')
+    assert count_drawings() == 3
