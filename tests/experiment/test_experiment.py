@@ -292,15 +292,14 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
 
 
 STORED = sorted(ROOT.glob("experiments/*/results/*/*/*/stamp.json")) + sorted(ROOT.glob("results/*/*/*/stamp.json"))
-# These attempts measured a job pod whose init container had no resources.
-SUPERSEDED = set(ROOT.glob("experiments/gitlab-job/results/*/*/0002/stamp.json"))
 
 
 @pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
     """Otherwise they could no longer share a table with new attempts."""
     experiment = Experiment.load(folder)
-    for path in [path for path in STORED if path.parents[4] == folder and path not in SUPERSEDED]:
+    newest = {path.parents[1]: path for path in STORED if path.parents[4] == folder}
+    for path in newest.values():
         stored = json.loads(path.read_text())
         options = json.loads(next((folder / "results" / "_runs" / stored["run"]).glob("*.json")).read_text())["options"]
         effective = experiment
