@@ -10,9 +10,9 @@ from typing import Any
 
 from lab.claims import language, names
 from lab.claims.language import Claim
-from lab.core.model import GATED_COMPONENTS, Cell, LabError, Missing, Verdict
+from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, LabError, Missing, Verdict
 from lab.core.version import Version
-from lab.kubernetes.node_facts import parse_feature_gates, parse_kubelet_version, require_gate
+from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
 from lab.stages.common.admission import read_admissions
@@ -87,7 +87,7 @@ def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any) -> tuple[An
 
 
 def verify_components(cell: Cell, raw: Mapping[str, str]) -> str:
-    """Return an error message unless the API server and kubelet reported the version and feature gates of the cell."""
+    """Return an error message unless the components reported the version and feature gates of the cell."""
     try:
         return _verify_versions(cell, raw) or _verify_gates(cell, raw)
     except LabError as error:
@@ -115,9 +115,16 @@ def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:
 
 
 def _verify_gates(cell: Cell, raw: Mapping[str, str]) -> str:
+    unknown = json.loads(raw.get(UNKNOWN_GATES, "{}"))
+    required = {*PRIMARY_COMPONENTS, *(gate.component for gate in cell.gates)}
     for component in GATED_COMPONENTS:
+        # The other components report their gates only if they were given some.
+        if component not in required and f"gates-{component}.txt" not in raw:
+            continue
         reported = parse_feature_gates(_require(raw, f"gates-{component}.txt"))
         configured = cell.select_gates(component)
+        for name in unknown.get(component, ()):
+            del configured[name]
         for name, expected in {**configured, **qos.resolve_class_gates(cell.minor, configured)}.items():
             actual = (
                 require_gate(reported, name, component)

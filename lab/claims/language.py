@@ -24,7 +24,17 @@ from lab.claims import operands
 from lab.claims.blocks import Block, find_blocks
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
-from lab.core.model import GATED_COMPONENTS, Cell, Extended, Missing, Outcome, UsageError, Verdict, sha256_json
+from lab.core.model import (
+    GATED_COMPONENTS,
+    PRIMARY_COMPONENTS,
+    Cell,
+    Extended,
+    Missing,
+    Outcome,
+    UsageError,
+    Verdict,
+    sha256_json,
+)
 from lab.manifest.yaml_values import read_values
 
 _REQUIRED = ("id", "stage", "title", "when", "predict", "falsify")
@@ -425,12 +435,13 @@ def _unwrap(value: Any) -> Any:
 
 
 def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, component: str | None = None) -> bool:
-    parts = GATED_COMPONENTS if component is None else (component,)
+    named = [gate.component for gate in cell.gates if gate.name == name and gate.component]
+    parts = [*PRIMARY_COMPONENTS, *named] if component is None else [component]
     if not isinstance(default, bool) or component not in (None, *GATED_COMPONENTS):
-        raise TypeError("write gate(name, True or False) or add component='apiserver' or 'kubelet'")
+        raise TypeError(f"write gate(name, True or False) or add component= with one of {', '.join(GATED_COMPONENTS)}")
     values = [cell.gate(name, part, default) for part in parts]
     if len(set(values)) > 1:
-        raise Missing(f"gate {name} differs between apiserver and kubelet; the claim must name a component")
+        raise Missing(f"gate {name} differs between components; the claim must name a component")
     reads[f"gate {name}" + (f"@{component}" if component else "")] = values[0]
     return values[0]
 

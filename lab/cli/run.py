@@ -48,7 +48,12 @@ class Flags:
         ),
     ] = None
     gate: Annotated[
-        list[str] | None, typer.Option("--gate", help="NAME=false or NAME=false@kubelet, for every version and leg.")
+        list[str] | None,
+        typer.Option(
+            "--gate",
+            help="NAME=false, for every version and leg. It reaches every component that knows it, unless you "
+            "append @apiserver, @kubelet, @scheduler or @controller-manager.",
+        ),
     ] = None
     gate_leg: Annotated[
         list[str] | None,

@@ -61,7 +61,7 @@ def try_pod(
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
     ] = None,
     gate: Annotated[
-        list[str] | None, typer.Option("--gate", help="NAME=false; NAME=false@kubelet or @apiserver for one.")
+        list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster for eight hours, to work in.")] = False,

@@ -125,18 +125,20 @@ class Missing(LabError):
     exit_code = EXIT_UNKNOWN
 
 
-GATED_COMPONENTS = ("apiserver", "kubelet")
+GATED_COMPONENTS = ("apiserver", "kubelet", "scheduler", "controller-manager")
 """The components that feature gates can be set for."""
+PRIMARY_COMPONENTS = ("apiserver", "kubelet")
+"""The components whose version and feature gates every attempt records."""
 VERSION_PATTERN = re.compile(
     r"^v1\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(?:-(?:alpha|beta|rc)\.[0-9.]+)?(?:(\+k3s[1-9][0-9]*)|\+[0-9a-f]{8})?$"
 )
 """The versions that a cell may have. Group 1 is the minor version."""
-GATE_PATTERN = re.compile(r"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@(apiserver|kubelet))?$")
+GATE_PATTERN = re.compile(rf"^([A-Za-z][A-Za-z0-9]*)=(true|false)(?:@({'|'.join(GATED_COMPONENTS)}))?$")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True, order=True)
 class Gate:
-    """A feature gate set by the user. If ``component`` is None, it applies to both API server and kubelet."""
+    """A feature gate set by the user. If ``component`` is None, it applies to every component that knows it."""
 
     name: str
     enabled: bool
@@ -144,12 +146,12 @@ class Gate:
 
     @classmethod
     def parse(cls, text: str) -> Gate:
-        """Parse ``NAME=true|false[@apiserver|@kubelet]``, or raise UsageError."""
+        """Parse ``NAME=true|false[@COMPONENT]``, or raise UsageError."""
         match = GATE_PATTERN.fullmatch(text)
         if match is None:
             raise UsageError(
-                f"{text!r} is not NAME=true or NAME=false, optionally with @apiserver or @kubelet "
-                "(example: PodLevelResourcesFixKubeletQOSClass=false)"
+                f"{text!r} is not NAME=true or NAME=false, optionally with @apiserver, @kubelet, @scheduler or "
+                "@controller-manager (example: PodLevelResourcesFixKubeletQOSClass=false)"
             )
         return cls(name=match[1], enabled=match[2] == "true", component=match[3])
 
@@ -220,7 +222,10 @@ class Cell:
         """Return a copy with another version, or with a feature gate such as ``NAME=false``."""
         if "=" in change:
             gate = Gate.parse(change)
-            return replace(self, gates=(*(other for other in self.gates if other.name != gate.name), gate))
+            if gate.component:
+                return replace(self, gates=(*self.gates, gate))
+            others = [other for other in self.gates if other.name != gate.name]
+            return replace(self, gates=(*others, gate))
         return replace(self, version=change)
 
     def as_json(self) -> JSON:

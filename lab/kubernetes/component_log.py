@@ -21,7 +21,7 @@ UNIT_TIMED_OUT = "start operation timed out"
 ADVICE = {
     r"no space left on device": "Free some disk space, and repeat the run.",
     r"address already in use": "Another program took the port. Repeat the run, which chooses other ports.",
-    r"feature gate": "Check --gate and --gate-leg.",
+    r"feature.gate|depends on features": "Check --gate and --gate-leg.",
     r"kubelet config": "Check [kubelet] and the steps in cases.toml.",
     r"cannot allocate memory|out of memory": "Check the free memory.",
 }

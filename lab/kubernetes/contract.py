@@ -94,7 +94,7 @@ class Distro(ABC):
         for gate in cell.gates:
             if gate.component is not None and not cls.has_separate_components:
                 raise UsageError(
-                    f"gate {gate}: {cell.distro} runs API server and kubelet in one process with one set of gates; "
+                    f"gate {gate}: {cell.distro} runs all components in one process with one set of gates; "
                     f"omit @{gate.component}, or use --distro upstream on a local node"
                 )
 

@@ -1,4 +1,4 @@
-"""k3s, which runs API server and kubelet in one process. docs/k3s.md lists the behaviour that this relies on.
+"""k3s, which runs all components in one process. docs/k3s.md lists the behaviour that this relies on.
 
 The process is not frozen during measurements, as that would freeze the kubelet. Each CPU window records its usage.
 """
@@ -14,12 +14,13 @@ from typing import Any, ClassVar
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault, UsageError
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
+from lab.kubernetes.gates import format_gate_flags, resolve_gates
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import Product
-from lab.kubernetes.settings import build_kubelet_config, format_gate_flags
+from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes import journal, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts
@@ -94,12 +95,12 @@ class K3s(Distro):
         """See :class:`lab.kubernetes.contract.Distro`."""
         assert not isolated, "real images are rejected for k3s before a node starts"
         host = node.host
-        config = build_kubelet_config(cell, {"address": "127.0.0.1"}, kubelet)
+        gates = {component: resolve_gates(cell, component) for component in GATED_COMPONENTS}
+        config = build_kubelet_config(gates["kubelet"], {"address": "127.0.0.1"}, kubelet)
         # k3s chooses the cgroup driver of containerd and the kubelet together; it is only verified.
         drop_in = {name: value for name, value in config.items() if name != "cgroupDriver"}
-        gates = {"kube-apiserver-arg": [flag.removeprefix("--") for flag in format_gate_flags(cell, "apiserver")]}
         texts = place_scripts(self._scripts)
-        texts["/etc/rancher/k3s/config.yaml"] = (json.dumps({**CONFIG, **gates}), 0o600)
+        texts["/etc/rancher/k3s/config.yaml"] = (json.dumps({**CONFIG, **_build_gate_arguments(gates)}), 0o600)
         texts[f"{DATA}/agent/etc/kubelet.conf.d/50-lab.conf"] = (json.dumps(drop_in), 0o600)
         put_texts(host, texts)
         journal.restart_if_unreadable(host)
@@ -126,6 +127,9 @@ class K3s(Distro):
             kubectl,
             dict.fromkeys(GATED_COMPONENTS, cell),
             config,
+            gates=gates,
+            # The metrics of the API server describe the whole process.
+            other_metrics={},
             facts=collect_facts(node, "k3s_facts.sh"),
             credentials=CREDENTIALS,
             control_plane="in the k3s process",
@@ -146,6 +150,15 @@ class K3s(Distro):
             check_node=check.check_node,
             check_processes=check.check_processes,
         )
+
+
+def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, list[str]]:
+    """Return the keys of config.yaml that pass feature gates to the control plane."""
+    arguments: dict[str, list[str]] = {"kube-apiserver-arg": []}
+    for component in ("apiserver", "scheduler", "controller-manager"):
+        if flags := format_gate_flags(gates[component], component):
+            arguments[f"kube-{component}-arg"] = [flag.removeprefix("--") for flag in flags]
+    return arguments
 
 
 def _start(host: Host, check: NodeCheck) -> None:

@@ -13,6 +13,9 @@ HEADER = "lab node-facts 1"
 FAILED = re.compile(r"^\(exit \d+\)$", flags=re.MULTILINE)
 """The line that node_facts.sh appends to the output of a failed command."""
 
+UNKNOWN_GATES = "gates-unknown.json"
+"""The raw file that lists, by component, the gates of the cell that it does not know. Usually absent."""
+
 KUBELET = r"^Kubernetes (v\S+)$"
 
 

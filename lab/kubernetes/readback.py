@@ -6,11 +6,12 @@ import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import GATED_COMPONENTS, Cell, Environment, NodeError
+from lab.core.model import Cell, Environment, NodeError
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
+from lab.kubernetes.gates import check_gates_applied, filter_gate_metrics
 from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.node_facts import NodeFacts, parse_node_facts
-from lab.kubernetes.settings import check_config_applied, check_gates_applied, filter_gate_metrics
+from lab.kubernetes.node_facts import UNKNOWN_GATES, NodeFacts, parse_node_facts
+from lab.kubernetes.settings import check_config_applied
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Host
 
@@ -40,6 +41,8 @@ def read_back(
     cells: Mapping[str, Cell],
     config: Mapping[str, Any],
     *,
+    gates: Mapping[str, Mapping[str, bool]],
+    other_metrics: Mapping[str, str],
     facts: NodeFacts,
     credentials: str,
     control_plane: str,
@@ -47,16 +50,16 @@ def read_back(
 ) -> tuple[Environment, dict[str, str]]:
     """Return a cluster's environment and the raw output that describes it.
 
-    Raise NodeError if it differs from ``cells`` (by component), the kubelet's ``config`` or ``binaries``.
+    Raise NodeError if it differs from ``cells`` or ``gates`` (by component), the kubelet's ``config`` or ``binaries``.
+    ``other_metrics`` are those of components other than the API server and the kubelet.
     """
     configz, _, kubelet_metrics = query_kubelet(node.host, credentials, "configz", "metrics").partition("\n")
-    metrics = {"apiserver": kubectl.raw("/metrics"), "kubelet": kubelet_metrics}
+    metrics = {"apiserver": kubectl.raw("/metrics"), "kubelet": kubelet_metrics, **other_metrics}
     version = kubectl.raw("/version")
     for component, actual in (("apiserver", parse_object(version)["gitVersion"]), ("kubelet", facts.kubelet)):
         # Ignore build metadata.
         if actual.partition("+")[0] != cells[component].version.partition("+")[0]:
             raise NodeError(f"the {component} reports version {actual}, expected {cells[component].version}")
-        check_gates_applied(cells[component], component, metrics[component])
     if facts.kubelet_sha256 not in binaries.sha256.values():
         raise NodeError(f"the kubelet in {binaries.folder} differs from the node's; was it rebuilt during the run?")
     check_config_applied(node.id, config, configz)
@@ -85,9 +88,23 @@ def read_back(
         "configz.json": f"{configz}\n",
         "apiserver-version.json": f"{version}\n",
         "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
-        **{
-            f"gates-{component}.txt": filter_gate_metrics(metrics[component], cells[component])
-            for component in GATED_COMPONENTS
-        },
+        **verify_gates(cells, gates, metrics),
     }
     return Environment(must_agree=must_agree, shown={name: value for name, value in shown.items() if value}), texts
+
+
+def verify_gates(
+    cells: Mapping[str, Cell], gates: Mapping[str, Mapping[str, bool]], metrics: Mapping[str, str]
+) -> dict[str, str]:
+    """Check the metrics of components against the gates that they were given, and return the raw output."""
+    texts = {}
+    for component, text in metrics.items():
+        check_gates_applied(gates[component], component, text)
+        texts[f"gates-{component}.txt"] = filter_gate_metrics(text, cells[component])
+    unknown = {}
+    for component, cell in cells.items():
+        if names := cell.select_gates(component).keys() - gates[component].keys():
+            unknown[component] = sorted(names)
+    if unknown:
+        texts[UNKNOWN_GATES] = json.dumps(unknown, indent=1) + "\n"
+    return texts

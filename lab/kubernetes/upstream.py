@@ -11,6 +11,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -19,12 +20,13 @@ from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
 from lab.kubernetes.component_log import explain_exit
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
+from lab.kubernetes.gates import ListKnown, check_gates_exist, format_gate_flags, read_known_gates, select_known_gates
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
-from lab.kubernetes.settings import build_kubelet_config, check_gates_exist, format_gate_flags, resolve_gates
+from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, LocalHost, find_free_ports, put_texts, wait_until
 from lab.nodes.local import network, processes
@@ -32,6 +34,13 @@ from lab.nodes.local import network, processes
 KUBELET_UNIT = "lab-kubelet"
 CREDENTIALS = "/etc/lab"
 START_S = 300.0
+BINARIES = {
+    "apiserver": "kube-apiserver",
+    "kubelet": "kubelet",
+    "scheduler": "kube-scheduler",
+    "controller-manager": "kube-controller-manager",
+}
+CONTROL_PLANE = ("apiserver", "scheduler", "controller-manager")
 
 CONTAINERD = """\
 version = 3
@@ -84,11 +93,7 @@ class Upstream(Distro):
         """See :class:`lab.kubernetes.contract.Distro`."""
         binaries = self._releases.get(KUBERNETES, cell.version)
         self._releases.get(ETCD, KNOWN["etcd"])
-        for component, binary in (("apiserver", "kube-apiserver"), ("kubelet", "kubelet")):
-            if resolve_gates(cell, component):
-                check_gates_exist(
-                    cell, component, LocalHost().run(Command(argv=(str(binaries[binary]), "--help"))).stdout
-                )
+        check_gates_exist(cell, _make_gate_lister(binaries))
         return {locate_kubelet(cell): binaries["kubelet"].resolve()}
 
     def install(
@@ -114,8 +119,13 @@ def locate_kubelet(cell: Cell) -> str:
     return f"{PROJECT_FOLDER}/kubelets/{cell.version}"
 
 
+def _make_gate_lister(binaries: Binaries) -> ListKnown:
+    """Return a function that asks each component at most once for its feature gates."""
+    return cache(lambda component: read_known_gates(binaries[BINARIES[component]]))
+
+
 class Installation:
-    """A control plane and its node. ``cells`` tracks the current configuration of API server and kubelet."""
+    """A control plane and its node. ``cells`` tracks the current configuration of each component."""
 
     def __init__(
         self,
@@ -129,8 +139,11 @@ class Installation:
     ) -> None:
         self.node = node
         self.cell = cell
-        self.cells = dict.fromkeys(GATED_COMPONENTS, cell)
+        self.cells: dict[str, Cell] = {}
+        self._gates: dict[str, dict[str, bool]] = {}
+        self._metrics_ports: dict[str, int] = {}
         self._releases = releases
+        self._configure(GATED_COMPONENTS, cell)
         self._settings = kubelet
         self._user_access = user_access
         self._isolated = isolated
@@ -147,6 +160,18 @@ class Installation:
             texts[f"{subject}.kubeconfig"] = self._keys.kubeconfig(f"https://127.0.0.1:{self._port}", subject)
         for name, text in texts.items():
             (self._folder / name).write_text(text)
+
+    def _configure(self, components: Sequence[str], cell: Cell) -> None:
+        """Choose the version and the feature gates with which these components start next."""
+        list_known = _make_gate_lister(self._releases.get(KUBERNETES, cell.version))
+        # Steps can combine a version and a gate that were only validated separately.
+        check_gates_exist(cell, list_known)
+        for component in components:
+            self.cells[component] = cell
+            self._gates[component] = select_known_gates(cell, component, list_known)
+
+    def _format_gate_flags(self, component: str) -> list[str]:
+        return format_gate_flags(self._gates[component], component)
 
     def render_node_files(self) -> dict[str, tuple[str, int]]:
         """Return the node's configuration files and credentials, as (content, mode) by path."""
@@ -201,38 +226,58 @@ class Installation:
             f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
             "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
             f"--allow-privileged={not self._isolated}", "--anonymous-auth=false", *access, "--profiling=false",
-            *format_gate_flags(self.cells["apiserver"], "apiserver"),
+            *self._format_gate_flags("apiserver"),
         )  # fmt: skip
 
     def start_controllers(self) -> None:
         """Wait for the API server, then start the components that would exit without it."""
-        folder = self._folder
-
-        def probe() -> tuple[bool, str]:
-            self.check_alive()
-            try:
-                with Api(f"https://127.0.0.1:{self._port}", folder) as api:
-                    return True, api.get("readyz", timeout_s=5)
-            except CommandError as error:
-                return False, str(error)
-
-        wait_until("the API server", probe, Deadline.after(START_S), interval_s=0.1)
+        self._wait_for_response("the API server", self._port, "readyz")
+        gated = [component for component in ("scheduler", "controller-manager") if self._gates[component]]
+        self._metrics_ports = dict(zip(gated, find_free_ports(len(gated)), strict=True))
         self._start(
-            "scheduler", self._binaries["kube-scheduler"], f"--kubeconfig={folder}/scheduler.kubeconfig",
-            "--leader-elect=false", "--secure-port=0",
+            "scheduler", self._binaries["kube-scheduler"], f"--kubeconfig={self._folder}/scheduler.kubeconfig",
+            "--leader-elect=false", *self._format_serving_flags("scheduler"), *self._format_gate_flags("scheduler"),
         )  # fmt: skip
-        # The roles view, edit and admin are empty without aggregation.
-        self._start_manager(
-            "controller-manager", [*CONTROLLERS, *["clusterrole-aggregation-controller"] * self._user_access]
-        )
+        controllers = list(CONTROLLERS)
+        if self._user_access:
+            # The roles view, edit and admin are empty without aggregation.
+            controllers.append("clusterrole-aggregation-controller")
+        self._start_manager("controller-manager", controllers)
 
     def _start_manager(self, name: str, controllers: Sequence[str]) -> None:
         folder = self._folder
         self._start(
-            name, self._binaries["kube-controller-manager"], "--leader-elect=false", "--secure-port=0",
+            name, self._binaries["kube-controller-manager"], "--leader-elect=false", *self._format_serving_flags(name),
             f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(controllers)}",
             f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
+            *self._format_gate_flags("controller-manager"),
         )  # fmt: skip
+
+    def _format_serving_flags(self, name: str) -> list[str]:
+        """A component listens only if its gates have to be verified. Only the group system:masters may read them."""
+        if name not in self._metrics_ports:
+            return ["--secure-port=0"]
+        return [
+            "--bind-address=127.0.0.1",
+            f"--secure-port={self._metrics_ports[name]}",
+            f"--client-ca-file={self._folder}/ca.crt",
+            f"--tls-cert-file={self._folder}/{name}.crt",
+            f"--tls-private-key-file={self._folder}/{name}.key",
+            "--profiling=false",
+        ]
+
+    def _wait_for_response(self, description: str, port: int, path: str) -> str:
+        """Return the first successful response of a control plane component, unless one of them exits."""
+
+        def probe() -> tuple[str | None, str]:
+            self.check_alive()
+            try:
+                with Api(f"https://127.0.0.1:{port}", self._folder) as api:
+                    return api.get(path, timeout_s=5), ""
+            except CommandError as error:
+                return None, str(error)
+
+        return wait_until(description, probe, Deadline.after(START_S), interval_s=0.1)
 
     @property
     def _binaries(self) -> Binaries:
@@ -260,11 +305,14 @@ class Installation:
         check.wait_ready(self._since, Deadline.after(START_S))
 
     def _build_config(self) -> dict[str, Any]:
-        return build_kubelet_config(self.cells["kubelet"], KUBELET, self._settings)
+        return build_kubelet_config(self._gates["kubelet"], KUBELET, self._settings)
 
     def swap(self, component: str, change: str, kubelet: Mapping[str, Any]) -> Cluster:
         """See :class:`lab.kubernetes.contract.Cluster`."""
-        cell = self.cells[component] = self.cells[component].with_change(change) if change else self.cells[component]
+        cell = self.cells[component]
+        if change:
+            cell = cell.with_change(change)
+            self._configure(CONTROL_PLANE if component == "apiserver" else (component,), cell)
         if component == "apiserver":
             self.start_apiserver()
             self.start_controllers()
@@ -296,6 +344,8 @@ class Installation:
             kubectl,
             self.cells,
             self._build_config(),
+            gates=self._gates,
+            other_metrics=self._read_metrics(),
             facts=facts,
             credentials=CREDENTIALS,
             control_plane="controller",
@@ -317,6 +367,13 @@ class Installation:
             check_node=check.check_node,
             check_processes=check.check_processes,
         )
+
+    def _read_metrics(self) -> dict[str, str]:
+        """Return the metrics of the scheduler and the controller manager, if they were given feature gates."""
+        metrics = {}
+        for component, port in self._metrics_ports.items():
+            metrics[component] = self._wait_for_response(f"the {component}", port, "metrics")
+        return metrics
 
     def check_alive(self) -> None:
         """Raise NodeFault with the cause if a control plane component has exited."""

@@ -8,7 +8,12 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Gate
 from lab.rules.qos import FIX_GATE
 
-COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}
+COMPONENTS = {
+    "apiserver": "API server",
+    "kubelet": "kubelet",
+    "scheduler": "scheduler",
+    "controller-manager": "controller manager",
+}
 
 
 def describe_gates(cell: Cell) -> str:

@@ -51,6 +51,18 @@ def _waits_before_a_step(attempt: Attempt, experiment: Experiment) -> bool:
     return any(step.get("after") for step in recorded.read_steps(attempt))
 
 
+def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the cell, or a step that replaces the control plane, has a gate without a component."""
+    if any(gate.component is None for gate in attempt.cell.gates):
+        return True
+    for step in recorded.read_steps(attempt):
+        upgrade = step.get("upgrade") or {}
+        change = upgrade.get("apiserver", "")
+        if "=" in change and "@" not in change:
+            return True
+    return False
+
+
 CHANGES = (
     Change(
         revision=2,
@@ -63,6 +75,12 @@ CHANGES = (
         name="after",
         before="a step did not include the kills and evictions during its `after`",
         affects=_waits_before_a_step,
+    ),
+    Change(
+        revision=3,
+        name="gates",
+        before="the scheduler and the controller manager were not given the feature gates",
+        affects=_sets_a_gate_for_the_control_plane,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

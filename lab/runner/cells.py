@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import replace
 
-from lab.core.model import GATED_COMPONENTS, Cell, Gate, UsageError
+from lab.core.model import Cell, Gate, UsageError
 from lab.experiment import Experiment
 from lab.kubernetes import distro as distro_named
 from lab.kubernetes.releases import KNOWN, Releases
@@ -36,15 +35,9 @@ def make_cells(
 
 def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
     """Combine ``--gate`` with the gates of one ``--gate-leg``, which take precedence for the components they name."""
-    merged = []
-    for gate in common:
-        overridden = {other.component for other in overrides if other.name == gate.name}
-        if not overridden:
-            merged.append(gate)
-        elif None not in overridden:
-            components = [gate.component] if gate.component else GATED_COMPONENTS
-            merged += [replace(gate, component=name) for name in components if name not in overridden]
-    return (*merged, *overrides)
+    replaced = {gate.name for gate in overrides if gate.component is None}
+    kept = [gate for gate in common if gate.name not in replaced]
+    return (*kept, *overrides)
 
 
 def apply_path(

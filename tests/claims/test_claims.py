@@ -207,9 +207,12 @@ def test_gates_are_read_per_component():
     )
     assert truth("gate('A', True, component='apiserver')", cell=split) is True
     assert truth("gate('A', True, component='kubelet')", cell=split) is False
-    assert "differs between apiserver and kubelet" in truth("gate('A', True)", cell=split)
+    assert "differs between components" in truth("gate('A', True)", cell=split)
+    scheduler = split.with_change("B=false@scheduler")
+    assert "differs between components" in truth("gate('B', True)", cell=scheduler)
+    assert truth("gate('B', True, component='scheduler')", cell=scheduler) is False
     assert truth("gate('A', False)", cell=split) is False
-    assert "component=" in truth("gate('A', True, component='scheduler')", cell=split)
+    assert "component=" in truth("gate('A', True, component='proxy')", cell=split)
     with pytest.raises(UsageError, match="name a component"):
         claims.applies(claim(when="gate('A', True)"), split)
 

@@ -10,7 +10,7 @@ import pytest
 
 from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
-from lab.core.model import GATED_COMPONENTS, Cell, Gate, Missing, ParseError
+from lab.core.model import PRIMARY_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
 from lab.stages.common import admission
 from lab.stages.common.contract import Stage
@@ -33,7 +33,7 @@ def make_component_files(cell: Cell) -> dict[str, str]:
     return {
         "node-facts.txt": f"lab node-facts 1\n== kubelet\nKubernetes {cell.version}\n== end\n",
         "apiserver-version.json": json.dumps({"gitVersion": cell.version}),
-        **{f"gates-{component}.txt": gates(component) for component in GATED_COMPONENTS},
+        **{f"gates-{component}.txt": gates(component) for component in PRIMARY_COMPONENTS},
     }
 
 
@@ -264,7 +264,7 @@ def test_a_removed_gate_counts_as_enabled(tested_stage):
     """A gate is removed some releases after its feature is stable. This relabels a capture of v1.37.1 as v1.39.0."""
     raw = load("v1.37.1", tested_stage.name)
     later = {name: text.replace("v1.37.1", "v1.39.0") for name, text in raw.items()}
-    for component in GATED_COMPONENTS:
+    for component in PRIMARY_COMPONENTS:
         lines = later[f"gates-{component}.txt"].splitlines(True)
         later[f"gates-{component}.txt"] = "".join(line for line in lines if "PodLevelResources" not in line)
 
@@ -286,3 +286,27 @@ def test_a_custom_build_must_report_its_own_patch_version(reported, is_accepted)
     edit_json(raw, "apiserver-version.json", lambda data: data.update(gitVersion=reported))
 
     assert (judging.verify_components(Cell(distro="upstream", version="v1.37.1+0123abcd"), raw) == "") == is_accepted
+
+
+@pytest.mark.parametrize(
+    ("gate", "scheduler_value", "unknown", "reason"),
+    [
+        ("A=true", 1, ["apiserver", "kubelet"], ""),
+        ("A=true", 0, ["apiserver", "kubelet"], "the scheduler had A=false"),
+        ("A=true", 1, ["apiserver"], "the recorded kubelet metrics do not include feature gate A"),
+        ("A=true@scheduler", 1, [], ""),
+        ("A=true@scheduler", None, [], "gates-scheduler.txt was not collected"),
+    ],
+)
+def test_a_gate_that_only_the_scheduler_has_is_verified(gate, scheduler_value, unknown, reason):
+    plain = Cell(distro="upstream", version="v1.36.3")
+    raw = make_component_files(plain)
+    raw["gates-unknown.json"] = json.dumps({component: ["A"] for component in unknown})
+    if scheduler_value is not None:
+        line = f'kubernetes_feature_enabled{{name="A",stage="ALPHA"}} {scheduler_value}\n'
+        raw["gates-scheduler.txt"] = raw["gates-kubelet.txt"] + line
+
+    problem = judging.verify_components(plain.with_change(gate), raw)
+
+    assert problem.startswith(reason)
+    assert bool(problem) == bool(reason)

@@ -173,7 +173,7 @@ def test_damaged_results_do_not_hide_a_leaked_node(experiment, node, capfd):
 
 @pytest.mark.parametrize(
     ("leg", "gates"),
-    [("B=true", "A=false B=true"), ("A=true", "A=true"), ("A=true@kubelet", "A=false@apiserver A=true@kubelet")],
+    [("B=true", "A=false B=true"), ("A=true", "A=true"), ("A=true@kubelet", "A=false A=true@kubelet")],
 )
 def test_a_gate_applies_to_a_leg_unless_the_leg_overrides_it(experiment, node, capfd, leg, gates):
     assert main(["plan", *RUN[1:], "--gate", "A=false", "--gate-leg", f"v1.37.1:{leg}", "--json"]) == EXIT_OK

@@ -25,7 +25,7 @@ JSON_VALUES = st.recursive(
 INPUTS = st.dictionaries(st.text(max_size=3), JSON_VALUES, max_size=4)
 
 
-@pytest.mark.parametrize("text", ["", "A", "A=1", "A=false@scheduler", "A=true ", "A=true,B=true"])
+@pytest.mark.parametrize("text", ["", "A", "A=1", "A=false@proxy", "A=true ", "A=true,B=true"])
 def test_an_invalid_gate_is_rejected(text):
     with pytest.raises(UsageError):
         Gate.parse(text)

@@ -45,7 +45,7 @@ class ControlPlane(ThreadingTCPServer):
         binaries = {f"{HOME}/kubelet": self.binaries["kubelet"].resolve()}
         return {f"{HOME}/{name}": (text, 0o600) for name, text in texts.items()}, binaries
 
-    def start(self, apiserver_args):
+    def start(self, apiserver_args, scheduler_args, manager_args):
         """Start an empty cluster with the flags of pkg/daemons/control/server.go. Return the files of server/tls."""
         processes.kill_all(self.folder)
         shutil.rmtree(self.folder, ignore_errors=True)
@@ -83,10 +83,10 @@ class ControlPlane(ThreadingTCPServer):
         while self.kubectl(["get", "--raw=/readyz"], "")["status"]:
             time.sleep(1)
         common = "--kubeconfig=admin.kubeconfig", "--leader-elect=false", "--secure-port=0"
-        self._spawn(self.binaries["kube-scheduler"], *common)
+        self._spawn(self.binaries["kube-scheduler"], *common, *(f"--{arg}" for arg in scheduler_args))
         self._spawn(
             self.binaries["kube-controller-manager"], *common, "--service-account-private-key-file=service.key",
-            "--root-ca-file=server-ca.crt",
+            "--root-ca-file=server-ca.crt", *(f"--{arg}" for arg in manager_args),
         )  # fmt: skip
         return files
 

@@ -159,7 +159,8 @@ def fill_page_cache():
 def serve():
     config = json.loads(Path("/etc/rancher/k3s/config.yaml").read_text())
     log("info", f"Starting k3s {RELEASE}")
-    write_files(config, request("start", config.get("kube-apiserver-arg", [])))
+    arguments = [config.get(f"kube-{name}-arg", []) for name in ("apiserver", "scheduler", "controller-manager")]
+    write_files(config, request("start", *arguments))
     # k3s reports readiness for the API server alone, before the node exists.
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.connect(os.environ.pop("NOTIFY_SOCKET"))

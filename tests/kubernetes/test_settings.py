@@ -1,4 +1,4 @@
-"""Feature gates and kubelet settings: the configured values, and those that the components report."""
+"""Kubelet settings: the configured values, and those that the kubelet reports."""
 
 from __future__ import annotations
 
@@ -6,39 +6,12 @@ import json
 
 import pytest
 
-from lab.core.model import Cell, Gate, NodeError
-from lab.kubernetes.settings import build_kubelet_config, check_config_applied, check_gates_applied, resolve_gates
-
-
-def cell(*gates, version="v1.37.1"):
-    return Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
-
-
-def test_disabling_a_feature_gate_disables_its_dependents():
-    both = cell("PodLevelResources=false", "PodLevelResourceManagers=true@kubelet")
-    assert resolve_gates(both, "apiserver") == {
-        "PodLevelResources": False,
-        "InPlacePodLevelResourcesVerticalScaling": False,
-        "PodLevelResourceManagers": False,
-        "PodLevelResourcesFixKubeletQOSClass": False,
-        "PodLevelResourcesFixDefaulting": False,
-    }
-    assert resolve_gates(both, "kubelet")["PodLevelResourceManagers"] is True, "an explicit feature gate is kept"
-    assert list(resolve_gates(cell("PodLevelResources=false", version="v1.34.12"), "kubelet")) == ["PodLevelResources"]
-    assert resolve_gates(cell("PodLevelResources=false@kubelet"), "apiserver") == {}
-
-
-def test_a_feature_gate_that_was_not_applied_is_an_error():
-    metrics = 'kubernetes_feature_enabled{name="MemoryQoS",stage="ALPHA"} 0\n'
-    check_gates_applied(cell("MemoryQoS=false"), "kubelet", metrics)
-    with pytest.raises(NodeError, match=r"MemoryQoS=True.* metrics .*False"):
-        check_gates_applied(cell("MemoryQoS=true"), "kubelet", metrics)
-    with pytest.raises(NodeError, match="metrics report None"):
-        check_gates_applied(cell("Other=true"), "kubelet", metrics)
+from lab.core.model import NodeError
+from lab.kubernetes.settings import build_kubelet_config, check_config_applied
 
 
 def test_the_kubelet_must_report_every_setting():
-    config = build_kubelet_config(cell("MemoryQoS=true"), {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
+    config = build_kubelet_config({"MemoryQoS": True}, {"syncFrequency": "5m", "maxPods": 20}, {"maxPods": 30})
     reported = {name: value for name, value in config.items() if name not in ("apiVersion", "kind")}
     # As a kubelet reports it: normalized durations, and additional defaults.
     reported |= {

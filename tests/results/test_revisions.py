@@ -9,7 +9,7 @@ from lab.core.model import ResultsError, Stamp
 from lab.experiment import Experiment
 from lab.report.finding import build_findings
 from lab.results.identity import identify, identify_plan, list_changes
-from lab.results.revisions import SOURCES
+from lab.results.revisions import REVISION, SOURCES, list_missed_changes
 from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.contract import Options
@@ -111,3 +111,24 @@ def test_attempts_with_different_baselines_never_share_a_table(make_lab):
     measure(make("db", "web"), NEW, stage=by_name["cpu"])
     with pytest.raises(ResultsError, match=r"stages/cpu\.compare"):
         select_stored(make("db", "web"))
+
+
+@pytest.mark.parametrize(
+    ("gate", "upgrade", "is_affected"),
+    [
+        ("A=true", 'apiserver = "v1.37.1"', True),
+        ("A=true@apiserver", 'apiserver = "v1.37.1"', False),
+        ("A=true@kubelet", 'apiserver = "B=true"', True),
+        ("A=true@kubelet", 'apiserver = "B=true@apiserver"', False),
+        ("A=true@kubelet", 'kubelet = "B=true"', False),
+    ],
+)
+def test_an_attempt_whose_scheduler_lacked_a_gate_is_set_apart(make_lab, tmp_path, gate, upgrade, is_affected):
+    write_pod(tmp_path)
+    lab = make_lab(START + f'[[steps]]\nname = "change"\nupgrade = {{ {upgrade} }}\n')
+    raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables})}
+    old = measure(lab, OLD.with_change(gate), stage=STEPS, raw=raw, extra={REVISION: 2})
+    new = measure(lab, NEW.with_change(gate), stage=STEPS, raw=raw, extra={REVISION: 3})
+
+    assert bool(list_missed_changes(old, lab.experiment)) is is_affected
+    assert list_missed_changes(new, lab.experiment) == ()

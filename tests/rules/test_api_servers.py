@@ -24,8 +24,8 @@ from lab.experiment.cases import Case
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
 from lab.explain.why import DEFAULT_NODE_MEMORY, assume_node, explain
+from lab.kubernetes.gates import resolve_gates
 from lab.kubernetes.releases import Releases
-from lab.kubernetes.settings import resolve_gates
 from lab.kubernetes.upstream import Installation
 from lab.manifest.workloads import drop_nulls
 from lab.nodes.host import Deadline, wait_until

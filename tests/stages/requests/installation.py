@@ -34,6 +34,11 @@ class FakeBinaries:
         return Path("/binaries", self.version, name)
 
 
+class EveryGate:
+    def __contains__(self, name: str) -> bool:
+        return True
+
+
 @contextmanager
 def redirect_to(host: RecordingHost) -> Iterator[None]:
     """Replace the clock, and whatever reaches this machine without passing through a node's Host."""
@@ -46,6 +51,7 @@ def redirect_to(host: RecordingHost) -> Iterator[None]:
         "lab.kubernetes.upstream.find_free_ports": lambda count: range(PORT, PORT + count),
         "lab.kubernetes.upstream.Pki.make": _make_keys,
         # These only read and verify; tests/kubernetes/ covers them.
+        "lab.kubernetes.upstream.read_known_gates": lambda binary: EveryGate(),
         "lab.kubernetes.upstream.collect_facts": Mock(),
         "lab.kubernetes.upstream.read_back": _read_back,
         "lab.kubernetes.upstream.Installation.cpu_s": lambda self: {},

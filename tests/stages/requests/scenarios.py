@@ -132,6 +132,7 @@ SCENARIOS = {
         '{ name = "apiserver", upgrade = { apiserver = "v1.37.2" } }',
         '{ name = "kubelet", upgrade = { kubelet = "MemoryQoS=true" } }',
     ),
+    "step-upgrade-gate": run_steps(START, '{ name = "gate", upgrade = { apiserver = "MemoryQoS=true" } }'),
     "step-files-and-writes": run_steps(START, cases='cases.web.write_mib = 1\nstages.steps.files = "pids.max"'),
     "step-after": run_steps(START, '{ name = "calm", after = "3 s", wait = "2 s" }'),
     "wait-seconds": run_steps('{ name = "wait", wait = "3 s" }'),
