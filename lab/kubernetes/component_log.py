@@ -31,7 +31,7 @@ KILLED_ADVICE = "The OOM killer sends this signal: check the free memory and the
 
 def explain_exit(component: str, log: str, exit_status: int | None = None) -> str:
     """Return a message that opens with the cause. ``exit_status`` is negative after a signal, as in subprocess."""
-    lines = _select_last_start(log)
+    lines = select_last_start(log)
     if any(UNIT_TIMED_OUT in line for line in lines):
         return explain_delay(component, log)
     if signal_name := _find_signal(lines, exit_status):
@@ -47,7 +47,7 @@ def explain_exit(component: str, log: str, exit_status: int | None = None) -> st
 def explain_delay(component: str, log: str) -> str:
     """Return a message for a component that ran, but did not become ready in time."""
     lines = []
-    for line in _select_last_start(log):
+    for line in select_last_start(log):
         # What follows is the result of systemd stopping the component.
         if UNIT_TIMED_OUT in line:
             break
@@ -59,14 +59,14 @@ def explain_delay(component: str, log: str) -> str:
 
 def find_last_error(log: str) -> str:
     """Return the start of a crash, else the last fatal entry, else the last error; empty if there is none."""
-    lines = _select_last_start(log)
+    lines = select_last_start(log)
     for index, line in enumerate(lines):
         if CRASH.match(line):
             return "\n".join(lines[index : index + EXCERPT_LINES])
     return _find_last_entry(lines, FATAL) or _find_last_entry(lines, ERROR)
 
 
-def _select_last_start(log: str) -> list[str]:
+def select_last_start(log: str) -> list[str]:
     """Return the lines that are not blank, since systemd last started the unit."""
     lines: list[str] = []
     for line in log.splitlines():

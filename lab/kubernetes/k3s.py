@@ -11,11 +11,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
-from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeError, NodeFault, UsageError
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates
-from lab.kubernetes.kubectl import Kubectl
+from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.kubernetes.kubelet_fields import LAST_LISTED, explain_unknown_fields, find_unlisted_fields
 from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
@@ -94,6 +95,8 @@ class K3s(Distro):
     ) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
         assert not isolated, "real images are rejected for k3s before a node starts"
+        if cell.minor <= LAST_LISTED:
+            _check_fields(cell, kubelet, {})
         host = node.host
         gates = {component: resolve_gates(cell, component) for component in GATED_COMPONENTS}
         config = build_kubelet_config(gates["kubelet"], {"address": "127.0.0.1"}, kubelet)
@@ -135,6 +138,8 @@ class K3s(Distro):
             control_plane="in the k3s process",
             binaries=self._releases.get(self._release, cell.version),
         )
+        if cell.minor > LAST_LISTED:
+            _check_fields(cell, kubelet, parse_object(raw_output["configz.json"])["kubeletconfig"])
         if is_arm:
             environment = replace(environment, must_agree={**environment.must_agree, "architecture": "arm64"})
         version = split_sections(raw_output["node-facts.txt"])["k3s"].partition("\n")[0].removeprefix("k3s version ")
@@ -150,6 +155,12 @@ class K3s(Distro):
             check_node=check.check_node,
             check_processes=check.check_processes,
         )
+
+
+def _check_fields(cell: Cell, settings: Mapping[str, Any], reported: Mapping[str, Any]) -> None:
+    """Raise NodeError for unknown fields. The kubelet does not log those of a drop-in."""
+    if fields := find_unlisted_fields(settings, cell.minor, reported):
+        raise NodeError(explain_unknown_fields(fields, cell.version, cell.minor))
 
 
 def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, list[str]]:

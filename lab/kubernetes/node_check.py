@@ -78,7 +78,7 @@ class NodeCheck:
                 self.check_processes(force=True)
                 if not deadline.remaining_s():
                     unit = self._units[0]
-                    cause = explain_delay(_name_component(unit), _read_log(self._host, unit))
+                    cause = explain_delay(_name_component(unit), read_log(self._host, unit))
                     raise WaitTimeout(f"{cause}\n{error}") from error
                 time.sleep(1)
 
@@ -96,7 +96,7 @@ def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
 
 
 def _explain_unit_exit(host: Host, unit: str) -> str:
-    message = explain_exit(_name_component(unit), _read_log(host, unit))
+    message = explain_exit(_name_component(unit), read_log(host, unit))
     if unit != "k3s" or "containerd" not in message:
         return message
     log = host.run(Command(argv=("tail", "--lines=2000", K3S_CONTAINERD_LOG), repeatable=True, check=False)).stdout
@@ -109,7 +109,8 @@ def _name_component(unit: str) -> str:
     return unit.removeprefix("lab-")
 
 
-def _read_log(host: Host, unit: str) -> str:
+def read_log(host: Host, unit: str) -> str:
+    """Return the messages of a systemd unit."""
     # The last lines of a unit that has just exited may not have been written yet.
     host.run(Command(argv=("journalctl", "--sync"), timeout_s=90, repeatable=True, check=False))
     return _run(host, "journalctl", "--unit", unit, "--lines=20000", "--output=cat", "--all", "--no-pager", "--quiet")

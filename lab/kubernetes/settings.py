@@ -30,7 +30,7 @@ def build_kubelet_config(gates: Mapping[str, bool], *settings: Mapping[str, Any]
 
 
 def check_config_applied(node: str, expected: Mapping[str, Any], configz: str) -> None:
-    """Raise NodeError for settings that were not applied. The kubelet silently ignores unknown fields."""
+    """Raise NodeError for settings that were not applied."""
     actual = parse_object(configz)["kubeletconfig"]
     mismatches = [
         f"{name} is {actual.get(name)!r}, not {value!r}"

@@ -15,14 +15,15 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeFault
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeError, NodeFault, TransportError
 from lab.kubernetes import pod_network, tunnel
 from lab.kubernetes.api import Api
-from lab.kubernetes.component_log import explain_exit
+from lab.kubernetes.component_log import explain_exit, select_last_start
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import ListKnown, check_gates_exist, format_gate_flags, read_known_gates, select_known_gates
 from lab.kubernetes.kubectl import Kubectl
-from lab.kubernetes.node_check import NodeCheck, start_units
+from lab.kubernetes.kubelet_fields import explain_unknown_fields, find_logged_fields
+from lab.kubernetes.node_check import NodeCheck, read_log, start_units
 from lab.kubernetes.pki import Pki
 from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
@@ -109,7 +110,7 @@ class Upstream(Distro):
         # Set up the node while the API server starts.
         if isolated:
             pod_network.install_firewall(node.host)
-        installation.start_kubelet({**place_scripts(self._scripts), **installation.render_node_files()})
+        installation.apply_kubelet_settings({**place_scripts(self._scripts), **installation.render_node_files()})
         installation.start_controllers()
         return installation.cluster()
 
@@ -291,6 +292,26 @@ class Installation:
         env["NO_PROXY"] = "*"
         self._processes[name] = processes.start([str(binary), *args], folder=self.node.folder, log=log, env=env)
 
+    def apply_kubelet_settings(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
+        """Start the kubelet as :meth:`start_kubelet` does, and raise NodeError if it ignored an unknown field."""
+        try:
+            self.start_kubelet(texts)
+        except NodeFault as fault:
+            # The ignored field may be why the kubelet exited, which says nothing about the intended configuration.
+            if not isinstance(fault, TransportError) and (problem := self._explain_unknown_fields()):
+                raise NodeFault(problem) from fault
+            raise
+        if problem := self._explain_unknown_fields():
+            raise NodeError(problem)
+
+    def _explain_unknown_fields(self) -> str:
+        """Return an error message if the kubelet logged unknown fields at its last start."""
+        if not self._settings:
+            return ""
+        fields = find_logged_fields(select_last_start(read_log(self.node.host, KUBELET_UNIT)))
+        cell = self.cells["kubelet"]
+        return explain_unknown_fields(fields, cell.version, cell.minor) if fields else ""
+
     def start_kubelet(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
         """Write the kubelet configuration and the files in ``texts``, then start or restart the kubelet."""
         put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._build_config()), 0o600)})
@@ -320,7 +341,7 @@ class Installation:
             self._settings = {**self._settings, **kubelet}
             binary = self._releases.get(KUBERNETES, cell.version)["kubelet"].resolve()
             self.node.host.put({locate_kubelet(cell): binary}, mode=0o755)
-            self.start_kubelet()
+            self.apply_kubelet_settings()
         return self.cluster()
 
     def cluster(self) -> Cluster:

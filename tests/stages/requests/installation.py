@@ -52,6 +52,7 @@ def redirect_to(host: RecordingHost) -> Iterator[None]:
         "lab.kubernetes.upstream.Pki.make": _make_keys,
         # These only read and verify; tests/kubernetes/ covers them.
         "lab.kubernetes.upstream.read_known_gates": lambda binary: EveryGate(),
+        "lab.kubernetes.upstream.read_log": lambda host, unit: "",
         "lab.kubernetes.upstream.collect_facts": Mock(),
         "lab.kubernetes.upstream.read_back": _read_back,
         "lab.kubernetes.upstream.Installation.cpu_s": lambda self: {},
