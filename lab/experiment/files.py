@@ -15,7 +15,7 @@ from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, is_special_file, read
 from lab.manifest.walk import Walker
-from lab.manifest.workloads import drop_nulls, get_mapping
+from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 from lab.nodes.integrity import compute_checksum
 from lab.rules.validation import find_validation_errors
@@ -41,8 +41,8 @@ class Manifests:
     mistakes: dict[str, list[str]] = field(default_factory=dict)
 
 
-def read_folder(folder: Path) -> Manifests:
-    """Read all manifests in a directory tree. Raise UsageError with all errors."""
+def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> Manifests:
+    """Read all manifests in a directory tree; ``build`` gives a workload's pod. Raise UsageError with all errors."""
     manifests, files, errors = Manifests(), dict[tuple[str, str], str](), []
     objects: list[tuple[str, str, JSON]] = []
     for item in _read_items(folder, manifests.warnings.append):
@@ -55,7 +55,7 @@ def read_folder(folder: Path) -> Manifests:
                 raise UsageError(f"{item.file}: duplicate {key[0]} {name}, first defined in {files[key]}: rename one")
             files[key] = item.file
             if _has_pod(kind, item.value):
-                manifests.pods[name], manifests.metadata[name] = _read_pod(item, kind, name)
+                manifests.pods[name], manifests.metadata[name] = _read_pod(item, kind, name, build)
                 manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
                 mistakes = list_pod_mistakes(manifests.pods[name])
                 manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
@@ -194,7 +194,7 @@ def _prepare_object(file: str, obj: JSON) -> JSON:
     return {**{key: value for key, value in obj.items() if key != "status"}, "metadata": metadata}
 
 
-def _read_pod(item: Item, kind: str, name: str) -> tuple[JSON, JSON]:
+def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON]) -> tuple[JSON, JSON]:
     """Return the spec, labels and annotations of a Pod, or of the pod that a workload's controller would create."""
     if kind == "Pod" and not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
@@ -204,7 +204,7 @@ def _read_pod(item: Item, kind: str, name: str) -> tuple[JSON, JSON]:
         raise UsageError(f"{item.file}: {kind} {name} has several pod templates: write each as a Pod")
     if kind == "Pod":
         return _check_spec(item, name, workload.spec), select_metadata(item.value)
-    pod = build_pod(workload)
+    pod = build(workload)
     if kind in ("Job", "CronJob") and pod["spec"].get("restartPolicy") not in ("Never", "OnFailure"):
         raise UsageError(f"{item.file}: {kind} {name} needs restartPolicy: Never or OnFailure in its pod template")
     return _check_spec(item, name, {"restartPolicy": "Always", **pod["spec"]}), select_metadata(pod)

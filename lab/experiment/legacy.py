@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
+from collections.abc import Container, Mapping
+from pathlib import Path
 from typing import Any
 
 import yaml
@@ -11,9 +12,11 @@ from msgspec import structs
 from lab.core.model import JSON
 from lab.experiment.cases import Case
 from lab.experiment.decode import decode
+from lab.experiment.files import read_folder
 from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.render import render_objects
 from lab.experiment.schema import Load, Preset, TemplateCase
+from lab.manifest.pods import build_from_template
 
 _ARTICLE = ("be", "ctl-burstable", "emp-burstable", "ctl-guaranteed", "emp-guaranteed", "plr-burstable")
 _EVICTION = ("evict-be", "evict-ctl", "evict-gua-ctl", "evict-emp", "evict-gua-emp")
@@ -77,6 +80,15 @@ def restore_sparse_files(case: Case) -> Case:
     loads = case.load and {name: restore(load) for name, load in case.load.items()}
     result: Case = structs.replace(restore(case), load=loads)
     return result
+
+
+def restore_templates(folder: Path, cases: Mapping[str, Case]) -> dict[str, Case]:
+    """Return the cases without the ordinal, index and labels from their controllers, which earlier releases omitted."""
+    manifests = read_folder(folder / "manifests", build_from_template)
+    restored = dict(cases)
+    for name in manifests.pods.keys() & cases.keys():
+        restored[name] = structs.replace(cases[name], spec=manifests.pods[name], metadata=manifests.metadata[name])
+    return restored
 
 
 def render(case: Case, command: list[str], objects: Container[str]) -> str:

@@ -1,6 +1,7 @@
-"""Build the Pod that `lab try` creates for a workload."""
+"""Build the Pod that the lab creates for a workload."""
 
 from lab.core.model import JSON
+from lab.manifest.controllers import add_identity
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 
 
@@ -11,6 +12,13 @@ def make_pod_name(workload: Workload) -> str:
 
 
 def build_pod(workload: Workload) -> JSON:
+    """Return the first pod that the workload's controller would create, under the lab's name for it."""
+    pod = build_from_template(workload)
+    add_identity(pod, workload)
+    return pod
+
+
+def build_from_template(workload: Workload) -> JSON:
     """Return the Pod with its full spec and the metadata that admission controllers read."""
     fields = {**workload.metadata, "namespace": workload.namespace, "name": make_pod_name(workload)}
     metadata = {key: fields[key] for key in ("namespace", "labels", "annotations", "name") if fields.get(key)}

@@ -7,7 +7,7 @@ only in the lab's release: its node scripts, its constants, how it renders a pod
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -16,10 +16,11 @@ from yaml import YAMLError
 from lab.claims.judge import MALFORMED
 from lab.core.model import LabError, Stamp
 from lab.experiment import HELPERS, Experiment
+from lab.experiment.legacy import restore_templates
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results import recorded
-from lab.results.revisions import SOURCES, Change, list_missed_changes
+from lab.results.revisions import SOURCES, Change, find_revision, list_missed_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.steps import upgrade
@@ -29,6 +30,8 @@ RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 SETTINGS = ("stages/", "cases/")
 """Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
 LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
+LAST_BARE_REVISION = 2
+"""The last revision whose pods lacked the identity that their controllers give them."""
 INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 """What an experiment that `lab plan` rejects can raise when it is used anyway, as for a step's unknown pod."""
 
@@ -135,6 +138,9 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
         stored |= {name: current[name] for name in manifests if stored.get(name) == legacy[name]}
         # Stages of earlier releases used fewer built-in cases.
         stored = {name: current[name] for name in manifests if name.removeprefix("manifest/") in HELPERS} | stored
+    elif find_revision(attempt) <= LAST_BARE_REVISION and any(stored.get(name) != current[name] for name in manifests):
+        bare = stage.hash_inputs(replace(experiment, cases=restore_templates(experiment.folder, experiment.cases)))
+        stored |= {name: current[name] for name in manifests if stored.get(name) == bare[name]}
     is_edited = any(stored.get(name) != current[name] for name in manifests)
     missed_changes = list_missed_changes(attempt, experiment)
     return Identity(

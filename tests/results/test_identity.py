@@ -332,6 +332,69 @@ def test_a_table_names_the_inputs_that_were_edited_since(make_lab):
     assert select_stored(make_lab(EDITED_WEB)).groups[0].comparisons["class"].changes == ("manifest/web",)
 
 
+WORKLOADS = """\
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: db}
+spec:
+  serviceName: db
+  volumeClaimTemplates: [{metadata: {name: data}}]
+  template:
+    metadata: {labels: {app: db}}
+    spec:
+      containers:
+        - name: main
+          image: any
+          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {name: shard}
+spec:
+  completionMode: Indexed
+  template:
+    spec:
+      restartPolicy: Never
+      containers: [{name: main, image: any}]
+"""
+WITHOUT_IDENTITY = {
+    "manifest/db": "859c65d9193c6fc6da932f0b55de73dddf12695974fce202f632771b4acdb503",
+    "manifest/shard": "654bfdbdb610ae36461789decff2ba38d61744cfac0ed7ee8725ba2bbb4a2dba",
+}
+"""The stamp that release 0a67a5e7 gives WORKLOADS."""
+
+
+@pytest.mark.parametrize("sources", ["unchanged", "commented", "not recorded", "format 2"])
+def test_a_workload_measured_without_its_identity_is_a_result_of_an_earlier_release(make_lab, tmp_path, sources):
+    manifest = tmp_path / "manifests/workloads.yaml"
+    manifest.write_text(WORKLOADS)
+    lab = make_lab()
+    stored = {"inputs": WITHOUT_IDENTITY, "extra": {SOURCES: lab.experiment.source_digest}}
+    if sources == "commented":
+        lab = make_lab(f"# A comment\n{WEB}")
+    elif sources == "not recorded":
+        stored["extra"] = {}
+    elif sources == "format 2":
+        stored = {"inputs": CLASS.hash_inputs(lab.experiment.legacy_twin), "extra": {}, "claim_digests": None}
+    earlier = measure(lab, OLD, day=1, **stored)
+    current = measure(lab, day=2)
+
+    assert list_changes(earlier, lab.experiment) == ()
+    assert [list_places(group.attempts) for group in select_stored(lab).groups] == [[current.place], [earlier.place]]
+
+    manifest.write_text(WORKLOADS.replace("- name: main", "- name: renamed"))
+    assert list_changes(earlier, make_lab().experiment) == ("manifest/db",)
+
+
+def test_a_workload_that_gains_an_identity_by_an_edit_has_changed(make_lab, tmp_path):
+    manifest = tmp_path / "manifests/workloads.yaml"
+    manifest.write_text(WORKLOADS.replace("completionMode: Indexed", "manualSelector: true"))
+    attempt = measure(make_lab())
+    manifest.write_text(WORKLOADS)
+
+    assert list_changes(attempt, make_lab().experiment) == ("manifest/shard",)
+
+
 def test_another_environment_or_release_gets_its_own_table(make_lab):
     lab, remote = make_lab(), make_lab(facts=LOCAL | {"provider": "host"})
     older_release = measure(lab, OLD, day=1, inputs={"collect_version": 0})

@@ -1,0 +1,118 @@
+"""Give a pod the identity that the controller of a StatefulSet or Job gives its first pod.
+
+Sources: ``initIdentity`` in pkg/controller/statefulset/stateful_set_utils.go, ``manageJob`` in
+pkg/controller/job/job_controller.go, and ``generateSelector`` in pkg/registry/batch/job/strategy.go.
+Malformed fields stay as they are, so that the API server names them.
+"""
+
+from typing import Any
+
+from lab.core.model import JSON
+from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_mappings
+
+POD_NAME = "statefulset.kubernetes.io/pod-name"
+POD_INDEX = "apps.kubernetes.io/pod-index"
+JOB_NAMES = ("batch.kubernetes.io/job-name", "job-name")
+COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
+INDEX_FAILURES = "batch.kubernetes.io/job-index-failure-count"
+INDEX_VARIABLE = "JOB_COMPLETION_INDEX"
+GENERATED_NAME = "lab/pod-name"
+"""The annotation with the name that the Job controller would generate."""
+RANDOM_SUFFIX = "xxxxx"
+SCHEDULED_MINUTE = 29000000
+"""A CronJob names its Jobs after the minutes since 1970. A constant keeps the stamp the same in every run."""
+
+
+def add_identity(pod: JSON, workload: Workload) -> None:
+    """Edit a pod that was built from the workload's template."""
+    if not is_built_in(workload.owner):
+        return
+    spec = get_mapping(workload.owner, "spec")
+    if workload.kind == "StatefulSet":
+        _add_ordinal(pod, _get_name(workload), spec)
+    elif workload.kind == "Job":
+        _add_job(pod, _get_name(workload), spec)
+    elif workload.kind == "CronJob":
+        job = get_mapping(get_mapping(spec, "jobTemplate"), "spec")
+        _add_job(pod, f"{_get_name(workload)}-{SCHEDULED_MINUTE}", job)
+
+
+def _get_name(workload: Workload) -> str:
+    metadata = get_mapping(workload.owner, "metadata")
+    if metadata.get("generateName") and not metadata.get("name"):
+        return f"{str(metadata['generateName'])[:58]}{RANDOM_SUFFIX}"
+    return workload.name
+
+
+def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
+    ordinal = get_mapping(stateful_set, "ordinals").get("start") or 0
+    name = f"{set_name}-{ordinal}"
+    _update(pod["metadata"], "labels", {POD_NAME: name, POD_INDEX: str(ordinal)})
+    spec = pod["spec"]
+    spec["hostname"] = name
+    spec.pop("subdomain", None)
+    if service := stateful_set.get("serviceName"):
+        spec["subdomain"] = service
+    templates = list_mappings(stateful_set, "volumeClaimTemplates")
+    claims = [get_mapping(template, "metadata").get("name") for template in templates]
+    for volume in _list_editable(spec, "volumes"):
+        if volume.get("name") in claims:
+            volume["persistentVolumeClaim"] = {"claimName": f"{volume.get('name')}-{name}"}
+    for reference in _find_name_references(spec):
+        reference["fieldPath"] = f"metadata.labels['{POD_NAME}']"
+
+
+def _add_job(pod: JSON, job_name: str, job: Object) -> None:
+    metadata = pod["metadata"]
+    if not job.get("manualSelector"):
+        labels = get_mapping(metadata, "labels")
+        _update(metadata, "labels", {key: job_name for key in JOB_NAMES if key not in labels})
+    if job.get("completionMode") != "Indexed":
+        return
+    _update(metadata, "labels", {COMPLETION_INDEX: "0"})
+    _update(metadata, "annotations", {COMPLETION_INDEX: "0"})
+    if job.get("backoffLimitPerIndex") is not None:
+        _update(metadata, "annotations", {INDEX_FAILURES: "0"})
+    spec = pod["spec"]
+    spec["hostname"] = f"{job_name}-0"
+    for container in _list_containers(spec):
+        _add_index_variable(container)
+    for reference in _find_name_references(spec):
+        _update(metadata, "annotations", {GENERATED_NAME: f"{job_name[:55]}-0-{RANDOM_SUFFIX}"})
+        reference["fieldPath"] = f"metadata.annotations['{GENERATED_NAME}']"
+
+
+def _add_index_variable(container: JSON) -> None:
+    if any(variable.get("name") == INDEX_VARIABLE for variable in list_mappings(container, "env")):
+        return
+    variables = container.setdefault("env", [])
+    if isinstance(variables, list):
+        source = {"fieldRef": {"fieldPath": f"metadata.labels['{COMPLETION_INDEX}']"}}
+        variables.append({"name": INDEX_VARIABLE, "valueFrom": source})
+
+
+def _find_name_references(value: Any) -> list[JSON]:
+    """Return the downward API's references to the pod's name. The lab's own name for the pod has no ordinal."""
+    if isinstance(value, dict):
+        if get_mapping(value, "fieldRef").get("fieldPath") == "metadata.name":
+            return [value["fieldRef"]]
+        value = list(value.values())
+    references = []
+    if isinstance(value, list):
+        for child in value:
+            references += _find_name_references(child)
+    return references
+
+
+def _list_containers(spec: JSON) -> list[JSON]:
+    return _list_editable(spec, "initContainers") + _list_editable(spec, "containers")
+
+
+def _list_editable(owner: JSON, key: str) -> list[JSON]:
+    return [entry for entry in list_mappings(owner, key) if isinstance(entry, dict)]
+
+
+def _update(metadata: JSON, key: str, values: dict[str, str]) -> None:
+    mapping = metadata.setdefault(key, {})
+    if isinstance(mapping, dict):
+        mapping.update(values)
