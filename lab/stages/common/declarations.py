@@ -34,6 +34,14 @@ class Each:
     names: Sequence[str] | None = None
 
 
+class RecordShape(dict[str, "Shape"]):
+    """The shape of a record. ``extras`` are the names that a claim does not get when it uses the whole record."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.extras: set[str] = set()
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rule:
     """How `lab diff` compares a value. Samples vary between runs; a difference up to ``noise`` is never a change.
@@ -152,9 +160,13 @@ class Record(Generic[T]):
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
         """Return the names that claims may use."""
-        shape: dict[str, Shape] = {}
+        shape = RecordShape()
         for declaration in (*self.listed, *self.extras):
-            shape |= declaration.describe(keys)
+            part = declaration.describe(keys)
+            shape.update(part)
+            if isinstance(part, RecordShape):
+                shape.extras |= part.extras
+        shape.extras.update(_list_names(self.extras))
         return shape
 
 
