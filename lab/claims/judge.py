@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Collection, Container, Mapping, Sequence
+from collections.abc import Callable, Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.claims import language, names
+from lab.claims import language
+from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, LabError, Missing, Verdict
+from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, LabError, Missing, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
@@ -49,30 +50,32 @@ def judge(
     view, view_error = _try_read(stage, stage.view, observation) if has_view else (None, "")
     reasons = dict.fromkeys((raw.get(PROBLEM, "").strip(), parse_error, mismatch, view_error))
     problem = "; ".join(text for text in reasons if text)
-    verdicts = tuple(
-        language.judge(claim, cell, None, LATER)
-        if claim.id in later
-        else _add_warning(language.judge(claim, cell, view, problem), claim, raw)
-        for claim in claims
-        if claim.stage == stage.name and language.applies(claim, cell)
-    )
-    return Judged(observation=observation, view=view, problem=problem, verdicts=verdicts)
+    pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
+    steps = _read_steps(raw)
+    verdicts = []
+    for claim in claims:
+        if claim.stage != stage.name or not language.applies(claim, cell):
+            continue
+        if claim.id in later:
+            verdicts.append(language.judge(claim, cell, None, LATER))
+        else:
+            verdict = language.judge(claim, cell, view, problem)
+            verdicts.append(_add_warning(verdict, write_warning(claim, stage, pods, steps)))
+    return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))
 
 
-def warn_about_restarts(claim: Claim, pods: Collection[str]) -> str:
-    """Return a warning if the claim counts the restarts of any of these pods, whose restart policy the lab chose."""
-    affected = sorted(set(pods) & (names.find_referenced_keys(claim, "pods") or set(pods)))
-    if not affected or not names.reads(claim, "restarts"):
-        return ""
-    return (
-        f"the lab gives {', '.join(affected)} restartPolicy: Never, so only sidecars restart; set one in the manifest"
-    )
+def _add_warning(verdict: Verdict, warning: str) -> Verdict:
+    if not warning:
+        return verdict
+    return replace(verdict, warning=warning, reason=f"warning: {warning}; {verdict.reason}")
 
 
-def _add_warning(verdict: Verdict, claim: Claim, raw: Mapping[str, str]) -> Verdict:
-    admissions = read_admissions(raw) if names.reads(claim, "restarts") else {}
-    warning = warn_about_restarts(claim, [name for name, pod in admissions.items() if pod.has_lost_restarts])
-    return replace(verdict, warning=warning, reason=f"warning: {warning}; {verdict.reason}") if warning else verdict
+def _read_steps(raw: Mapping[str, str]) -> list[JSON]:
+    """Return the step tables, if the stage has any. Its parser reports a malformed plan."""
+    try:
+        return [dict(step) for step in json.loads(raw["plan.json"])["steps"]]
+    except MALFORMED:
+        return []
 
 
 def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any) -> tuple[Any | None, str]:

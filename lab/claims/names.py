@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import ast
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import TypeGuard
 
 from lab.claims.language import Claim, list_expressions
@@ -18,25 +18,6 @@ def find_unknown_names(claim: Claim, shape: Scope) -> list[str]:
     for expression in list_expressions(claim):
         _resolve(expression, {**shape, "minor": None, "version": None}, errors)
     return list(dict.fromkeys(errors))
-
-
-def find_referenced_keys(claim: Claim, record: str) -> set[str]:
-    """Return the keys of ``record`` that the claim uses: ``web`` for ``pods['web']`` or ``pods.web``."""
-    return {
-        key
-        for node in _walk(claim)
-        if isinstance(node, ast.Attribute | ast.Subscript) and (key := _get_key(node))
-        if _get_key(node.value) == record
-    }
-
-
-def reads(claim: Claim, name: str) -> bool:
-    """Return whether the claim reads an attribute of this name."""
-    return any(_get_key(node) == name for node in _walk(claim))
-
-
-def _walk(claim: Claim) -> Iterator[ast.AST]:
-    return (node for expression in list_expressions(claim) for node in ast.walk(expression))
 
 
 def _get_key(node: ast.AST) -> str | None:

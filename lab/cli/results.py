@@ -80,6 +80,7 @@ def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
             "claim": verdict.claim,
             "outcome": verdict.outcome.value,
             "reason": verdict.reason,
+            "warning": verdict.warning,
             "claim_digest": verdict.claim_digest,
             "run": attempt.run_id,
         }

@@ -188,10 +188,10 @@ class Finding:
         for claim, verdicts in self.verdicts().items():
             for cell, verdict in verdicts.items():
                 if verdict.outcome is not Outcome.HELD or verdict.warning:
-                    claims, versions = by_reason.setdefault((verdict.outcome, verdict.reason), ({}, {}))
+                    claims, versions = by_reason.setdefault((verdict.outcome, _shorten_reason(verdict)), ({}, {}))
                     claims[f"`{claim}`"], versions[label[cell]] = None, None
         lines = [
-            (outcome, f"{', '.join(claims)} on {', '.join(versions)}: {textwrap.shorten(reason, MAX_REASON_CHARS)}")
+            (outcome, f"{', '.join(claims)} on {', '.join(versions)}: {reason}")
             for (outcome, reason), (claims, versions) in by_reason.items()
         ]
         return sorted(lines, key=lambda line: WORST_FIRST.index(line[0]))
@@ -205,6 +205,11 @@ class Finding:
         node = [facts.get("engine"), cpus and f"{cpus} CPU{'s' * (cpus != '1')}", facts.get("memory_class")]
         when = f"on {first}" if first == last else f"from {first} to {last}"
         return f"Measured {when} on {facts.get('provider', 'unknown')} nodes ({', '.join(filter(None, node))})"
+
+
+def _shorten_reason(verdict: Verdict) -> str:
+    """A warning starts the reason and ends with its remedy, so it does not count against the limit."""
+    return textwrap.shorten(verdict.reason, MAX_REASON_CHARS + len(verdict.warning))
 
 
 def build_findings(

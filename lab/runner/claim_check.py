@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from lab.claims.caveats import write_warning
 from lab.claims.history import ClaimFile
-from lab.claims.judge import warn_about_restarts
 from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
 from lab.core.model import UsageError
 from lab.experiment import Experiment
+from lab.experiment.substitution.edited import EditedPod
 from lab.stages import by_name
 from lab.stages.common.shapes import describe_view
 
@@ -40,19 +41,28 @@ def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
 def _explain_misfit(claim: Claim, experiment: Experiment) -> str:
     if error := next(find_errors([claim], experiment), ""):
         return error
-    try:
-        has_pods = bool(by_name[claim.stage].pods(experiment))
-    except UsageError:
-        has_pods = False
-    return "" if has_pods else f"CLAIM.md line {claim.line}: claim {claim.id}: stage {claim.stage} has no pods"
+    if _list_pods(claim.stage, experiment):
+        return ""
+    return f"CLAIM.md line {claim.line}: claim {claim.id}: stage {claim.stage} has no pods"
 
 
 def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
     """List the claims that read a value which one of the lab's substitutions decides."""
-    never = [
-        name
-        for name in experiment.pods
-        if (spec := experiment.cases[name].spec) and "restartPolicy" not in spec
-        if experiment.render_spec(name).get("restartPolicy") == "Never"
-    ]
-    return [f"claim {claim.id}: {text}" for claim in claims if (text := warn_about_restarts(claim, never))]
+    pods = {}
+    for name in experiment.pods:
+        if pod := experiment.substitute(name):
+            pods[name] = EditedPod.from_lines(pod.original["spec"], pod.pod["spec"], pod.describe())
+    warnings = []
+    for claim in claims:
+        measured = {name: pods[name] for name in _list_pods(claim.stage, experiment) if name in pods}
+        if measured and (text := write_warning(claim, by_name[claim.stage], measured, experiment.step_tables)):
+            warnings.append(f"claim {claim.id}: {text}")
+    return warnings
+
+
+def _list_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
+    """Return the pods of a stage, or none if the experiment cannot run it."""
+    try:
+        return by_name[stage].pods(experiment) if stage in by_name else ()
+    except UsageError:
+        return ()

@@ -12,7 +12,6 @@ from lab.claims import judge as judging
 from lab.claims.language import Claim, parse_claims
 from lab.core.model import PRIMARY_COMPONENTS, Cell, Gate, Missing, ParseError
 from lab.stages import by_name, qos_class
-from lab.stages.common import admission
 from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
 from tests.captures_helper import cell_of, claims, edit_json, edit_text, load
@@ -77,37 +76,6 @@ def test_a_claim_written_after_the_measurement_is_unknown():
     early, late = judging.judge(stage(), CELL, raw, [claim("early"), claim("late")], later={"late"}).verdicts
 
     assert (early.outcome, late.outcome, late.reason) == ("HELD", "UNKNOWN", judging.LATER)
-
-
-@pytest.mark.parametrize(
-    ("predict", "affected"),
-    [
-        ("pods.web.restarts == 0", ["web"]),
-        ("all(pods[name].restarts == 0 for name in pods)", ["db", "web"]),
-        ("pods.job.restarts == 0", []),
-        ("pods.web.phase == 'Running'", []),
-    ],
-)
-def test_counting_restarts_that_the_lab_prevents_gives_a_warning(predict, affected):
-    def respond(policy):
-        pod = {"spec": {"restartPolicy": policy}, "status": {"qosClass": "BestEffort"}}
-        return {"exit_status": 0, "stdout": json.dumps(pod), "stderr": ""}
-
-    raw = dict(COMPONENT_FILES)
-    for name, policy in {"web": "Always", "db": "Always", "job": "Never"}.items():
-        record = {"pod": name, "substitutions": [], "original": respond(policy), "substituted": respond("Never")}
-        raw[f"{admission.PREFIX}{name}.json"] = json.dumps(record)
-    view = {"pods": {name: {"restarts": 0, "phase": "Running"} for name in ("web", "db", "job")}}
-    subject = claim(predict=predict, falsify='"False"')
-    tested_stage = dataclasses.replace(
-        stage(lambda raw: view), record=Record([Field("pods", lambda view: view["pods"])])
-    )
-    (verdict,) = judging.judge(tested_stage, CELL, raw, [subject]).verdicts
-
-    assert verdict.outcome == "HELD"
-    assert [name for name in ("db", "job", "web") if name in verdict.warning] == affected
-    assert verdict.warning in verdict.reason
-    assert judging.warn_about_restarts(subject, ["web", "db"]) == verdict.warning
 
 
 def test_only_claims_of_the_stage_and_for_the_cell_are_judged():

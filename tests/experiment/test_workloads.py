@@ -51,7 +51,8 @@ def write(tmp_path):
     ],
 )
 def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, kind, stated, policy):
-    files = {"a.yaml": build(kind, restartPolicy=stated), "cases.toml": "[cases.web.load]\napp = { memory_mib = 9 }"}
+    cases = 'steps = [{ name = "a", apply = "web" }]\n[cases.web.load]\napp = { memory_mib = 9 }'
+    files = {"a.yaml": build(kind, restartPolicy=stated), "cases.toml": cases}
     experiment = Experiment.load(write(files))
 
     assert experiment.pods == ("web",)

@@ -10,7 +10,7 @@ import pytest
 
 from lab.claims import history
 from lab.claims.judge import judge
-from lab.claims.names import find_referenced_keys
+from lab.claims.reads import list_reads
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
 from lab.results.reading import read
@@ -86,6 +86,10 @@ def test_claims_about_steps_that_did_not_run_are_unknown(folder):
                 file: text for file, text in raw.items() if not file[0].isdigit() or int(file.split("-")[0]) < number
             }
             verdicts = judge(by_name["steps"], attempt.cell, cut, claims).verdicts
-            late = {claim.id for claim in claims if find_referenced_keys(claim, "steps") & set(names[number - 1 :])}
+            late = {claim.id for claim in claims if list_read_steps(claim) & set(names[number - 1 :])}
             outcomes = {verdict.claim: verdict.outcome for verdict in verdicts if verdict.claim in late}
             assert set(outcomes.values()) <= {"UNKNOWN"}, (attempt.place, number, outcomes)
+
+
+def list_read_steps(claim):
+    return {read.step for read in list_reads(claim, by_name["steps"].record.describe({}))}

@@ -9,6 +9,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.experiment.cases import Case
+from lab.experiment.substitution.decisions import Decision
 from lab.experiment.substitution.needs import REFERENCES
 from lab.manifest.workloads import get_mapping
 
@@ -76,6 +77,8 @@ class Substitution:
 
     name: str
     reason: str
+    decides: tuple[Decision, ...]
+    """The measured values that can differ because of it. It has no default, so that every row has to say."""
     removes: tuple[str, ...] = ()
     edits: tuple[str, ...] = ()
     edit: Callable[[Draft], list[str] | None] = lambda draft: None

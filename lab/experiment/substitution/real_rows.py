@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substitution
 from lab.experiment.substitution.needs import find_hosts, find_references
 
@@ -45,6 +46,7 @@ NEEDS = (
     Substitution(
         name="persistent volumes",
         reason="replaced by an emptyDir, because the lab has no storage",
+        decides=decisions.STORAGE,
         removes=("container.volumeDevices",),
         edits=("spec.volumes",),
         edit=_edit_storage,
@@ -53,6 +55,7 @@ NEEDS = (
     Substitution(
         name="missing objects",
         reason="not in the input; the pod runs without their variables and files",
+        decides=decisions.MISSING_OBJECTS,
         edits=("spec.volumes", "container.env", "container.envFrom"),
         edit=_edit_missing_objects,
         real_images=True,
@@ -60,6 +63,7 @@ NEEDS = (
     Substitution(
         name="Services and DNS",
         reason="the lab has neither, so the pod cannot reach these hosts",
+        decides=decisions.HOSTS,
         edit=_list_hosts,
         real_images=True,
     ),
@@ -70,6 +74,7 @@ REAL_ROWS = (
     Substitution(
         name="image pull",
         reason="imagePullPolicy is Never, because the lab imports the images",
+        decides=decisions.NOTHING,
         removes=("spec.imagePullSecrets",),
         edits=("container.imagePullPolicy",),
         edit=_edit_pull_policy,
@@ -79,6 +84,7 @@ REAL_ROWS = (
     Substitution(
         name="API token",
         reason="none unless the pod asks for one",
+        decides=decisions.TOKEN,
         edits=("spec.automountServiceAccountToken",),
         edit=_edit_token,
         routine=True,

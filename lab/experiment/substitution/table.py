@@ -11,13 +11,14 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.cases import Case
 from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.schema import Load
+from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
+from lab.experiment.substitution.edited import IMAGE
 from lab.experiment.substitution.real_rows import REAL_ROWS
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
 NO_SCHEDULER = "nobody"
-IMAGE = "lab.local/busybox:1"
 DEFAULTS = {"automountServiceAccountToken": False, "enableServiceLinks": False, "terminationGracePeriodSeconds": 0}
 
 
@@ -195,6 +196,7 @@ BEFORE_DRY_RUN = (
     Substitution(
         name="running state",
         reason="removed, because a new pod cannot have ephemeral containers or be a mirror pod",
+        decides=decisions.NOTHING,
         removes=("spec.ephemeralContainers",),
         edits=("metadata.annotations",),
         edit=_edit_server_fields,
@@ -202,6 +204,7 @@ BEFORE_DRY_RUN = (
     Substitution(
         name="missing image",
         reason="added, because the API server requires one",
+        decides=decisions.NOTHING,
         edits=("container.image",),
         edit=_edit_missing_image,
         routine=True,
@@ -210,18 +213,21 @@ BEFORE_DRY_RUN = (
     Substitution(
         name="ServiceAccount",
         reason="the pod uses the default one",
+        decides=decisions.ACCOUNT,
         edits=_fields("spec", "serviceAccountName serviceAccount"),
         edit=_edit_account,
     ),
     Substitution(
         name="PriorityClass",
         reason="not in the input; the priority is spec.priority if that is set, otherwise the default",
+        decides=decisions.PRIORITY,
         edits=_fields("spec", "priorityClassName preemptionPolicy"),
         edit=_edit_priority,
     ),
     Substitution(
         name="RuntimeClass",
         reason="not in the input; the pod runs on runc, and its values lack any overhead that is not in spec.overhead",
+        decides=decisions.RUNTIME,
         edits=("spec.runtimeClassName",),
         edit=_edit_runtime,
     ),
@@ -233,6 +239,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="image and command",
         reason="containers sleep, or run their load, in the lab's image",
+        decides=decisions.PROGRAM,
         removes=("spec.imagePullSecrets", *_fields("container", "args terminationMessagePath")),
         edits=_fields("container", "image imagePullPolicy command"),
         edit=_edit_program,
@@ -242,6 +249,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="defaults",
         reason="hostNetwork, except with net.* sysctls; no API token, service links or grace period unless set",
+        decides=decisions.DEFAULTS,
         edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
         edit=_edit_defaults,
         routine=True,
@@ -250,6 +258,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="restart policy",
         reason="a pod with a load and no restartPolicy is restarted only if it has lives_s",
+        decides=decisions.RESTART_POLICY,
         edits=("spec.restartPolicy",),
         edit=_edit_restart_policy,
         routine=True,
@@ -258,6 +267,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="probes and hooks",
         reason="removed, because they need the real program",
+        decides=decisions.PROBES_AND_HOOKS,
         removes=_fields("container", "livenessProbe readinessProbe startupProbe"),
         edits=("container.lifecycle",),
         edit=_edit_hooks,
@@ -266,6 +276,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="variables",
         reason="PATH and those from unavailable ConfigMaps, Secrets or files are removed",
+        decides=decisions.VARIABLES,
         edits=_fields("container", "env envFrom"),
         edit=_edit_variables,
         real_images=False,
@@ -273,6 +284,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="volumes",
         reason="those that need storage, host files or unavailable objects, or that hide /bin, are removed",
+        decides=decisions.VOLUMES,
         removes=("container.volumeDevices",),
         edits=("spec.volumes", "container.volumeMounts"),
         edit=_edit_volumes,
@@ -281,6 +293,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="network",
         reason="ports and user namespaces are removed, because most pods share the node's network",
+        decides=decisions.NETWORK,
         removes=("container.ports", "spec.hostnameOverride"),
         edits=("spec.hostUsers", "container.securityContext"),
         edit=_edit_network,
@@ -289,6 +302,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="user",
         reason="runAsNonRoot gets user 65534, because the lab's image names no user",
+        decides=decisions.USER,
         edits=("container.securityContext",),
         edit=_edit_user,
         real_images=False,
@@ -296,6 +310,7 @@ AFTER_DRY_RUN = (
     Substitution(
         name="page cache",
         reason="a container with file_mib runs as root with a writable root filesystem, to create its file",
+        decides=decisions.PAGE_CACHE,
         edits=("container.securityContext",),
         edit=_edit_page_cache,
         real_images=False,
@@ -303,12 +318,14 @@ AFTER_DRY_RUN = (
     Substitution(
         name="security profiles",
         reason="AppArmor and Localhost seccomp profiles are removed, because the node lacks them",
+        decides=decisions.PROFILES,
         edits=("metadata.annotations", "spec.securityContext", "container.securityContext"),
         edit=_edit_profiles,
     ),
     Substitution(
         name="placement",
         reason="removed, because the lab has one node and one scheduler",
+        decides=decisions.PLACEMENT,
         removes=_fields(
             "spec", "nodeName nodeSelector affinity topologySpreadConstraints schedulerName schedulingGates"
         ),
@@ -316,18 +333,24 @@ AFTER_DRY_RUN = (
     Substitution(
         name="devices",
         reason="undefined resource claims and extended resources without a quota are removed",
+        decides=decisions.DEVICES,
         edits=("spec.resourceClaims", "container.resources"),
         edit=_edit_devices,
     ),
     Substitution(
         name="device quota",
         reason="the devices count against the quota; the node lacks them, so the pod bypasses the scheduler",
+        decides=decisions.DEVICE_QUOTA,
         edits=("spec.nodeName",),
         edit=_edit_device_quota,
     ),
 )
 TABLE = (*BEFORE_DRY_RUN, *AFTER_DRY_RUN)
-HANDLER = Substitution(name="runtime handler", reason="the pod runs on runc, with the overhead of its RuntimeClass")
+HANDLER = Substitution(
+    name="runtime handler",
+    reason="the pod runs on runc, with the overhead of its RuntimeClass",
+    decides=decisions.HANDLER,
+)
 
 
 def substitute_object(obj: JSON) -> JSON:

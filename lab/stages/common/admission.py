@@ -13,6 +13,7 @@ from lab.core.formatting import group_pairs
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
+from lab.experiment.substitution.edited import EditedPod
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
@@ -128,8 +129,8 @@ class Admission:
     qos: str | None
     warnings: list[str]
     substitutions: list[str]
-    has_lost_restarts: bool = False
-    """Whether the lab replaced the default restart policy with Never."""
+    edited: EditedPod | None = None
+    """None unless the API server accepted both pods."""
     replicas: JSON | None = None
 
     @property
@@ -144,26 +145,30 @@ class Admission:
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
-    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no verdict uses them."""
+    """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no outcome needs them."""
     admissions = {}
     for name in sorted(name for name in raw if name.startswith(PREFIX)):
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
             response = record["original"]
-            policies = [_read_restart_policy(record.get(key)) for key in ("original", "substituted")]
             admissions[record["pod"]] = Admission(
                 qos=None if response["exit_status"] else json.loads(response["stdout"])["status"]["qosClass"],
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
-                has_lost_restarts=policies == ["Always", "Never"],
+                edited=_read_edited(record),
                 replicas=record.get("replicas"),
             )
     return admissions
 
 
-def _read_restart_policy(response: JSON | None) -> str | None:
-    is_accepted = response and not response["exit_status"]
-    return json.loads(response["stdout"])["spec"].get("restartPolicy") if response and is_accepted else None
+def _read_edited(record: JSON) -> EditedPod | None:
+    specs = []
+    for key in ("original", "substituted"):
+        response = record.get(key)
+        if not response or response["exit_status"]:
+            return None
+        specs.append(dict(json.loads(response["stdout"])["spec"]))
+    return EditedPod.from_lines(specs[0], specs[1], record["substitutions"])
 
 
 def list_notes(raw: Raw, labels: Mapping[str, str]) -> list[str]:

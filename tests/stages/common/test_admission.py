@@ -221,12 +221,17 @@ def test_the_last_record_of_a_pod_counts():
     assert admission.read_admissions(raw)["web-1"].qos is None
 
 
-def test_only_a_replaced_restart_policy_loses_restarts():
+def test_an_accepted_pod_has_both_specs_and_its_rows():
     admissions = admission.read_admissions(
         read_raw("tests/captures_timeline") | {"admission-9": RAW["admission-002.json"]}
     )
-    lost = {name: pod.has_lost_restarts for name, pod in admissions.items()}
-    assert lost == {"scratch": True, "batch": False, "loop": False, "urgent": False, "large-2": False}
+    edited = admissions["scratch"].edited
+
+    assert (edited.original["restartPolicy"], edited.substituted["restartPolicy"]) == ("Always", "Never")
+    assert [name for name, pod in admissions.items() if pod.edited and "restart policy" in pod.edited.rows] == [
+        "scratch"
+    ]
+    assert admissions["large-2"].edited is None
 
 
 def test_notes_have_the_warnings_and_group_the_substitutions():

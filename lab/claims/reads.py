@@ -1,0 +1,176 @@
+"""Find the values that a claim reads, and whose they are, without a measurement."""
+
+from __future__ import annotations
+
+import ast
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
+from typing import TypeAlias
+
+from lab.claims.language import Claim, list_expressions
+from lab.stages.common.declarations import Each, RecordShape, Shape
+
+OWNERS = ("step", "pod", "container")
+"""The kinds of collections whose members own values. Any other value belongs to the stage."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Read:
+    """The value ``name`` of an ``owner``. ``step``, ``pod`` and ``container`` are None if they may be any."""
+
+    owner: str = "stage"
+    name: str = ""
+    step: str | None = None
+    pod: str | None = None
+    container: str | None = None
+
+    @property
+    def value(self) -> str:
+        """The name under which substitutions declare it, such as ``pod.restarts``."""
+        return f"{self.owner}.{self.name}"
+
+    def enter(self, kind: str, key: str | None) -> Read:
+        """Return the place of a member of a collection."""
+        if kind == "step":
+            return replace(self, owner=kind, step=key)
+        if kind == "pod":
+            return replace(self, owner=kind, pod=key)
+        if kind == "container":
+            return replace(self, owner=kind, container=key)
+        return self
+
+
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """A record or collection of the view."""
+
+    shape: Mapping[str, Shape] | Each
+    place: Read
+
+
+@dataclass(frozen=True, slots=True)
+class _List:
+    """A list that the claim builds."""
+
+    items: _Options
+
+
+_Options: TypeAlias = "list[_Part | _List | str | None]"
+"""What an expression may evaluate to. A string is a constant, and None is anything that holds no further values."""
+
+
+def list_reads(claim: Claim, shape: Mapping[str, Shape]) -> list[Read]:
+    """Return the values that a claim may read. Using a whole record reads its listed values."""
+    finder = _Finder(_Part(shape, Read()))
+    for expression in list_expressions(claim):
+        finder.read_all(finder.resolve(expression, {}))
+    return list(dict.fromkeys(finder.reads))
+
+
+class _Finder:
+    def __init__(self, view: _Part) -> None:
+        self.reads: list[Read] = []
+        self._view = view
+
+    def resolve(self, node: ast.AST, variables: Mapping[str, _Options]) -> _Options:
+        """Record the reads of an expression, and return what it may evaluate to."""
+        match node:
+            case ast.Constant(value=str(text)):
+                return [text]
+            case ast.Name(id=name):
+                return variables[name] if name in variables else self._select([self._view], [name])
+            case ast.Attribute():
+                return self._select(self.resolve(node.value, variables), [node.attr])
+            case ast.Subscript(slice=ast.Slice()):
+                self.resolve(node.slice, variables)
+                return self.resolve(node.value, variables)
+            case ast.Subscript():
+                return self._select(self.resolve(node.value, variables), self.resolve(node.slice, variables))
+            case ast.List() | ast.Tuple():
+                return [_List([option for item in node.elts for option in self.resolve(item, variables)])]
+            case ast.ListComp() | ast.GeneratorExp():
+                return self._resolve_comprehension(node, variables)
+            case ast.IfExp():
+                self.resolve(node.test, variables)
+                return self.resolve(node.body, variables) + self.resolve(node.orelse, variables)
+            case ast.Call(func=ast.Name(id="len" | "list" | "sorted" | "min" | "max" as function)):
+                items = [item for argument in node.args for item in self._iterate(self.resolve(argument, variables))]
+                return [_List(items)] if function in ("list", "sorted") else [None]
+            case ast.Compare(ops=[ast.In() | ast.NotIn()]):
+                self._resolve_membership(node, variables)
+                return [None]
+        for child in node.args if isinstance(node, ast.Call) else ast.iter_child_nodes(node):
+            self.read_all(self.resolve(child, variables))
+        return [None]
+
+    def read_all(self, options: _Options) -> None:
+        """Record everything that comparing these would read."""
+        for option in options:
+            if isinstance(option, _List):
+                self.read_all(option.items)
+            elif isinstance(option, _Part):
+                self.read_all(self._select([option], [None]))
+
+    def _resolve_comprehension(self, node: ast.ListComp | ast.GeneratorExp, outer: Mapping[str, _Options]) -> _Options:
+        variables = dict(outer)
+        for clause in node.generators:
+            variables[ast.unparse(clause.target)] = self._iterate(self.resolve(clause.iter, variables))
+            for test in clause.ifs:
+                self.resolve(test, variables)
+        return [_List(self.resolve(node.elt, variables))]
+
+    def _resolve_membership(self, node: ast.Compare, variables: Mapping[str, _Options]) -> None:
+        keys = self.resolve(node.left, variables)
+        self.read_all(keys)
+        for option in self.resolve(node.comparators[0], variables):
+            if isinstance(option, _Part) and not _is_list(option):
+                self._select([option], keys)
+            else:
+                self.read_all([option])
+
+    def _iterate(self, options: _Options) -> _Options:
+        items: _Options = []
+        for option in options:
+            if isinstance(option, _List) or (isinstance(option, _Part) and _is_list(option)):
+                items += self._select([option], [None])
+            else:
+                # A mapping gives its keys, but only if none of its listed values is missing.
+                self._select([option], [None])
+                items.append(None)
+        return items
+
+    def _select(self, options: _Options, keys: _Options) -> _Options:
+        selected: _Options = []
+        for option in options:
+            if isinstance(option, _List):
+                selected += option.items
+            elif isinstance(option, _Part):
+                for key in keys:
+                    selected += self._select_key(option, key if isinstance(key, str) else None)
+            else:
+                selected.append(None)
+        return selected
+
+    def _select_key(self, part: _Part, key: str | None) -> _Options:
+        shape = part.shape
+        if isinstance(shape, Each):
+            place = part.place.enter(shape.kind, key)
+            return [None if shape.item is None else _Part(shape.item, place)]
+        selected: _Options = []
+        for name in _list_names(shape) if key is None else [key]:
+            child = shape.get(name)
+            if isinstance(child, Each) and child.kind in ("", *OWNERS):
+                selected.append(_Part(child, part.place))
+            else:
+                self.reads.append(replace(part.place, name=name))
+                selected.append(None)
+        return selected
+
+
+def _is_list(part: _Part) -> bool:
+    return isinstance(part.shape, Each) and not part.shape.kind
+
+
+def _list_names(shape: Mapping[str, Shape]) -> list[str]:
+    extras = shape.extras if isinstance(shape, RecordShape) else set()
+    return [name for name in shape if name not in extras]

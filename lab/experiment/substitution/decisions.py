@@ -1,0 +1,247 @@
+"""The measured values that the rows of the substitution table decide, and what the user can do about it.
+
+A value is ``OWNER.NAME``: the name in claims, after ``container``, ``pod``, ``step`` or, for the rest, ``stage``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from lab.experiment.substitution.edited import EditedPod
+from lab.manifest.workloads import list_mappings
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Decision:
+    """Values that a row decides in the pods to which it ``applies``. ``action`` follows the words "the lab"."""
+
+    values: frozenset[str]
+    action: str
+    remedy: str
+    applies: Callable[[EditedPod], bool] = lambda pod: True
+
+
+def _name(owner: str, *names: str) -> frozenset[str]:
+    return frozenset(f"{owner}.{name}" for name in names)
+
+
+RESTARTS = _name("pod", "restarts") | _name("container", "restarts")
+EXIT = _name("container", "ended", "reason", "exit_code", "run_s", "previous_log")
+SHUTDOWN = _name("pod", "shutdown_s")
+PHASE = _name("pod", "phase", "reason", "message")
+READINESS = _name("pod", "ready") | _name("container", "ready") | _name("step", "became_ready")
+STARTED = _name("container", "started")
+DURATION = _name("step", "duration_s")
+LOGS = _name("container", "log", "log_tail", "previous_log")
+COMMAND = _name("step", "exit_code", "output", "error_output")
+"""The result of an ``exec`` step."""
+USAGE = _name("pod", "peak_mib") | _name("container", "peak_mib", "throttled_periods")
+OOM_KILLS = _name("step", "killed", "killed_containers") | _name("container", "oom_kills") | _name("stage", "oom_kills")
+EVICTIONS = _name("step", "evicted", "ranked") | _name("stage", "orders", "rankings")
+SCHEDULING = PHASE | _name("step", "preempted", "rejected")
+QUOTA = _name("pod", "answer")
+WRITE = _name("container", "write")
+OUTCOME = RESTARTS | EXIT | PHASE | READINESS | STARTED | LOGS
+"""What depends on whether a program works."""
+
+USE_REAL_IMAGES = "set real_images = true in [node]"
+USE_YOUR_CLUSTER = "confirm the answer on a cluster that has them"
+
+
+def _runs_own_program(pod: EditedPod) -> bool:
+    return "image and command" not in pod.rows
+
+
+def _affect_programs(
+    action: str, remedy: str, applies: Callable[[EditedPod], bool] = lambda pod: True
+) -> tuple[Decision, ...]:
+    """Declare a change that ``exec`` sees, and that the pod's own program may fail on, but the lab's does not."""
+    return (
+        Decision(values=COMMAND, action=action, remedy=remedy, applies=applies),
+        Decision(
+            values=OUTCOME, action=action, remedy=remedy, applies=lambda pod: _runs_own_program(pod) and applies(pod)
+        ),
+    )
+
+
+def _remove_from_containers(what: str, path: tuple[str, ...], values: frozenset[str]) -> Decision:
+    return Decision(
+        values=values | DURATION,
+        action=f"removes the {what} of {{pods}}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.sets(*path),
+    )
+
+
+def _has_host_port(pod: EditedPod) -> bool:
+    ports = [port for container in pod.containers for port in list_mappings(container, "ports")]
+    return any(port.get("hostPort") or pod.original.get("hostNetwork") for port in ports)
+
+
+def _has_lost_grace_period(pod: EditedPod) -> bool:
+    key = "terminationGracePeriodSeconds"
+    return bool(pod.original.get(key) != 0 and pod.substituted.get(key) == 0)
+
+
+def _has_lost_hostname(pod: EditedPod) -> bool:
+    return bool(pod.original.get("hostname") and pod.substituted.get("hostNetwork") != pod.original.get("hostNetwork"))
+
+
+def _has_lost_restarts(pod: EditedPod) -> bool:
+    if all(container.get("restartPolicy") for container in pod.containers):
+        return False
+    return bool(pod.substituted.get("restartPolicy") == "Never")
+
+
+def _has_own_account(pod: EditedPod) -> bool:
+    return pod.original.get("serviceAccountName", "default") != "default" or "ServiceAccount" in pod.rows
+
+
+def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda pod: True) -> tuple[Decision, ...]:
+    """A sandboxed runtime has its own kernel, which holds the containers' cgroups and processes."""
+    remedy = "confirm the answer on a cluster with that runtime"
+    inside = _name("pod", "container", "oom_score_adj", "oom_score_adj_all", "oom_score")
+    inside |= _name("container", "oom_score_adj", "oom_score_adj_all", "oom_score", "cpu_weight", "cpu_max")
+    inside |= _name("container", "memory_max", "memory_min", "memory_low", "memory_high", "memory_swap_max")
+    decision = Decision(values=inside | USAGE | OOM_KILLS, action=action, remedy=remedy, applies=applies)
+    return (decision, *_affect_programs(action, remedy, applies))
+
+
+NOTHING: tuple[Decision, ...] = ()
+ACCOUNT = _affect_programs(
+    "gives {pods} the token of the default ServiceAccount",
+    "add the ServiceAccount to manifests/",
+    lambda pod: bool(pod.substituted.get("automountServiceAccountToken")),
+)
+PRIORITY = (
+    Decision(
+        values=EVICTIONS | QUOTA | _name("step", "preempted") | _name("stage", "critical_last"),
+        action="removes the priorityClassName of {pods}",
+        remedy="add the PriorityClass to manifests/",
+        applies=lambda pod: "priorityClassName" in pod.rows["PriorityClass"],
+    ),
+)
+RUNTIME = (
+    Decision(
+        values=QUOTA | _name("pod", "pod") | _name("stage", "parents"),
+        action="runs {pods} without the overhead of a RuntimeClass",
+        remedy="add the RuntimeClass to manifests/",
+        applies=lambda pod: "runtimeClassName" in pod.rows["RuntimeClass"],
+    ),
+    # A bare spec.overhead gets a RuntimeClass of the lab, which stands for no other runtime.
+    *_decide_runtime(
+        "runs {pods} on runc", lambda pod: not str(pod.original.get("runtimeClassName")).startswith("lab-")
+    ),
+)
+HANDLER = _decide_runtime("runs {pods} on runc", lambda pod: pod.rows["runtime handler"] != ("runc",))
+PROGRAM = (
+    Decision(
+        values=OUTCOME | SHUTDOWN | DURATION | COMMAND | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
+        action="replaces the program of {pods}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_program and not pod.has_load,
+    ),
+    # The eviction stages cannot run real images.
+    Decision(
+        values=_name("stage", "orders", "rankings"),
+        action="replaces the program of {pods}",
+        remedy="set memory_mib in cases.toml to what the program uses",
+        applies=lambda pod: pod.has_program and not pod.has_load,
+    ),
+    Decision(
+        values=COMMAND,
+        action="replaces the image of {pods}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.has_real_image and pod.has_load,
+    ),
+)
+DEFAULTS = (
+    Decision(
+        values=SHUTDOWN,
+        action="gives {pods} a grace period of 0",
+        remedy="set terminationGracePeriodSeconds in the manifest",
+        applies=_has_lost_grace_period,
+    ),
+    Decision(
+        values=COMMAND, action="gives {pods} the node's hostname", remedy=USE_REAL_IMAGES, applies=_has_lost_hostname
+    ),
+)
+RESTART_POLICY = (
+    Decision(
+        values=RESTARTS,
+        action="gives {pods} restartPolicy: Never",
+        remedy="set restartPolicy in the manifest",
+        applies=_has_lost_restarts,
+    ),
+)
+PROBES_AND_HOOKS = (
+    _remove_from_containers("liveness probe", ("livenessProbe",), OUTCOME),
+    _remove_from_containers("readiness probe", ("readinessProbe",), READINESS),
+    # A sidecar that has not started holds up the other containers, also at shutdown.
+    _remove_from_containers("startup probe", ("startupProbe",), OUTCOME | SHUTDOWN),
+    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND),
+    _remove_from_containers("preStop hook", ("lifecycle", "preStop"), SHUTDOWN | EXIT),
+)
+VARIABLES = (
+    Decision(
+        values=COMMAND,
+        action="removes variables of {pods}",
+        remedy=f"add their ConfigMaps and Secrets to manifests/, or for PATH {USE_REAL_IMAGES}",
+    ),
+)
+VOLUMES = (
+    Decision(
+        values=COMMAND,
+        action="removes volumes or mounts of {pods}",
+        remedy="use an emptyDir, or add their ConfigMaps and Secrets to manifests/",
+    ),
+)
+NETWORK = (
+    Decision(
+        values=SCHEDULING, action="removes the host ports of {pods}", remedy=USE_REAL_IMAGES, applies=_has_host_port
+    ),
+    Decision(
+        values=COMMAND,
+        action="removes hostUsers or hostnameOverride from {pods}",
+        remedy=USE_REAL_IMAGES,
+        applies=lambda pod: pod.rows["network"] != ("ports",),
+    ),
+)
+USER = (Decision(values=COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),)
+PAGE_CACHE = (
+    Decision(
+        values=COMMAND | WRITE,
+        action="runs {pods} as root with a writable root filesystem",
+        remedy="remove file_mib from the load",
+    ),
+)
+PROFILES = _affect_programs("removes the security profiles of {pods}", USE_YOUR_CLUSTER)
+PLACEMENT = (
+    Decision(
+        values=SCHEDULING,
+        action="removes the scheduling constraints of {pods}",
+        remedy="apply the manifest with kubectl after `lab try --keep`",
+    ),
+)
+_PROVIDE_DEVICES = "provide them with a program in [node], and define any resource claims in manifests/"
+DEVICES = (
+    Decision(values=SCHEDULING, action="removes the devices of {pods}", remedy=_PROVIDE_DEVICES),
+    *_affect_programs("removes the devices of {pods}", _PROVIDE_DEVICES),
+)
+DEVICE_QUOTA = (
+    Decision(values=SCHEDULING, action="starts {pods} without the scheduler or devices", remedy=_PROVIDE_DEVICES),
+    *_affect_programs("starts {pods} without the scheduler or devices", _PROVIDE_DEVICES),
+)
+TOKEN = _affect_programs(
+    "gives {pods} no API token", "set automountServiceAccountToken in the manifest", _has_own_account
+)
+STORAGE = (
+    Decision(
+        values=OUTCOME | COMMAND | _name("step", "evicted"),
+        action="replaces the persistent volumes of {pods} with an emptyDir",
+        remedy=USE_YOUR_CLUSTER,
+    ),
+)
+MISSING_OBJECTS = _affect_programs("runs {pods} without some ConfigMaps or Secrets", "add them to manifests/")
+HOSTS = _affect_programs("has no Services or DNS for {pods}", "run what the pod needs as a sidecar, with hostAliases")

@@ -1,0 +1,96 @@
+"""A pod before and after the substitutions, either as it is planned or as the API server returned it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
+
+from lab.core.model import JSON
+from lab.experiment.loads import build_command
+from lab.experiment.schema import Load
+from lab.manifest.workloads import Object, list_mappings
+
+IMAGE = "lab.local/busybox:1"
+_LINE = re.compile(r"(?P<row>[^(:]+?)(?: \((?P<names>.*?)\))?: ")
+_PLACEHOLDER = re.compile(r"(.|any|app|image|none|placeholder|unused)(:.*)?")
+_RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid)(:\d+)?/")
+"""The domains that RFC 2606 reserves for examples."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EditedPod:
+    """The spec of the dry run, the spec that runs, and the names that each applied row reported.
+
+    The API server has added its defaults to a stored spec, but not to a planned one.
+    """
+
+    original: JSON
+    substituted: JSON
+    rows: Mapping[str, tuple[str, ...]]
+
+    @classmethod
+    def from_lines(cls, original: JSON, substituted: JSON, lines: Iterable[str]) -> EditedPod:
+        """Take the rows from :meth:`lab.experiment.substitution.draft.Substituted.describe`, which attempts store."""
+        rows = {}
+        for line in lines:
+            if match := _LINE.match(line):
+                rows[match["row"]] = tuple(match["names"].split(", ")) if match["names"] else ()
+        return cls(original=original, substituted=substituted, rows=rows)
+
+    @property
+    def containers(self) -> list[Object]:
+        """The containers and init containers as they were written."""
+        return _list_containers(self.original)
+
+    @property
+    def has_load(self) -> bool:
+        """Whether the experiment gives any container a load."""
+        for container in list_mappings(self.substituted, "containers"):
+            if container.get("command") != build_command(Load()):
+                return True
+        for container in list_mappings(self.substituted, "initContainers"):
+            command = container.get("command", ())
+            # An init container that is not a sidecar exits at once, unless its load has lives_s.
+            if command != build_command(Load()) and (container.get("restartPolicy") or "sleep " in " ".join(command)):
+                return True
+        return False
+
+    @property
+    def has_real_image(self) -> bool:
+        """Whether a container names an image that is neither the lab's nor a placeholder."""
+        return any(_is_real_image(str(container.get("image"))) for container in self.containers)
+
+    @property
+    def has_program(self) -> bool:
+        """Whether the manifest says what a container runs."""
+        return self.has_real_image or self.sets("command") or self.sets("args")
+
+    def sets(self, *path: str) -> bool:
+        """Return whether a container of the original has a field, such as ``lifecycle``, ``preStop``."""
+        for container in self.containers:
+            value: object = container
+            for key in path:
+                value = value.get(key) if isinstance(value, dict) else None
+            if value:
+                return True
+        return False
+
+    def select_container(self, name: str) -> EditedPod:
+        """Return the pod without its other containers."""
+        return replace(self, original=_keep(self.original, name), substituted=_keep(self.substituted, name))
+
+
+def _is_real_image(image: str) -> bool:
+    return image != IMAGE and not _PLACEHOLDER.fullmatch(image) and not _RESERVED_REGISTRY.match(image)
+
+
+def _list_containers(spec: JSON) -> list[Object]:
+    return list_mappings(spec, "containers") + list_mappings(spec, "initContainers")
+
+
+def _keep(spec: JSON, name: str) -> JSON:
+    result = dict(spec)
+    for key in ("containers", "initContainers"):
+        result[key] = [container for container in list_mappings(spec, key) if container.get("name") == name]
+    return result
