@@ -16,7 +16,7 @@ from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
-from lab.stages.common.admission import read_admissions
+from lab.stages.common.admission import read_edited_pods
 from lab.stages.common.contract import Stage
 
 PROBLEM = "problem.txt"
@@ -50,7 +50,7 @@ def judge(
     view, view_error = _try_read(stage, stage.view, observation) if has_view else (None, "")
     reasons = dict.fromkeys((raw.get(PROBLEM, "").strip(), parse_error, mismatch, view_error))
     problem = "; ".join(text for text in reasons if text)
-    pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
+    pods = read_edited_pods(raw)
     steps = _read_steps(raw)
     verdicts = []
     for claim in claims:

@@ -19,6 +19,7 @@ from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
 
 PREFIX = "admission-"
+STATIC_PREFIX = "static-pod-"
 WARNING = "Warning: "
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
@@ -169,6 +170,30 @@ def _read_edited(record: JSON) -> EditedPod | None:
             return None
         specs.append(dict(json.loads(response["stdout"])["spec"]))
     return EditedPod.from_lines(specs[0], specs[1], record["substitutions"])
+
+
+def format_static_pod(pod: Substituted) -> str:
+    """Return the record of a static pod's substitutions. It has no dry run, as the API server does not admit it."""
+    record = {
+        "pod": pod.pod["metadata"]["name"],
+        "substitutions": pod.describe(),
+        "original": pod.original["spec"],
+        "substituted": pod.pod["spec"],
+    }
+    return json.dumps(record, indent=1) + "\n"
+
+
+def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
+    """Return the accepted and the static pods of an attempt, before and after their substitutions."""
+    pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
+    for name in raw:
+        if name.startswith(STATIC_PREFIX):
+            with suppress(ValueError, LookupError, TypeError):
+                record = json.loads(raw[name])
+                original = dict(record["original"])
+                substituted = dict(record["substituted"])
+                pods[record["pod"]] = EditedPod.from_lines(original, substituted, record["substitutions"])
+    return pods
 
 
 def list_notes(raw: Raw, labels: Mapping[str, str]) -> list[str]:

@@ -202,6 +202,12 @@ class StageContext:
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None
 
+    def record_static_pod(self, name: str) -> None:
+        """Save what the lab changes in a static pod, if it comes from a manifest."""
+        if pod := self.experiment.substitute(name):
+            file = f"{admission.STATIC_PREFIX}{next(self.dry_runs):03}.json"
+            self.save(file, admission.format_static_pod(pod))
+
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
         """Return the existing pods of these cases, from any namespace."""
         items = self.kubectl.get("pods", "-A")["items"]

@@ -131,6 +131,7 @@ def _locate_manifest(ctx: StageContext, name: str) -> str:
 
 def _start_static_pod(ctx: StageContext, name: str) -> None:
     """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
+    ctx.record_static_pod(name)
     put_texts(ctx.host, {_locate_manifest(ctx, name): (ctx.experiment.render(name), 0o600)})
 
     def probe() -> tuple[bool, str]:
