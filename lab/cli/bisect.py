@@ -121,8 +121,10 @@ def _prepare(claim: Claim, plan: Plan, lab: Lab, nodes: NodeFlags, max_cost: flo
             console.print_error(f"the search stopped at {cell.label}; see above")
             raise typer.Exit(code)
         [reading] = read_results(step, lab, reused)
-        outcome = next(verdict.outcome for verdict in reading.verdicts if verdict.claim == claim.id)
-        console.say(f"{cell.label}: {outcome.value}")
-        return outcome
+        verdict = next(verdict for verdict in reading.verdicts if verdict.claim == claim.id)
+        console.say(f"{cell.label}: {verdict.outcome.value}")
+        if verdict.warning:
+            console.warn(verdict.warning)
+        return verdict.outcome
 
     return judge

@@ -34,6 +34,12 @@ def test_releases_are_searched_in_version_order(bisect, node, capfd, flags):
     assert f"Up to {node.count_nodes()} nodes" in err
 
 
+def test_the_warning_of_a_verdict_is_shown(bisect, capfd, monkeypatch):
+    monkeypatch.setattr("lab.claims.judge.write_warning", lambda *arguments: "the lab replaces the program")
+    assert main(bisect) == EXIT_OK
+    assert "warning: the lab replaces the program" in capfd.readouterr().err
+
+
 def test_the_newest_stored_attempt_decides(bisect, node, capfd):
     assert main(bisect) == EXIT_OK
     del node.texts_by_version["v1.37.9"]
