@@ -79,6 +79,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=3)
     options = parser.parse_args()
     baseline = options.baseline.absolute()
+    if not (baseline / "lab/__main__.py").exists():
+        # Python would fall back to the installed lab.
+        parser.error(f"{baseline} is not a checkout of the lab")
     with tempfile.TemporaryDirectory() as name:
         bundled = copy_experiment(Path(name, "bundled"))
         shutil.copytree(ROOT / "results", bundled / "results")
