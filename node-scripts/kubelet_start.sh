@@ -13,6 +13,7 @@ if [ ! -e "$image" ]; then
     python3 /opt/lab/node-scripts/oci_image.py >"$image" 2>&1 &
 fi
 systemctl stop "$unit" 2>/dev/null
+systemctl reset-failed "$unit" 2>/dev/null
 mkdir -p /opt/lab/bin
 ln -sfn "$file" /opt/lab/bin/kubelet
 date -u +%Y-%m-%dT%H:%M:%SZ

@@ -19,6 +19,7 @@ from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import format_substitutions, read_admissions
+from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 
@@ -68,7 +69,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Map
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
     console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, without Services or DNS.", "dim")
     if first.is_user_mode:
-        console.show(f"* {stage.UNREPRESENTATIVE}", "dim")
+        console.show(f"* {UNREPRESENTATIVE}", "dim")
     all_pods = [pod for observation in watched.values() for pod in observation.runs[0].values()]
     if any(container.state == "Running" for pod in all_pods for container in pod.containers.values()):
         console.show(

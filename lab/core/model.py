@@ -85,6 +85,15 @@ class NodeFault(NodeError):
     """A node does not meet an assumption of the lab. This ends its cell, and the current stage stores no attempt."""
 
 
+class ComponentRefusal(NodeFault):
+    """A component exited with an ``error`` of its own that names no fault of the node, as for an invalid setting."""
+
+    def __init__(self, message: str, component: str, error: str) -> None:
+        super().__init__(message)
+        self.component = component
+        self.error = error
+
+
 class TransportError(NodeFault):
     """The connection to a node failed. The command may or may not have run."""
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shlex
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -184,6 +185,20 @@ class Experiment:
         """Whether the pods may fill the node's disk."""
         loads = [case.get_load(name) for case in self.cases.values() for name in case.containers]
         return self.node.real_images or any(load.file_mib or load.write_mib for load in loads)
+
+    @property
+    def runs_in_containers(self) -> bool:
+        """Whether a step runs a command in a container, for which the API server must reach the kubelet."""
+        return any(step.exec and step.exec.pod for step in self.steps)
+
+    def list_node_commands(self) -> list[str]:
+        """Return the command lines that steps run on the node itself."""
+        commands = [step.exec.command for step in self.steps if step.exec and step.exec.node]
+        return [command if isinstance(command, str) else shlex.join(command) for command in commands]
+
+    def name_pod(self, case: str) -> str:
+        """Return the name of a case's pod in the API. That of a mirror pod ends with the node's name."""
+        return f"{case}-{NODE}" if self.cases[case].static else case
 
     def list_object_names(self) -> set[tuple[str, str]]:
         """Return the namespace and name of every object that a stage may apply."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Literal
 
+import yaml
 from msgspec import Meta, field
 
 from lab.core.model import GATE_PATTERN, JSON, VERSION_PATTERN, canonical_json
@@ -13,7 +14,7 @@ from lab.nodes import kernel_parameters
 
 POD = "pod.yaml.j2"
 NAMESPACE = "lab"
-ACTIONS = ("apply", "delete", "resize", "press", "release", "wait", "kubelet", "upgrade")
+ACTIONS = ("apply", "delete", "resize", "press", "release", "wait", "kubelet", "upgrade", "exec", "patch", "restart")
 
 Names = str | list[str]
 Count = Annotated[int, Meta(ge=0, description="an integer >= 0")]
@@ -35,11 +36,11 @@ def _check_quantities(prefix: str = "", **tables: JSON | None) -> None:
             raise ValueError(f"{prefix}{key}: {problem}")
 
 
-def _check_kubelet(config: JSON | None) -> None:
+def _check_json(key: str, value: object) -> None:
     try:
-        canonical_json(config)
+        canonical_json(value)
     except (TypeError, ValueError):
-        raise ValueError("kubelet: dates, times, inf and nan are not allowed; quote the value") from None
+        raise ValueError(f"{key}: dates, times, inf and nan are not allowed; quote the value") from None
 
 
 class Load(Table, frozen=True):
@@ -101,6 +102,54 @@ class Press(Table, frozen=True):
     available: str | int | float
 
 
+class Exec(Table, frozen=True):
+    """A command in a container (by default the first) or on the node. A shell runs it if it is a string."""
+
+    command: str | list[str]
+    pod: str | None = None
+    container: str | None = None
+    node: bool = False
+
+    def __post_init__(self) -> None:
+        if (self.pod is not None) == self.node:
+            raise ValueError("expected either pod, or node = true")
+        if self.node and self.container is not None:
+            raise ValueError("container needs pod instead of node = true")
+        if not self.command:
+            raise ValueError("command is empty")
+
+
+class Patch(Table, frozen=True):
+    """A patch of a pod, or of any ``object`` such as ``node/node``. ``body`` may be YAML or JSON in a string."""
+
+    body: Any
+    pod: str | None = None
+    object: Annotated[str, Meta(pattern=r"^\w[\w.-]*/[\w.:-]+\Z", description="KIND/NAME such as node/node")] | None = (
+        None
+    )
+    subresource: Annotated[str, Meta(pattern=r"^\w+\Z", description="a name such as resize or status")] | None = None
+    type: Literal["strategic", "merge", "json"] = "strategic"
+
+    def __post_init__(self) -> None:
+        if (self.pod is None) == (self.object is None):
+            raise ValueError("expected either pod or object")
+        body = self.read_body()
+        if self.type == "json" and not isinstance(body, list):
+            raise ValueError('body: a patch of type "json" is a list of operations')
+        if self.type != "json" and not isinstance(body, dict):
+            raise ValueError('body: expected a table, or type = "json" for a list of operations')
+        _check_json("body", body)
+
+    def read_body(self) -> Any:
+        """Return the patch as data. Only a string can express null, which removes a field."""
+        if not isinstance(self.body, str):
+            return self.body
+        try:
+            return yaml.safe_load(self.body)
+        except yaml.YAMLError as error:
+            raise ValueError(f"body: neither YAML nor JSON: {' '.join(str(error).split())}") from None
+
+
 class Step(Table, frozen=True):
     """``[[steps]]``: one action, and the conditions to wait for before and after it."""
 
@@ -113,6 +162,11 @@ class Step(Table, frozen=True):
     wait: str | None = None
     kubelet: JSON | None = None
     upgrade: dict[Literal["apiserver", "kubelet"], UpgradeTarget] | None = None
+    exec: Exec | None = None
+    patch: Patch | None = None
+    restart: Literal["kubelet", "containerd"] | None = None
+    until_gone: bool = True
+    """Whether ``delete`` waits until its pods are gone before it waits for ``until``."""
     after: str | None = None
     until: str = "settled"
     deadline_s: Annotated[float, Meta(ge=0, description="a number of seconds >= 0")] = 120.0
@@ -122,7 +176,16 @@ class Step(Table, frozen=True):
             raise ValueError(f"expected exactly one of {', '.join(ACTIONS)}")
         if self.release is False:
             raise ValueError("release must be true")
-        _check_kubelet(self.kubelet)
+        if not self.until_gone and (self.delete is None or self.until == "settled"):
+            raise ValueError('until_gone = false needs delete, and a condition such as until = "5 s"')
+        _check_json("kubelet", self.kubelet)
+
+    def list_cases(self) -> tuple[str, ...]:
+        """Return the names of the cases that the action refers to."""
+        action = self.resize or self.exec or self.patch
+        if action:
+            return to_tuple(action.pod)
+        return to_tuple(self.apply or self.delete)
 
 
 class StageSettings(Table, frozen=True):
@@ -174,7 +237,7 @@ class CasesFile(Table, frozen=True):
     images: dict[str, str] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
-        _check_kubelet(self.kubelet)
+        _check_json("kubelet", self.kubelet)
         names = [step.name for step in self.steps]
         if duplicates := [name for name in names if names.count(name) > 1]:
             raise ValueError(f"steps: duplicate name {duplicates[0]!r}; rename one of the steps")

@@ -15,15 +15,21 @@ FATAL = re.compile(
     r"|Shutdown request received"
 )
 ERROR = re.compile(r'^E\d{4} |level=error|"level":"error"')
+KLOG_HEADER = re.compile(r"\A[EF]\d{4} [\d:.]+ +\d+ \S+:\d+\] ")
 UNIT_START = re.compile(r"^Starting \S+\.service")
 UNIT_KILLED = re.compile(r"Main process exited, code=killed, status=\d+/(\w+)")
+UNIT_FAILED = "Main process exited, code=exited, status=1/"
+UNREACHABLE = r"connection refused|connect: no such file|context deadline exceeded"
 UNIT_TIMED_OUT = "start operation timed out"
-ADVICE = {
+NODE_ADVICE = {
     r"no space left on device": "Free some disk space, and repeat the run.",
     r"address already in use": "Another program took the port. Repeat the run, which chooses other ports.",
+    r"cannot allocate memory|out of memory": "Check the free memory.",
+}
+ADVICE = {
+    **NODE_ADVICE,
     r"feature.gate|depends on features": "Check --gate and --gate-leg.",
     r"kubelet config": "Check [kubelet] and the steps in cases.toml.",
-    r"cannot allocate memory|out of memory": "Check the free memory.",
 }
 """The advice for an error that matches a pattern. Any other error gets none."""
 KILLED_ADVICE = "The OOM killer sends this signal: check the free memory and the kernel's log."
@@ -55,6 +61,16 @@ def explain_delay(component: str, log: str) -> str:
     if error := _find_last_entry(lines, ERROR):
         return f"{component} did not become ready. Its last error: {error}"
     return f"{component} did not become ready, and logged no error."
+
+
+def find_refusal(log: str) -> str:
+    """Return the error with which a unit gave up by itself; empty if it crashed, was killed or met a faulty node."""
+    if not any(UNIT_FAILED in line for line in _select_last_start(log)):
+        return ""
+    error = find_last_error(log)
+    if any(re.search(pattern, error, re.IGNORECASE) for pattern in (*NODE_ADVICE, UNREACHABLE)):
+        return ""
+    return KLOG_HEADER.sub("", error)
 
 
 def find_last_error(log: str) -> str:

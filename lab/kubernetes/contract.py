@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -52,6 +52,7 @@ class Cluster:
         restore_kubelet: Removes those flags.
         start_workload_controllers: Makes Deployments and the like create pods, which no measurement needs.
         check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
+        stopped_units: The units that a step has left stopped, which these checks accept. ``swap`` starts them again.
     """
 
     node: Node
@@ -68,6 +69,12 @@ class Cluster:
     start_workload_controllers: Callable[[], None] = lambda: None
     check_node: Callable[..., None] = lambda experiment, is_fresh=False: None
     check_processes: Callable[..., None] = lambda force=False: None
+    stopped_units: set[str] = field(default_factory=set)
+
+    @property
+    def is_kubelet_stopped(self) -> bool:
+        """Whether the kubelet has refused to start."""
+        return self.kubelet_unit in self.stopped_units
 
 
 class Distro(ABC):

@@ -6,10 +6,10 @@ import math
 import time
 from collections.abc import Callable, Collection, Sequence
 
-from lab.core.model import JSON, CommandError, NodeFault, WaitTimeout
+from lab.core.model import JSON, CommandError, ComponentRefusal, NodeFault, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.substitution.table import NO_SCHEDULER
-from lab.kubernetes.component_log import explain_delay, explain_exit, find_last_error
+from lab.kubernetes.component_log import explain_delay, explain_exit, find_last_error, find_refusal
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.status import read_status
 from lab.nodes import disk, journal
@@ -25,13 +25,21 @@ class NodeCheck:
     """Checks a cluster whose components have been started. Every method raises NodeFault.
 
     ``units`` are its systemd units on the node, the kubelet's first. ``check_control_plane`` checks the processes
-    that run outside the node.
+    that run outside the node. ``stopped_units`` are known not to run; the caller may add to it at any time.
     """
 
     def __init__(
-        self, host: Host, kubectl: Kubectl, units: Sequence[str], check_control_plane: Callable[[], None] = lambda: None
+        self,
+        host: Host,
+        kubectl: Kubectl,
+        units: Sequence[str],
+        check_control_plane: Callable[[], None] = lambda: None,
+        stopped_units: Collection[str] = (),
     ) -> None:
-        self._host, self._kubectl, self._units = host, kubectl, units
+        self._host = host
+        self._kubectl = kubectl
+        self._units = units
+        self._stopped_units = stopped_units
         self._check_control_plane = check_control_plane
         self._checked_at = time.monotonic()
 
@@ -65,8 +73,8 @@ class NodeCheck:
         self._checked_at = -math.inf
         states = _run(self._host, "systemctl", "show", "--property=ActiveState", "--value", *self._units).split()
         for unit, state in zip(self._units, states, strict=True):
-            if state != "active":
-                raise NodeFault(_explain_unit_exit(self._host, unit))
+            if state != "active" and unit not in self._stopped_units:
+                raise _build_exit_fault(self._host, unit)
         self._checked_at = time.monotonic()
 
     def wait_ready(self, since: str, deadline: Deadline) -> None:
@@ -91,18 +99,21 @@ def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
         for unit in units:
             # A unit that was never started, or was stopped, has no failure to explain.
             if _run(host, "systemctl", "show", "--property=Result", "--value", unit).strip() != "success":
-                raise NodeFault(_explain_unit_exit(host, unit)) from error
+                raise _build_exit_fault(host, unit) from error
         raise
 
 
-def _explain_unit_exit(host: Host, unit: str) -> str:
-    message = explain_exit(_name_component(unit), read_log(host, unit))
-    if unit != "k3s" or "containerd" not in message:
-        return message
-    log = host.run(Command(argv=("tail", "--lines=2000", K3S_CONTAINERD_LOG), repeatable=True, check=False)).stdout
-    if error := find_last_error(log):
-        return f"{message}\nThe last error of its containerd: {error}"
-    return message
+def _build_exit_fault(host: Host, unit: str) -> NodeFault:
+    component = _name_component(unit)
+    log = read_log(host, unit)
+    message = explain_exit(component, log)
+    if unit == "k3s" and "containerd" in message:
+        command = Command(argv=("tail", "--lines=2000", K3S_CONTAINERD_LOG), repeatable=True, check=False)
+        if error := find_last_error(host.run(command).stdout):
+            message += f"\nThe last error of its containerd: {error}"
+    if refusal := find_refusal(log):
+        return ComponentRefusal(message, component, refusal)
+    return NodeFault(message)
 
 
 def _name_component(unit: str) -> str:

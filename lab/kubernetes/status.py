@@ -55,6 +55,7 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
 
     name: str = ""
     ready: bool | None = None
+    started: bool | None = None
     restart_count: int
     container_id: str = field(default="", name="containerID")
     state: ContainerState
@@ -120,6 +121,11 @@ class Status(_Record, frozen=True):
         """Whether the phase is Running and every container is ready."""
         statuses = self.container_statuses
         return self.phase == "Running" and bool(statuses) and all(status.ready for status in statuses)
+
+    @property
+    def is_ready(self) -> bool | None:
+        """The Ready condition, which decides whether a pod gets traffic; None until it is reported."""
+        return {"True": True, "False": False}.get(self.find("Ready").status)
 
     @property
     def is_finished(self) -> bool:

@@ -153,6 +153,7 @@ class Installation:
         self._folder.mkdir(mode=0o700)
         self._since = ""
         self._kubelet_flags: Sequence[str] = ()
+        self._stopped_units: set[str] = set()
         assert node.controller_address is not None
         self._keys = Pki.make(node.controller_address)
         (self._port,) = find_free_ports(1)
@@ -317,6 +318,7 @@ class Installation:
         put_texts(self.node.host, {**texts, f"{CREDENTIALS}/kubelet.json": (json.dumps(self._build_config()), 0o600)})
         argv = ("sh", f"{PROJECT_FOLDER}/node-scripts/kubelet_start.sh", locate_kubelet(self.cells["kubelet"]))
         command = Command(argv=(*argv, *self._kubelet_flags), timeout_s=START_S)
+        self._stopped_units.discard(KUBELET_UNIT)
         self._since = start_units(self.node.host, command, ("containerd", KUBELET_UNIT)).strip()
 
     def restart_kubelet(self, check: NodeCheck, flags: Sequence[str]) -> None:
@@ -353,7 +355,7 @@ class Installation:
             kubeconfig=f"{self._folder}/admin.kubeconfig",
             api=Api(f"https://127.0.0.1:{self._port}", self._folder),
         )
-        check = NodeCheck(self.node.host, kubectl, (KUBELET_UNIT, "containerd"), self.check_alive)
+        check = NodeCheck(self.node.host, kubectl, (KUBELET_UNIT, "containerd"), self.check_alive, self._stopped_units)
         with ThreadPoolExecutor() as pool:
             # Collecting facts takes two seconds, so overlap it with the wait.
             future = pool.submit(collect_facts, self.node, "node_facts.sh")
@@ -387,6 +389,7 @@ class Installation:
             start_workload_controllers=lambda: self._start_manager("workload-controllers", WORKLOAD_CONTROLLERS),
             check_node=check.check_node,
             check_processes=check.check_processes,
+            stopped_units=self._stopped_units,
         )
 
     def _read_metrics(self) -> dict[str, str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from decimal import Decimal
@@ -108,6 +108,10 @@ class Provider(ABC):
     def require_ready(self) -> None:
         """Raise an error that lists the failed checks and their fixes."""
         require(self.run_preflight())
+
+    def check_commands_allowed(self, commands: Sequence[str]) -> None:
+        """Raise UsageError if an experiment's own commands need the user's consent. On a temporary node they do not."""
+        return
 
     def count_available(self) -> int | None:
         """Return how many more nodes the provider allows at the same time, or None if no limit is known."""

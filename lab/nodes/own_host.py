@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shutil
 import socket
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from functools import partial
@@ -37,6 +37,7 @@ class HostOptions(NodeOptions):
 
     host: Annotated[str | None, "user@addr[:port] or an SSH alias: a machine that can be reinstalled."] = None
     identity: Annotated[Path | None, "Private key for --host."] = None
+    allow_node_commands: Annotated[bool | None, "Let the experiment's steps run commands as root on --host."] = None
 
 
 class OwnHostProvider(folders.FolderProvider):
@@ -57,6 +58,15 @@ class OwnHostProvider(folders.FolderProvider):
             return [Check("host", f"{self._options.host} ({self.architecture()})")]
         except (NodeError, UsageError) as error:
             return [Check("host", "not usable", str(error), type(error))]
+
+    def check_commands_allowed(self, commands: Sequence[str]) -> None:
+        """See :class:`lab.nodes.contract.Provider`."""
+        if commands and not self._options.allow_node_commands:
+            listed = "".join(f"\n  {command}" for command in commands)
+            raise UsageError(
+                f"the steps run these commands as root on {self._options.host}, and the lab cannot undo them. "
+                f"Add --allow-node-commands, or use --provider local:{listed}"
+            )
 
     def architecture(self) -> str:
         """See :class:`lab.nodes.contract.Provider`."""

@@ -16,6 +16,7 @@ from functools import partial
 
 from lab.core.model import JSON
 from lab.kubernetes.status import StateDetails, strip_runtime
+from lab.observe.events import list_probe_failures, read_container_name
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
 
@@ -26,6 +27,8 @@ VICTIM = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
 _PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
 _UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
 _RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
+_REJECTED = "Pod was rejected"
+"""The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
 PROBE_KILL_S = 10
 """The longest time between a failed probe and a kill that is attributed to it."""
 
@@ -34,9 +37,13 @@ class Kind(StrEnum):
     """The kinds of events, in the order in which those of the same second are listed."""
 
     STARTED = "started"
+    REJECTED = "rejected by the kubelet"
     PREEMPTED = "preempted"
     EVICTING = "chosen for eviction"
     DELETED = "deletion requested"
+    HOOK_FAILED = "failed a hook"
+    PROBE_ERROR = "has a probe that cannot run"
+    PROBE_FAILED = "failed a probe"
     PROBE_KILL = "killed by a probe"
     OOM_KILL = "OOM-killed"
     TERMINATED = "terminated"
@@ -218,7 +225,12 @@ def _read_status_events(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
         for count, time in zip(range(container.restart_count, -1, -1), times, strict=False):
             kind = Kind.RESTARTED if count else Kind.STARTED
             yield count, event(kind=kind, time_s=time, container=container.name)
-    if status.reason == "Evicted" and not status.message.startswith("Pod was rejected"):
+    if status.message.startswith(_REJECTED):
+        yield (
+            None,
+            event(kind=Kind.REJECTED, time_s=None, message=status.message, source=pod.source("status", "message")),
+        )
+    elif status.reason == "Evicted":
         # The eviction manager logs no success if the kill takes longer than it waits.
         yield None, event(kind=Kind.EVICTED, time_s=None)
     for condition in status.conditions:
@@ -240,7 +252,10 @@ def _read_status_events(pod: ListedPod) -> Iterator[tuple[Hashable, Event]]:
 def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[tuple[Hashable, Event]]:
     items = json.loads(text)["items"]
     for pod in pods:
-        yield from _infer_probe_kills(pod, [item for item in items if item["involvedObject"].get("uid") == pod.uid])
+        own = [item for item in items if item["involvedObject"].get("uid") == pod.uid]
+        yield from _infer_probe_kills(pod, own)
+        yield from _date_rejection(pod, own)
+    yield from _read_probe_failures(items)
     for item in items:
         subject, reason, message = item["involvedObject"], item["reason"], item.get("message", "")
         time = _parse_time(item.get("lastTimestamp") or item.get("eventTime"))
@@ -249,11 +264,39 @@ def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[tuple[Has
             yield None, event(kind=Kind.PREEMPTED, message=message)
         elif reason == "Killing" and (match := _PROBE.search(message)):
             yield item.get("count"), event(kind=Kind.PROBE_KILL, container=match[1], message=match[2])
+        elif reason in ("FailedPostStartHook", "FailedPreStopHook"):
+            container = read_container_name(item)
+            yield (reason, item.get("count")), event(kind=Kind.HOOK_FAILED, container=container, message=message)
         elif reason == "ResizeCompleted":
             yield (message, item.get("count")), event(kind=Kind.RESIZED)
         elif reason == "ResizeError" and (match := _RESIZE_ERROR.search(message)):
             # The condition reports the same error later, under the same generation.
             yield int(match[1]), event(kind=Kind.RESIZE_FAILED, message="Error: " + match[2].replace('\\"', '"'))
+
+
+def _read_probe_failures(items: Sequence[JSON]) -> Iterator[tuple[Hashable, Event]]:
+    """Yield the newest failure of every probe. It is a new event if the probe has failed again since."""
+    for failure in list_probe_failures(items):
+        event = Event(
+            kind=Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR,
+            time_s=_parse_time(failure.time),
+            pod=failure.pod,
+            uid=failure.uid,
+            container=failure.container,
+            message=failure.message,
+        )
+        yield (failure.probe, failure.count), event
+
+
+def _date_rejection(pod: ListedPod, items: Sequence[JSON]) -> Iterator[tuple[Hashable, Event]]:
+    """The status of a rejected pod has no time, but the kubelet's event has the same reason."""
+    if not pod.status.message.startswith(_REJECTED):
+        return
+    for item in items:
+        if item["reason"] == pod.status.reason:
+            time_s = _parse_time(item.get("lastTimestamp"))
+            event = Event(kind=Kind.REJECTED, time_s=time_s, pod=pod.name, uid=pod.uid, message=pod.status.message)
+            yield None, replace(event, source=pod.source("status", "message"))
 
 
 def _infer_probe_kills(pod: ListedPod, items: Sequence[JSON]) -> Iterator[tuple[Hashable, Event]]:

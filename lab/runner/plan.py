@@ -113,6 +113,8 @@ def validate(plan: Plan, lab: Lab) -> None:
     checks = [partial(isolation.validate, experiment), partial(inside.validate_writes, experiment)]
     if pages := experiment.node.hugepages:
         checks.append(partial(hugepages.validate, pages, lab.provider.engine(), node.memory_mib if node else None))
+    if any(stage.name == "steps" for stage in plan.stages) and (commands := experiment.list_node_commands()):
+        checks.append(partial(lab.provider.check_commands_allowed, commands))
     # Steps are always validated, because they determine which objects the other stages apply.
     for stage in dict.fromkeys((by_name["steps"], *plan.stages)):
         claims = [claim for claim in lab.claims.claims if claim.stage == stage.name]

@@ -20,7 +20,7 @@ from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Turns
 from lab.stages.common.contract import Options, Stage
-from lab.stages.watch.collect import build_masker
+from lab.stages.common.real_images import mask_text
 
 
 def new_run_id() -> str:
@@ -79,4 +79,4 @@ class Lab:
 
     def mask(self, text: str) -> str:
         """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""
-        return build_masker(self.experiment).mask(text, len(text)) if self.experiment.node.real_images else text
+        return mask_text(self.experiment, text)

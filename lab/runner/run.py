@@ -119,7 +119,7 @@ def _install(node: Node, progress: CellRun, lab: Lab) -> None:
         node,
         progress.cell,
         lab.experiment.kubelet,
-        user_access=progress.plan.keep != "never",
+        user_access=progress.plan.keep != "never" or lab.experiment.runs_in_containers,
         isolated=lab.experiment.node.real_images,
     )
     if own_images := lab.fetch_images():

@@ -26,8 +26,9 @@ STAGES: tuple[Stage, ...] = (
     cpu.STAGE,
     eviction.STAGE,
     eviction.PRIORITY_STAGE,
-    steps.STAGE,
     watch.STAGE,
+    # Last, because steps leave the node changed.
+    steps.STAGE,
 )
 
 by_name: Mapping[str, Stage] = {stage.name: stage for stage in STAGES}
@@ -44,8 +45,9 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
     unknown = sorted(set(names) - set(by_name))
     if unknown:
         raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
-    if experiment.node.real_images:
-        if others := ", ".join(name for name in dict.fromkeys(names) if name != "watch"):
-            raise UsageError(f"real_images works only with the watch stage: move {others} to another experiment")
-        return (watch.configure(experiment),)
-    return tuple(stage for stage in STAGES if stage.name in names)
+    selected = tuple(stage for stage in STAGES if stage.name in names)
+    if not experiment.node.real_images:
+        return selected
+    if others := ", ".join(stage.name for stage in selected if stage.name not in ("steps", "watch")):
+        raise UsageError(f"real_images works only with the steps and watch stages: move {others} to another experiment")
+    return tuple(watch.configure(experiment) if stage.name == "watch" else stage for stage in selected)

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.kubernetes.component_log import ADVICE, explain_delay, explain_exit
+from lab.kubernetes.component_log import ADVICE, explain_delay, explain_exit, find_refusal
 
 ROUTINE_ERROR = 'E1226 07:00:01.000000 90 kubelet.go:10] "Image garbage collection failed once"'
 NOISE = 'I1226 07:00:09.000000 90 controller.go:1] "Shutting down controller"'
@@ -84,3 +84,19 @@ def test_a_known_cause_gets_its_advice(cause, advice):
     assert error.endswith(cause)
     assert last_line in ADVICE.values()
     assert advice in last_line
+
+
+@pytest.mark.parametrize(
+    ("error", "status", "is_refusal"),
+    [
+        ("failed to validate kubelet configuration", "exited, status=1/FAILURE", True),
+        ("failed to validate kubelet configuration", "killed, status=9/KILL", False),
+        ("panic: nil map", "exited, status=2/INVALIDARGUMENT", False),
+        ("write checkpoint: no space left on device", "exited, status=1/FAILURE", False),
+        ("dial unix /run/containerd/containerd.sock: connect: no such file", "exited, status=1/FAILURE", False),
+    ],
+)
+def test_a_fault_of_the_node_is_no_refusal(error, status, is_refusal):
+    entry = f'"command failed" err="{error}"'
+    log = f"E0115 08:00:00.000000 1 run.go:72] {entry}\nlab-kubelet.service: Main process exited, code={status}\n"
+    assert find_refusal(log) == (entry if is_refusal else "")

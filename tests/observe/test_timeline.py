@@ -143,10 +143,11 @@ def test_the_events_of_a_step(capture, step, expected):
         ("oom-4", "58:13 /app STARTED, 58:16 /app OOM_KILL, 58:16 /app TERMINATED 137"),
         (
             "probe-5",
-            "58:17 READY, 58:49 /app RESTARTED, 59:18 /app PROBE_KILL, 59:20 /app TERMINATED 137, 59:22 /app RESTARTED",
+            "58:17 READY, 58:49 /app RESTARTED, 59:18 /app PROBE_FAILED, 59:18 /app PROBE_KILL, "
+            "59:20 /app TERMINATED 137, 59:22 /app RESTARTED",
         ),
-        ("never-ready-7", "58:20 /app STARTED"),
-        ("was-ready-8", "58:16 /app STARTED, 58:34 UNREADY"),
+        ("never-ready-7", "58:20 /app STARTED, 59:19 /app PROBE_FAILED"),
+        ("was-ready-8", "58:16 /app STARTED, 58:34 UNREADY, 59:25 /app PROBE_FAILED"),
         (
             "sidecar-11",
             "58:11 /setup STARTED, 58:11 /setup TERMINATED 0, 58:30 /proxy STARTED, 58:36 /app STARTED, "
@@ -346,12 +347,14 @@ def test_a_resize_in_progress_has_failed_only_if_it_has_a_reason():
         assert (summarize(events), events[0].message) == (["00:52 web RESIZE_FAILED"], "Error: usage")
 
 
-@pytest.mark.parametrize(("capture", "step", "kind"), [("watch", 1, Kind.PROBE_KILL), ("resize", 2, Kind.RESIZED)])
-def test_an_api_event_with_a_higher_count_is_a_new_event(capture, step, kind):
+@pytest.mark.parametrize(
+    ("capture", "step", "kinds"), [("watch", 1, {Kind.PROBE_FAILED, Kind.PROBE_KILL}), ("resize", 2, {Kind.RESIZED})]
+)
+def test_an_api_event_with_a_higher_count_is_a_new_event(capture, step, kinds):
     raw = load(capture)
     timeline = replay(raw, step)[0]
     edit_json(raw, f"{step}-events.json", lambda events: [event.update(count=99) for event in events["items"]])
-    assert [event.kind for event in timeline.add(read_evidence(raw, step))] == [kind]
+    assert {event.kind for event in timeline.add(read_evidence(raw, step))} == kinds
 
 
 @pytest.mark.parametrize(("transition", "count"), [("02:58:16", 0), ("02:58:17", 1), ("02:59:30", 1)])

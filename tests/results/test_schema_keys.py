@@ -36,6 +36,9 @@ STEPS = {
     "wait": "1 s",
     "kubelet": {"maxPods": 10},
     "upgrade": {"kubelet": "v1.37.2"},
+    "exec": {"pod": "web", "command": "true"},
+    "patch": {"pod": "web", "body": {}},
+    "restart": "kubelet",
 }
 BASE = {
     "cases": {
@@ -49,6 +52,8 @@ BASE = {
 }
 LOADS = {"busy": 1, "memory_mib": 10, "lives_s": 10, "file_mib": 10, "write_mib": 2, "write_path": "/dev/shm"}
 RESIZES = {"pod": "plain", "container": "proxy", "level": "pod", "requests": {"cpu": "1"}, "limits": {"cpu": "1"}}
+COMMANDS = {"pod": "plain", "container": "proxy", "command": "false"}
+PATCHES = {"pod": "plain", "body": {"spec": {}}, "subresource": "status", "type": "merge"}
 REAL_IMAGES = {"node": {"real_images": True}, "cases": {}, "stages": {}, "steps": []}
 
 
@@ -90,6 +95,14 @@ EDITS = {
     "steps.wait": edit_step("wait", "wait", "2 s"),
     "steps.kubelet": edit_step("kubelet", "kubelet.maxPods", 20),
     "steps.upgrade": edit_step("upgrade", "upgrade.kubelet", "v1.36.5"),
+    **{f"steps.exec.{key}": edit_step("exec", f"exec.{key}", value) for key, value in COMMANDS.items()},
+    "steps.exec.node": edit_step("exec", "exec", {"node": True, "command": "true"}),
+    **{f"steps.patch.{key}": edit_step("patch", f"patch.{key}", value) for key, value in PATCHES.items()},
+    "steps.patch.object": edit_step("patch", "patch", {"object": "node/node", "body": {}}),
+    "steps.restart": edit_step("restart", "restart", "containerd"),
+    "steps.until_gone": edit(
+        "steps", "steps.0.until_gone", False, {"steps": [{"name": "stop", "delete": "web", "until": "1 s"}]}
+    ),
     "steps.after": edit_step("delete", "after", "1 s"),
     "steps.until": edit_step("delete", "until", "1 s"),
     "steps.deadline_s": edit_step("delete", "deadline_s", 5),

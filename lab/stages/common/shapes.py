@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from lab.experiment import HELPERS, NODE, POD, Experiment
+from lab.experiment import HELPERS, POD, Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.declarations import Keys, Shape
@@ -22,7 +22,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
     # Unlike experiment.pods, this includes the pods that --path adds.
     cases = {name: case for name, case in experiment.cases.items() if name not in HELPERS and case.template == POD}
     return {
-        "pod": [f"{name}-{NODE}" if case.static else name for name, case in cases.items()],
+        "pod": [experiment.name_pod(name) for name in cases],
         "container": list(dict.fromkeys(name for case in cases.values() for name in case.containers)),
         "step": [step.name for step in experiment.steps],
         "file": [name.replace(".", "_") for name in to_tuple(experiment.get_settings(stage).files)],

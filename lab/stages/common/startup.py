@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.status import ContainerStatus, StateDetails, read_status
+from lab.observe.events import list_probe_failures
 from lab.rules.quantities import parse_memory_bytes
 
 STARTING = ("", "ContainerCreating", "PodInitializing")
@@ -29,10 +30,11 @@ _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| 
 
 
 class StartWatch:
-    """Tracks how long pods have had a reason not to start."""
+    """Tracks how long pods have had a reason not to start or, ``with_probes``, not to become ready."""
 
-    def __init__(self, kubectl: Kubectl) -> None:
+    def __init__(self, kubectl: Kubectl, *, with_probes: bool = False) -> None:
         self._kubectl = kubectl
+        self._with_probes = with_probes
         self._since: dict[tuple[str, float], float] = {}
         self._events: list[JSON] = []
         self._read_at = time.monotonic()
@@ -44,7 +46,10 @@ class StartWatch:
             self._events = parse_object(self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning"))["items"]
             self._read_at = now
         for name, pod in pods.items():
-            if reason := explain_stuck(pod, self._events):
+            reason = explain_stuck(pod, self._events)
+            if self._with_probes and not reason:
+                reason = explain_unready(pod, self._events)
+            if reason:
                 delay = SLOW_CONFIRM_S if any(text in reason for text in SLOW_TO_CLEAR) else CONFIRM_S
                 since[name, delay] = self._since.get((name, delay), now)
                 if now - since[name, delay] >= delay:
@@ -74,6 +79,17 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
                     return f"does not start: {NO_SYSCTL} {match[1]}; try without it"
                 return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
     return "failed: no reason given" if status.phase == "Failed" else ""
+
+
+def explain_unready(pod: JSON, events: Sequence[JSON]) -> str:
+    """Return the newest failure of a startup or readiness probe of a container that is not ready."""
+    containers = read_status(pod).containers
+    for failure in reversed(list_probe_failures(events)):
+        if failure.uid != pod["metadata"]["uid"] or failure.probe == "liveness":
+            continue
+        if failure.container in containers and not containers[failure.container].ready:
+            return f"container {failure.container} is not ready: {failure.message}"
+    return ""
 
 
 def _hint_units(pod: JSON) -> str:

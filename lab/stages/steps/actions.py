@@ -1,33 +1,27 @@
-"""Validate and execute the actions of steps."""
+"""Execute the actions of steps."""
 
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any
 
-from lab.core.model import LabError, UsageError, WaitTimeout
-from lab.experiment import HELPERS, NAMESPACE, NODE, Experiment
+from lab.core.model import WaitTimeout
+from lab.experiment import NAMESPACE, NODE
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.kubectl import require_response
-from lab.kubernetes.readback import query_kubelet
 from lab.kubernetes.status import read_status
-from lab.nodes.host import Command, Completed, Deadline, put_texts
+from lab.nodes.host import Command, Deadline, put_texts
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.admission import wait_for_namespace
 from lab.stages.common.context import StageContext, poll
-from lab.stages.common.contract import Setup
-from lab.stages.steps.waits import validate_condition
+from lab.stages.steps.answers import ActionResult, combine_responses
+from lab.stages.steps.commands import run_command, send_patch
+from lab.stages.steps.components import list_restarts, restart_components
 
 HOG_UNIT = "lab-press.service"
 MIRROR_POD_S = 60.0
-UNSUPPORTED = ("no matches for kind", "field not declared in schema")
-"""Responses of an API server that lacks a kind or a field. kubectl prints them without a status reason."""
-REJECTIONS = re.compile(r"^kubelet_admission_rejections_total\{.*\} (\d+)$", re.MULTILINE)
 STATISTICS_TIMEOUT_S = 90.0
 READ_SUMMARY = """\
 import json, sys
@@ -37,23 +31,13 @@ print(json.dumps(Summary(*sys.argv[2:]).read()))
 """
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class ActionResult:
-    """The exit status and output of kubectl. The defaults stand for an action that makes no API request."""
-
-    exit: int = 0
-    text: str = ""
-    is_partial: bool = False
-    """Whether some objects were rejected and others accepted."""
-
-
 def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
     """Execute the action of a step; return the API server's response and the context for later steps."""
     answer = ActionResult()
     if step.apply:
         answer = _apply(ctx, to_tuple(step.apply))
     elif step.delete:
-        answer = _delete(ctx, to_tuple(step.delete))
+        answer = _delete(ctx, to_tuple(step.delete), until_gone=step.until_gone)
     elif step.resize:
         answer = _resize(ctx, step.resize)
     elif step.press:
@@ -61,53 +45,13 @@ def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
     elif step.release:
         # The hog may already have been OOM-killed.
         ctx.host.run(Command(argv=("systemctl", "stop", HOG_UNIT), timeout_s=60, check=False))
-    elif step.kubelet is not None:
-        ctx = _restart(ctx, "kubelet", "", step)
-    elif step.upgrade:
-        for component, version in step.upgrade.items():
-            ctx = _restart(ctx, component, version, step)
+    elif step.exec:
+        answer = run_command(ctx, step.exec, step.deadline_s)
+    elif step.patch:
+        answer = send_patch(ctx, step.patch)
+    elif list_restarts(step):
+        answer, ctx = restart_components(ctx, step)
     return answer, ctx
-
-
-def restarts_component(step: Step) -> bool:
-    """Return whether a step restarts the API server or the kubelet."""
-    return step.kubelet is not None or step.upgrade is not None
-
-
-def _restart(ctx: StageContext, component: str, change: str, step: Step) -> StageContext:
-    """Restart a component. A new kubelet admits every pod again, and those it rejects stay Running for a while."""
-    failed = _list_failed(ctx)
-    ctx = replace(ctx, cluster=ctx.cluster.swap(component, change, step.kubelet or {}))
-
-    def probe() -> tuple[bool, str]:
-        metrics = query_kubelet(ctx.host, ctx.cluster.credentials_folder, "metrics")
-        # Housekeeping sets this gauge, and first runs after admission.
-        if "kubelet_desired_pods{" not in metrics:
-            return False, "admission has not finished"
-        rejected, reported = sum(map(int, REJECTIONS.findall(metrics))), len(_list_failed(ctx) - failed)
-        return reported >= rejected, f"{rejected} rejected, {reported} reported as failed"
-
-    if component == "kubelet":
-        poll(ctx, "the kubelet to admit its pods", probe, Deadline.after(step.deadline_s), interval_s=1.0)
-    return ctx
-
-
-def _list_failed(ctx: StageContext) -> set[str]:
-    pods = ctx.kubectl.get("pods", "-A")["items"]
-    return {pod["metadata"]["uid"] for pod in pods if read_status(pod).phase == "Failed"}
-
-
-def _to_answer(completed: Sequence[Completed]) -> ActionResult:
-    """Return the first rejection, or else the first response. Raise CommandError if kubectl itself failed."""
-    if not completed:
-        return ActionResult()
-    for result in completed:
-        if not any(text in result.stderr for text in UNSUPPORTED):
-            require_response(result)
-    rejections = [result for result in completed if result.exit_status != 0]
-    first = (rejections or completed)[0]
-    text = " ".join((first.stdout + first.stderr).split())
-    return ActionResult(exit=first.exit_status, text=text, is_partial=0 < len(rejections) < len(completed))
 
 
 def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
@@ -122,7 +66,7 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
             completed.append(ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False))
             # A later pod of the same step must be subject to the policy.
             ctx.wait_for_policies([name])
-    return _to_answer(completed)
+    return combine_responses(completed)
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:
@@ -146,7 +90,7 @@ def _start_static_pod(ctx: StageContext, name: str) -> None:
             raise
 
 
-def _delete(ctx: StageContext, names: Sequence[str]) -> ActionResult:
+def _delete(ctx: StageContext, names: Sequence[str], *, until_gone: bool) -> ActionResult:
     static = [name for name in names if ctx.experiment.cases[name].static]
     pods = [name for name in names if name in ctx.experiment.pods and name not in static]
     for name in static:
@@ -154,12 +98,13 @@ def _delete(ctx: StageContext, names: Sequence[str]) -> ActionResult:
     grace = {name: ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30) for name in pods}
     for seconds in sorted(set(grace.values())):
         ctx.kubectl.request_deletion(NAMESPACE, [name for name in pods if grace[name] == seconds], seconds)
-    ctx.wait_deleted([*pods, *(f"{name}-{NODE}" for name in static)], grace_s=max(grace.values(), default=0))
+    if until_gone:
+        ctx.wait_deleted([*pods, *(f"{name}-{NODE}" for name in static)], grace_s=max(grace.values(), default=0))
     objects = [name for name in names if name not in ctx.experiment.pods]
     args = ("delete", "--ignore-not-found", "-f", "-")
     completed = [ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False) for name in objects]
     ctx.wait_for_policies(objects)
-    return _to_answer(completed)
+    return combine_responses(completed)
 
 
 def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
@@ -171,7 +116,7 @@ def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
         name = resize.container or containers[0]
         patch = {"containers" if name in containers else "initContainers": [{"name": name, **patch}]}
     args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
-    return _to_answer([ctx.kubectl.call(*args, "--patch", json.dumps({"spec": patch}), check=False)])
+    return combine_responses([ctx.kubectl.call(*args, "--patch", json.dumps({"spec": patch}), check=False)])
 
 
 def _start_hog(ctx: StageContext, press: Press) -> None:
@@ -211,39 +156,3 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         Deadline.after(STATISTICS_TIMEOUT_S),
         interval_s=2.0,
     )
-
-
-def validate(setup: Setup) -> None:
-    """Raise UsageError for a step that matches the schema but cannot be executed."""
-    experiment = setup.experiment
-    applied = set(experiment.select_objects("steps"))
-    errors = []
-    for step in experiment.steps:
-        applied.update(to_tuple(step.apply))
-        try:
-            _validate_step(step, experiment, applied)
-            if restarts_component(step) and setup.cells[0].distro == "k3s":
-                raise UsageError("k3s cannot restart a single component; use --distro upstream on a local node")
-        except LabError as error:
-            errors.append(f"{experiment.folder / 'manifests/cases.toml'}: step {step.name!r}: {error}")
-    if errors:
-        raise UsageError("\n".join(errors))
-
-
-def _validate_step(step: Step, experiment: Experiment, applied: set[str]) -> None:
-    cases = {name: case for name, case in experiment.cases.items() if name not in HELPERS}
-    for name in to_tuple(step.resize.pod if step.resize else step.delete, to_tuple(step.apply)):
-        if name not in cases:
-            raise UsageError(f"unknown pod or object {name!r}; available: {', '.join(cases)}")
-        if name not in applied:
-            raise UsageError(f"no earlier step applies {name}")
-        if cases[name].static and "staticPodPath" not in experiment.kubelet:
-            raise UsageError(f"{name} is a static pod: set staticPodPath in [kubelet]")
-        containers = cases[name].containers
-        if step.resize and step.resize.container not in (None, *containers):
-            raise UsageError(f"unknown container {step.resize.container!r}; available: {', '.join(containers)}")
-    if step.press:
-        parse_memory_bytes(step.press.available)
-    for condition in (step.after, step.wait, step.until):
-        if condition is not None:
-            validate_condition(condition, experiment)

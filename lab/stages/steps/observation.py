@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import count
-from lab.core.model import Raw
+from lab.core.model import JSON, Raw
 from lab.experiment.schema import ACTIONS
-from lab.kubernetes.node_facts import parse_kubelet_version
-from lab.observe import inside
+from lab.kubernetes.node_facts import parse_kubelet_version, parse_node_facts
+from lab.observe import container_logs, inside
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
@@ -18,7 +18,7 @@ from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_na
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 
-PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.FILE)
+PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.FILE, container_logs.FILE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,6 +28,8 @@ class Ending:
     shutdown_s: float | None
     source: str
     terminations: Mapping[str, Event]
+    logs: Mapping[str, Sequence[container_logs.Instance]]
+    """The last instances of every container that has one, the newest last. Only pods with real images have logs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -105,6 +107,15 @@ class Snapshot:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """What the command of an ``exec`` step returned. Output that was too long to store is None."""
+
+    exit_code: int
+    output: str | None
+    error_output: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class StepResult:
     """The result of a step. ``answer`` is ``accepted``, ``refused`` or None.
 
@@ -118,6 +129,7 @@ class StepResult:
     upgrade: Mapping[str, str]
     answer: str | None
     message: str
+    command: CommandResult | None
     problem: str
     hangs: str
     duration_s: float | None
@@ -140,6 +152,8 @@ class StepResults:
     """The results of all steps by name, in execution order."""
 
     steps: Mapping[str, StepResult]
+    has_slow_images: bool = False
+    """Whether real images ran under User-Mode Linux."""
 
 
 def parse(raw: Raw) -> StepResults:
@@ -159,13 +173,25 @@ def parse(raw: Raw) -> StepResults:
             upgrade=step.get("upgrade", {}),
             answer=None if answer is None else "refused" if answer["exit"] else "accepted",
             message="" if answer is None else answer["text"],
+            command=_parse_command(answer) if answer and "exit_code" in answer else None,
             problem=step_files.get("problem.txt", "" if answer else "the step was not taken").strip(),
             hangs=step_files.get("hangs.txt", "").strip(),
             duration_s=float(step_files["duration.txt"]) if "duration.txt" in step_files else None,
             snapshot=_parse_snapshot(files, number, timeline) if is_complete else None,
             files=frozenset(file for file, text in step_files.items() if text),
         )
-    return StepResults(steps=steps)
+    has_real_images = any(name.endswith(container_logs.FILE) for name in raw)
+    has_slow_images = has_real_images and parse_node_facts(raw["node-facts.txt"]).cpu_model == "UML"
+    return StepResults(steps=steps, has_slow_images=has_slow_images)
+
+
+def _parse_command(answer: JSON) -> CommandResult:
+    def read_stream(name: str) -> str | None:
+        return None if name in answer["cut"] else answer[name].strip()
+
+    return CommandResult(
+        exit_code=answer["exit_code"], output=read_stream("stdout"), error_output=read_stream("stderr")
+    )
 
 
 def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
@@ -183,11 +209,13 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     events = timeline.add(evidence)
     uids = {event.pod: event.uid for event in timeline.events} | {name: pod.uid for name, pod in listed.items()}
     running = {name for name, pod in listed.items() if not pod.status.is_finished}
+    logs = container_logs.parse_logs(*locate(container_logs.FILE)) if container_logs.FILE in files else {}
     endings = {
         name: Ending(
             shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
             source=timeline.locate_shutdown(uid),
             terminations=timeline.find_terminations(uid),
+            logs=logs.get(uid, {}),
         )
         for name, uid in uids.items()
     }

@@ -8,13 +8,24 @@ from dataclasses import replace
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, format_range, label_pods
+from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.kernel import format_file, format_with_unit
 from lab.stages.qos_class import choose_tone
 from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults
 from lab.stages.steps.values import POD
 
 ROUTINE = (Kind.STARTED, Kind.READY, Kind.UNREADY)
-WITH_MESSAGE = (Kind.PREEMPTED, Kind.EVICTING, Kind.RESIZE_PENDING, Kind.RESIZE_FAILED)
+WITH_MESSAGE = (
+    Kind.REJECTED,
+    Kind.PREEMPTED,
+    Kind.EVICTING,
+    Kind.HOOK_FAILED,
+    Kind.PROBE_ERROR,
+    Kind.PROBE_FAILED,
+    Kind.RESIZE_PENDING,
+    Kind.RESIZE_FAILED,
+)
+MAX_OUTPUT_CHARS = 300
 
 
 def tables(results: StepResults, labels: Labels) -> list[Table]:
@@ -50,7 +61,9 @@ def _iter_outcomes(step: StepResult) -> Iterator[Entry]:
     outcome = "did not finish" if step.problem else format_known(step.answer)
     tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
     tone = tones.get(outcome, "bad")
-    is_routine = outcome == "accepted" and step.action not in ("apply", "resize")
+    is_routine = outcome == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
+    if step.command and not step.problem:
+        outcome = f"exit code {step.command.exit_code}"
     yield Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
 
 
@@ -75,6 +88,8 @@ def _describe_event(event: Event) -> str:
     text = f"container {event.container} {event.kind}" if event.container else str(event.kind)
     if event.kind is Kind.TERMINATED and event.exit_code is not None:
         return f"{text} with exit code {event.exit_code}"
+    if event.kind is Kind.PROBE_FAILED:
+        return f"container {event.container} failed its {event.message.split()[0].lower()} probe"
     return f"{text}: the {event.message}" if event.kind is Kind.PROBE_KILL else text
 
 
@@ -82,6 +97,8 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
     listed, observed = pod.listed, pod.observed
     state = format_known(listed.status.reason or listed.status.phase)
     yield Entry(row, state, "State", is_default=state == "Running")
+    is_unready = state == "Running" and listed.status.is_ready is False
+    yield Entry(row, "yes" if listed.status.is_ready else "no", "Ready", is_default=not is_unready)
     yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
     if qos := observed.cgroup_class:
         yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec))
@@ -99,11 +116,28 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
 
 
 def notes(results: StepResults, labels: Labels) -> list[str]:
-    """List rejections, timeouts, and the components' messages about events."""
-    lines = []
+    """List rejections, timeouts, the output of commands, and the components' messages about events."""
+    lines = [UNREPRESENTATIVE] if results.has_slow_images else []
+    reported: set[str] = set()
     for name, step in results.steps.items():
-        reasons = [step.problem, step.hangs, step.message if step.answer == "refused" else ""]
-        events = [event for event in (step.snapshot.events if step.snapshot else ()) if event.kind in WITH_MESSAGE]
-        reasons += [f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}" for event in events]
-        lines += [f"{name}: {reason}" for reason in reasons if reason]
+        texts = [step.problem, step.hangs, *_iter_answer(step)]
+        for event in step.snapshot.events if step.snapshot else ():
+            text = f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}"
+            # A probe that keeps failing has the same message in every step.
+            if event.kind in WITH_MESSAGE and not (event.container and text in reported):
+                reported.add(text)
+                texts.append(text)
+        lines += [f"{name}: {text}" for text in texts if text]
     return lines
+
+
+def _iter_answer(step: StepResult) -> Iterator[str]:
+    # The API server only warns about a field that it does not know, and drops it from a patch.
+    if step.answer == "refused" or (step.action == "patch" and "Warning: " in step.message):
+        yield step.message
+    if step.command:
+        for title, text in (("output", step.command.output), ("error output", step.command.error_output)):
+            if text is None:
+                yield f"the {title} is too long to be stored, so claims cannot read it"
+            elif text:
+                yield f"{title}: {text[:MAX_OUTPUT_CHARS]}{'…' if len(text) > MAX_OUTPUT_CHARS else ''}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import time
 
 from lab.core.model import JSON, NodeError
@@ -9,6 +10,7 @@ from lab.experiment import NODE
 from lab.kubernetes.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
+from lab.stages.common.real_images import mask_text
 from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
 
 RETRY_S = 15.0
@@ -17,6 +19,7 @@ START_ERRORS = ("StartError", "RunContainerError", "CreateContainer")
 UNSCHEDULABLE, RESIZE_PENDING, RESIZING = "is unschedulable", "has a pending resize", "is being resized"
 ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
 """The resizable resources, with the granularity of their cgroup limits."""
+PROBE_FAILURE = re.compile(r"^container \S+ is not ready: \w+ probe failed")
 NOT_READY = "node.kubernetes.io/not-ready"
 
 
@@ -28,7 +31,8 @@ class SettleWatch:
     """Follows the pods during one wait."""
 
     def __init__(self, ctx: StageContext) -> None:
-        self._ctx, self._starts = ctx, StartWatch(ctx.kubectl)
+        self._ctx = ctx
+        self._starts = StartWatch(ctx.kubectl, with_probes=ctx.experiment.node.real_images)
         self._since: dict[tuple[str, str], float] = {}
 
     def probe(self, *, is_last: bool) -> tuple[bool, str]:
@@ -41,7 +45,7 @@ class SettleWatch:
             blocked = {}
         for name, reason in failing.items():
             if (name, "") not in self._since:
-                self._ctx.progress(f"{name}: {reason}")
+                self._ctx.progress(mask_text(self._ctx.experiment, f"{name}: {reason}"))
         self._since = {key: self._since.get(key, now) for key in (blocked | dict.fromkeys(failing, "")).items()}
         ages = {name: now - since for (name, _), since in self._since.items()}
         reasons = {
@@ -51,20 +55,28 @@ class SettleWatch:
         }
         text = "; ".join(f"{name} {states[name]}: {reason}".removesuffix(": ") for name, reason in reasons.items())
         is_lasting = is_last or all(ages.get(name, 0) >= RETRY_S for name in reasons)
-        if reasons and is_lasting and all(reasons.values()) and not any(fault in text for fault in NODE_FAULTS):
+        if reasons and is_lasting and all(reasons.values()) and not any(map(_blames_node, reasons.values())):
             raise PodsStuck(text)
         return not reasons, text
 
     def _find_failing(self, pods: dict[str, JSON]) -> dict[str, str]:
-        """Return why pods cannot start. A container that ran and is about to restart does not count."""
+        """Return why pods cannot start. A load that ran and is about to restart does not count."""
+        stuck = self._starts.find_stuck(pods)
+        if self._ctx.experiment.node.real_images:
+            return stuck
         return {
             name: reason
-            for name, reason in self._starts.find_stuck(pods).items()
+            for name, reason in stuck.items()
             if read_status(pods[name]).phase == "Pending" or any(error in reason for error in START_ERRORS)
         }
 
     def _is_node_starting(self) -> bool:
         return any(taint["key"] == NOT_READY for taint in self._ctx.kubectl.get("node", NODE)["spec"].get("taints", ()))
+
+
+def _blames_node(reason: str) -> bool:
+    """A probe may time out or print anything without the node being at fault."""
+    return not PROBE_FAILURE.search(reason) and any(fault in reason for fault in NODE_FAULTS)
 
 
 def get_transient_state(pod: JSON) -> str:

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
 from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.stages.common import pod_values
@@ -62,8 +63,24 @@ def _find_termination(item: StepContainer) -> Termination | None:
     return Termination(event, item.locate) if event else None
 
 
-def _select_terminations(ending: Ending) -> dict[str, Termination]:
-    return {name: Termination(event) for name, event in ending.terminations.items()}
+@dataclass(frozen=True, slots=True)
+class GoneContainer:
+    """A container of a pod that no longer exists."""
+
+    termination: Termination | None
+    logs: Sequence[Instance]
+
+
+def _select_gone_containers(ending: Ending) -> dict[str, GoneContainer]:
+    containers = {}
+    for name in (*ending.terminations, *ending.logs):
+        event = ending.terminations.get(name)
+        containers[name] = GoneContainer(Termination(event) if event else None, ending.logs.get(name, ()))
+    return containers
+
+
+def _list_newly_ready(state: Snapshot) -> list[str]:
+    return list(dict.fromkeys(_list_pods(state, Kind.READY)))
 
 
 def _select_containers(pod: PodSnapshot) -> dict[str, StepContainer]:
@@ -95,6 +112,10 @@ def _list_preempted(state: Snapshot) -> list[str] | None:
     return list(_list_pods(state, Kind.PREEMPTED)) if state.has_api_events else None
 
 
+def _locate_answer(step: StepResult) -> str:
+    return step.locate("answer.json")
+
+
 def _convert_reason(reason: str | None) -> tuple[Scalar, str]:
     """A status without a reason was read, so it is not a missing value."""
     return reason or NONE, ""
@@ -117,6 +138,27 @@ SHUTDOWN_TIME = Record[Ending](
     [Field("shutdown_s", lambda ending: ending.shutdown_s, lambda ending: ending.source, unit="s", rule=SHUTDOWN)]
 )
 
+NEWEST_LOG = Record[Instance](
+    [
+        Field("log", Instance.read_values, table_order=4),
+        Field("log_tail", lambda instance: "\n".join(instance.log.tail), Instance.locate, rule=NOT_COMPARED),
+    ]
+)
+PREVIOUS_LOG = Record[Instance]([Field("previous_log", Instance.read_values)])
+LOGS = Record[Sequence[Instance]](
+    [
+        Include(NEWEST_LOG, lambda instances: instances[-1] if instances else None),
+        Include(PREVIOUS_LOG, lambda instances: instances[-2] if len(instances) > 1 else None),
+    ]
+)
+COMMAND = Record[StepResult](
+    [
+        Field("exit_code", lambda step: step.command and step.command.exit_code, _locate_answer),
+        Field("output", lambda step: step.command and step.command.output, _locate_answer),
+        Field("error_output", lambda step: step.command and step.command.error_output, _locate_answer),
+    ]
+)
+
 CONTAINER = Record[StepContainer](
     [
         Include(pod_values.CONTAINER, lambda item: item.measured),
@@ -130,6 +172,9 @@ CONTAINER = Record[StepContainer](
     ],
     extras=[
         Include(TERMINATION, _find_termination),
+        Field("ready", lambda item: item.listed.status.ready, lambda item: item.locate("ready")),
+        Field("started", lambda item: item.listed.status.started, lambda item: item.locate("started")),
+        Include(LOGS, lambda item: item.pod.ending.logs.get(item.listed.name)),
     ],
     locate=CONTAINER_TITLE,
 )
@@ -158,15 +203,20 @@ POD = Record[PodSnapshot](
     ],
     extras=[
         Include(SHUTDOWN_TIME, lambda pod: pod.ending),
+        Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions")),
     ],
     locate=locate_pod,
 )
 
-GONE_CONTAINER = replace(TERMINATION, locate=CONTAINER_TITLE)
+GONE_CONTAINER = Record[GoneContainer](
+    [Include(TERMINATION, lambda item: item.termination)],
+    extras=[Include(LOGS, lambda item: item.logs or None)],
+    locate=CONTAINER_TITLE,
+)
 GONE_POD = Record[Ending](
     [
         Include(SHUTDOWN_TIME, lambda ending: ending),
-        Collection("containers", GONE_CONTAINER, _select_terminations, "container"),
+        Collection("containers", GONE_CONTAINER, _select_gone_containers, "container"),
     ],
     locate=locate_pod,
 )
@@ -217,6 +267,12 @@ STATE = Record[Snapshot](
     ],
     extras=[
         Field("preempted", _list_preempted, lambda state: state.locate_first(Kind.PREEMPTED)),
+        Field(
+            "rejected",
+            lambda state: list(_list_pods(state, Kind.REJECTED)),
+            lambda state: state.locate_first(Kind.REJECTED),
+        ),
+        Field("became_ready", _list_newly_ready, lambda state: f"{state.number}-pods.json:1", rule=NOT_COMPARED),
     ],
 )
 
@@ -225,11 +281,11 @@ STEP = Record[StepResult](
         Field("number", lambda step: step.number, rule=NOT_COMPARED),
         Field("verb", lambda step: step.action, rule=NOT_COMPARED),
         Field("to", lambda step: ", ".join(step.upgrade.values()), rule=NOT_COMPARED),
-        Field("answer", lambda step: step.answer, lambda step: step.locate("answer.json")),
+        Field("answer", lambda step: step.answer, _locate_answer),
         Field(
             "message",
             lambda step: None if step.answer is None else step.message,
-            lambda step: step.locate("answer.json"),
+            _locate_answer,
             rule=NOT_COMPARED,
         ),
         # These texts contain times and UIDs, so the diff compares only whether there is one.
@@ -247,6 +303,7 @@ STEP = Record[StepResult](
             unit="s",
             rule=SAMPLED,
         ),
+        Include(COMMAND, lambda step: step if step.action == "exec" else None),
     ],
     locate=lambda place, name, step: replace(place, step=str(name), repetition=step.number),
 )

@@ -68,10 +68,30 @@ def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -
 def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
     status = read_status(ctx.list_pods().get(args[0]))
     state = status.summarize()
+    if ctx.experiment.node.real_images and args[1] in ("Ready", "Running"):
+        # Only pods with their own probes can run for long without being ready.
+        is_met = bool(status.is_ready) if args[1] == "Ready" else status.phase == "Running"
+        return is_met, f"{args[0]} is {state}"
     # A pod can be Running while a sidecar is waiting.
     waiting = [container.state.waiting.reason for container in status.containers.values() if container.state.waiting]
     # The state is Running only if all containers are ready.
     return args[1].replace("Ready", "Running") in [*re.split(r"[ ()]", state), *waiting], f"{args[0]} is {state}"
+
+
+def _probe_unready(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    status = read_status(ctx.list_pods().get(args[0]))
+    return status.is_ready is False, f"{args[0]} is {status.summarize()}"
+
+
+def _probe_started(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    status = read_status(ctx.list_pods().get(args[0]))
+    started = [container.started for container in status.container_statuses]
+    return bool(started) and all(started), f"{args[0]} is {status.summarize()}"
+
+
+def _probe_gone(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    pod = ctx.list_pods().get(args[0])
+    return pod is None, f"{args[0]} is {read_status(pod).summarize()}"
 
 
 def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
@@ -102,6 +122,9 @@ def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline)
 WAITS = (
     Wait(syntax="node CONDITION [False]", pattern=r"node (\w+)(?: (\w+))?", probe=_probe_node),
     Wait(syntax="pod NAME restarted", pattern=r"pod (\S+) restarted", probe=_probe_restart, names_pod=True),
+    Wait(syntax="pod NAME started", pattern=r"pod (\S+) started", probe=_probe_started, names_pod=True),
+    Wait(syntax="pod NAME gone", pattern=r"pod (\S+) gone", probe=_probe_gone, names_pod=True),
+    Wait(syntax="pod NAME NotReady", pattern=r"pod (\S+) NotReady", probe=_probe_unready, names_pod=True),
     Wait(syntax="pod NAME STATE", pattern=r"pod (\S+) ([A-Z]\S*)", probe=_probe_pod, names_pod=True),
     Wait(syntax="killed NUMBER", pattern=r"killed (\d+)", probe=_probe_kills),
     Wait(syntax="evicted NUMBER", pattern=r"evicted (\d+)", probe=_probe_evictions),
@@ -124,8 +147,7 @@ def validate_condition(condition: str, experiment: Experiment) -> None:
     if condition == SETTLED or SECONDS.fullmatch(condition):
         return
     wait, args = _parse(condition)
-    # The name of a mirror pod ends with the node name.
-    pods = [f"{name}-{NODE}" if experiment.cases[name].static else name for name in experiment.pods]
+    pods = [experiment.name_pod(name) for name in experiment.pods]
     if wait.names_pod and args[0] not in pods:
         raise UsageError(f"cannot wait for {condition!r}: unknown pod {args[0]}; available: {', '.join(pods)}")
 

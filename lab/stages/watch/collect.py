@@ -7,8 +7,6 @@ from collections.abc import Sequence
 
 from lab.core.model import JSON, CommandError, ParseError, UsageError
 from lab.experiment import Experiment
-from lab.experiment.loads import build_command
-from lab.experiment.schema import Load
 from lab.experiment.secrets import Masker
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.status import Status, read_status
@@ -16,6 +14,7 @@ from lab.nodes.host import Command, Deadline
 from lab.stages.common.contention import NEIGHBOURS, order_pods, sample_load
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
 from lab.stages.common.contract import Setup
+from lab.stages.common.real_images import build_masker, validate_pods
 from lab.stages.common.startup import StartWatch
 
 SCRIPT = "pod_watch.py"
@@ -34,12 +33,6 @@ def select_pods(experiment: Experiment) -> tuple[str, ...]:
     return tuple(dict.fromkeys([*([neighbour] if neighbour else []), *experiment.select_pods("watch")]))
 
 
-def build_masker(experiment: Experiment) -> Masker:
-    """Return a masker for the Secrets of all namespaces. Raise UsageError if one is malformed."""
-    namespaces = {experiment.cases[name].namespace for name in experiment.pods}
-    return Masker(obj for namespace in namespaces for obj in experiment.index_objects(namespace).values())
-
-
 def validate(setup: Setup) -> None:
     """Raise UsageError unless every pod can run its own program."""
     experiment = setup.experiment
@@ -47,13 +40,12 @@ def validate(setup: Setup) -> None:
         raise UsageError("the watch stage runs the pods' own images: set real_images = true under [node]")
     if not set(select_pods(experiment)) - {experiment.get_settings("watch").neighbour}:
         raise UsageError("stages.watch.pods: name at least one pod besides the neighbour")
-    for name in (name for name in select_pods(experiment) if name != "neighbour"):
+    names = [name for name in select_pods(experiment) if name != "neighbour"]
+    for name in names:
         case = experiment.cases[name]
         if not case.spec or case.static or not case.scheduled:
             raise UsageError(f"cases.{name}: the watch stage needs a Pod manifest, without static or scheduled = false")
-        if any(build_command(case.get_load(container)) != build_command(Load()) for container in case.containers):
-            raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
-    build_masker(experiment)
+    validate_pods(experiment, names)
 
 
 def collect(ctx: StageContext) -> None:

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import Raw
-from lab.experiment.secrets import MASK
 from lab.kubernetes.status import StateDetails
+from lab.observe.container_logs import ContainerLog
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
@@ -20,10 +19,8 @@ from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import NODE_FAULTS, STARTING, explain_stuck
 
-_ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
-_NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
-_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff", "Failed")
-"""Events that every pod has, or that repeat its status."""
+_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff", "Failed", "Unhealthy")
+"""Events that every pod has, or that its status or its timeline repeat."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -210,10 +207,9 @@ class _Window:
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "run_s": self._locate(instance) if instance else "",
         }
-        log = {}
-        for line in lines:
-            if match := _ASSIGNMENT.match(line["text"]):
-                log[match[1]], sources[f"log {match[1]}"] = _parse_value(match[2].strip()), self._locate(line)
+        log = ContainerLog.from_records(lines)
+        for name, line in log.value_lines.items():
+            sources[f"log {name}"] = f"{self._file}:{line}"
         events = [event for event in self._events if (event.uid, event.container) == (pod.uid, container.name)]
         if usage.oom_kills and all(event.kind is not Kind.OOM_KILL for event in events):
             # The status does not show every kill that the cgroup counts.
@@ -234,16 +230,8 @@ class _Window:
             message=(ended if status.terminations else waiting).message,
             run_s=run_s,
             usage=usage,
-            log=log if instance else None,
-            tail=[line["text"] for line in lines if line["tail"]] if instance else None,
+            log=log.values if instance else None,
+            tail=log.tail if instance else None,
             sources=sources,
             events=events,
         )
-
-
-def _parse_value(text: str) -> float | str | None:
-    if MASK in text or text.endswith("…"):
-        return None
-    if match := _NUMBER.fullmatch(text):
-        return float(text) if match.lastindex else int(text)
-    return text

@@ -8,20 +8,15 @@ from dataclasses import replace
 from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment import Experiment
-from lab.experiment.render import render_objects
-from lab.experiment.secrets import strip_values
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
+from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.watch.collect import SCRIPT, collect, select_pods, validate
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
-UNREPRESENTATIVE = (
-    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
-    "25 times more, and the threads of a process share one CPU."
-)
 WINDOW_OVERHEAD_S = 10.0
 _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
@@ -32,10 +27,7 @@ _DNS_ERROR = re.compile(
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the inputs for the stamp, without the values of Secrets."""
     settings, pods = experiment.get_settings("watch"), select_pods(experiment)
-    texts = experiment.render_stage("watch", *pods)
-    for name in texts:
-        if (case := experiment.cases[name]).objects:
-            texts[name] = render_objects(map(strip_values, case.objects), case.namespace)
+    texts = strip_secrets(experiment, experiment.render_stage("watch", *pods))
     inputs = [pods, settings.neighbour, float(settings.duration_s), settings.sequential]
     return texts | {"[stages.watch]": canonical_json(inputs)}
 
@@ -85,7 +77,7 @@ def describe_outcome(pod: WatchedPod) -> str:
         return "; ".join([*filter(None, [pod.problem]), *failures])
     waiting = {name: item for name, item in containers if not item.ready and item.exit_code is None}
     if not waiting:
-        return "ready" if any(item.state == "Running" for _, item in containers) else "completed"
+        return _describe_success(pod)
     name, container = next(iter(waiting.items()))
     if not container.was_created:
         return f"container {name} never started: {container.message or container.state or 'no status'}"
@@ -95,6 +87,15 @@ def describe_outcome(pod: WatchedPod) -> str:
         return f"never started: init container {name} is still running"
     was_ready = any(event.kind is Kind.UNREADY for event in pod.events)
     return f"container {name} {'is no longer ready' if was_ready else 'never became ready'}"
+
+
+def _describe_success(pod: WatchedPod) -> str:
+    if all(container.state != "Running" for container in pod.containers.values()):
+        return "completed"
+    for name, container in pod.containers.items():
+        if container.find(Kind.PROBE_ERROR):
+            return f"ready, but a probe of container {name} could not run, and the kubelet ignored that"
+    return "ready"
 
 
 def _describe_failure(container: WatchedContainer) -> str:
@@ -116,6 +117,9 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     for name, container in pod.containers.items():
         if container.exit_code != 0 and container.message not in pod.problem:
             remarks.append(f"{name}: {container.message.strip()}")
+        for event in container.events:
+            if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
+                remarks.append(f"{name}: {event.message}")
         if container.usage.oom_kills and container.reason != "OOMKilled":
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
         if any(map(_DNS_ERROR.search, container.tail or ())):

@@ -9,6 +9,7 @@ from tests.stages.requests.journal import KERNEL, KLOG, KUBELET, Journal
 
 START_S = 0.5
 RESIZE_S = 1.0
+NODE_LOST_S = 50.0
 REACTION_S = 2.0
 """The time until the kubelet notices something on the node, and again until it reports the result."""
 
@@ -24,10 +25,13 @@ class FakeCluster:
         """The pods whose containers cannot be created."""
         self.rejected_pods: set[str] = set()
         """The pods that the API server rejects."""
+        self.kubelet_error = ""
+        """The error with which a restarted kubelet exits."""
+        self.node_ready = "True"
 
     def describe_node(self) -> JSON:
         conditions = [
-            {"type": "Ready", "status": "True"},
+            {"type": "Ready", "status": self.node_ready},
             {"type": "MemoryPressure", "status": str(self.has_pressure)},
         ]
         return {"kind": "Node", "metadata": {"name": NODE}, "spec": {}, "status": {"conditions": conditions}}
@@ -60,10 +64,19 @@ class FakeCluster:
                 status["state"] = {"waiting": {"reason": "CreateContainerConfigError", "message": "no such secret"}}
             else:
                 identifier = sha256_text(f"{name}/{container['name']}/{restarts}")
-                status |= {"ready": True, "state": {"running": {}}, "containerID": f"containerd://{identifier}"}
+                status |= {"ready": True, "started": True, "state": {"running": {}}}
+                status["containerID"] = f"containerd://{identifier}"
             statuses.append(status)
         phase = "Pending" if name in self.broken_pods else "Running"
-        self.pods[name]["status"] = {"phase": phase, "containerStatuses": statuses}
+        ready = {"type": "Ready", "status": str(phase == "Running")}
+        self.pods[name]["status"] = {"phase": phase, "containerStatuses": statuses, "conditions": [ready]}
+
+    def fail_probe(self, name: str) -> None:
+        self.pods[name]["status"]["containerStatuses"][0]["ready"] = False
+        self.pods[name]["status"]["conditions"] = [{"type": "Ready", "status": "False"}]
+
+    def change_node_status(self, ready: str, delay_s: float) -> None:
+        self.clock.schedule(delay_s, partial(setattr, self, "node_ready", ready))
 
     def delete_pod(self, name: str, grace_s: float) -> None:
         """Remove a pod after its whole grace period, as if its containers ignored SIGTERM."""

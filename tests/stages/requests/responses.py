@@ -16,10 +16,11 @@ import yaml
 from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.experiment import NAMESPACE, NODE
-from tests.stages.requests.cluster import REACTION_S, FakeCluster
+from tests.stages.requests.cluster import NODE_LOST_S, REACTION_S, FakeCluster
 from tests.stages.requests.journal import KERNEL, KUBELET
 
 STATIC_POD_PATH = "/etc/kubernetes/manifests"
+UNIT_FAILED = "lab-kubelet.service: Main process exited, code=exited, status=1/FAILURE"
 RESPONSES: list[tuple[re.Pattern[str], Callable]] = []
 
 
@@ -131,6 +132,29 @@ def resize_pod(cluster, stdin, name):
 # The kubelet.
 
 
+@responds_to(r"sh \S+/kubelet_start\.sh.*")
+def start_kubelet(cluster, stdin):
+    if cluster.kubelet_error:
+        cluster.change_node_status("Unknown", NODE_LOST_S)
+        raise Rejection("Job for lab-kubelet.service failed")
+    cluster.change_node_status("True", REACTION_S)
+
+
+@responds_to(r"systemctl show --property=Result --value (\S+)")
+def read_unit_result(cluster, stdin, unit):
+    return "exit-code" if unit == "lab-kubelet" and cluster.kubelet_error else "success"
+
+
+@responds_to(r"journalctl --unit lab-kubelet --lines=.*")
+def read_kubelet_log(cluster, stdin):
+    return f'E0115 08:00:00.000000 1 run.go:1] "command failed" err="{cluster.kubelet_error}"\n{UNIT_FAILED}\n'
+
+
+@responds_to(r"sh -c rm /var/lib/kubelet/cpu_manager_state")
+def remove_checkpoint(cluster, stdin):
+    cluster.kubelet_error = ""
+
+
 @responds_to(r"curl .*/metrics")
 def read_metrics(cluster, stdin):
     return 'kubelet_desired_pods{static=""} 1\n'
@@ -196,10 +220,12 @@ def read_inside(cluster, stdin, request):
 
 @responds_to(r"kubectl get serviceaccount .*")
 @responds_to(r"kubectl delete (?:--raw \S+/events|--ignore-not-found -f -)")
-@responds_to(r"grep .*")
+@responds_to(r"kubectl (?:exec|patch) .*")
+@responds_to(r"(?:grep|uname) .*")
+@responds_to(r"systemctl restart containerd|journalctl --sync")
 @responds_to(r"sh -c .*(?:cgroup\.kill|drop_caches|nft -f|systemctl stop lab-watch).*")
-@responds_to(r"sh \S+/(?:kubelet_start|k3s_start|k3s_busybox)\.sh.*")
-@responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_signal|busybox_image)\.py.*")
+@responds_to(r"sh \S+/(?:k3s_start|k3s_busybox)\.sh.*")
+@responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_logs|pod_signal|busybox_image)\.py.*")
 @responds_to(r"systemd-run .*/pod_watch\.py")
 def succeed(cluster, stdin):
     """These requests change nothing that the lab waits for, and it decides nothing by their output."""

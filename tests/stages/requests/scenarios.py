@@ -134,12 +134,46 @@ SCENARIOS = {
     ),
     "step-upgrade-gate": run_steps(START, '{ name = "gate", upgrade = { apiserver = "MemoryQoS=true" } }'),
     "step-files-and-writes": run_steps(START, cases='cases.web.write_mib = 1\nstages.steps.files = "pids.max"'),
+    "step-exec": run_steps(
+        START,
+        '{ name = "container", exec = { pod = "web", command = "echo 1 > /tmp/file" } }',
+        '{ name = "node", exec = { node = true, command = ["uname", "-r"] } }',
+    ),
+    "step-patch": run_steps(
+        START,
+        '{ name = "pod", patch = { pod = "web", subresource = "status", type = "json", body = [] } }',
+        '{ name = "node", patch = { object = "node/node", body = "metadata: {labels: {a: null}}" } }',
+    ),
+    "step-restart": run_steps(
+        START, '{ name = "kubelet", restart = "kubelet" }', '{ name = "runtime", restart = "containerd" }'
+    ),
+    "step-kubelet-refuses": run_steps(
+        START,
+        '{ name = "static", kubelet = { cpuManagerPolicy = "static" } }',
+        '{ name = "remove", exec = { node = true, command = "rm /var/lib/kubelet/cpu_manager_state" } }',
+        '{ name = "again", restart = "kubelet" }',
+        events={0: lambda cluster: setattr(cluster, "kubelet_error", "invalid state")},
+    ),
+    "step-real-images": run_steps(
+        '{ name = "start", apply = "web", until = "pod web Ready" }',
+        '{ name = "stop", delete = "web" }',
+        cases="node.real_images = true",
+    ),
     "step-after": run_steps(START, '{ name = "calm", after = "3 s", wait = "2 s" }'),
     "wait-seconds": run_steps('{ name = "wait", wait = "3 s" }'),
     "wait-node": run_steps(
         '{ name = "wait", wait = "node MemoryPressure" }', events={2: lambda cluster: cluster.change_pressure(True)}
     ),
     "wait-pod": run_steps('{ name = "start", apply = "web", until = "pod web Running" }'),
+    "wait-started": run_steps('{ name = "start", apply = "web", until = "pod web started" }'),
+    "wait-not-ready": run_steps(
+        START, '{ name = "wait", wait = "pod web NotReady" }', events={4: lambda cluster: cluster.fail_probe("web")}
+    ),
+    "wait-gone": run_steps(
+        START,
+        '{ name = "stop", delete = "web", until_gone = false, until = "1 s" }',
+        '{ name = "wait", wait = "pod web gone" }',
+    ),
     "wait-restarted": run_steps(
         START,
         '{ name = "wait", wait = "pod web restarted" }',

@@ -8,7 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 import yaml
 
-from lab.core.model import CommandError, WaitTimeout
+from lab.core.model import CommandError, ComponentRefusal, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
@@ -135,8 +135,20 @@ def test_accepted_pods_are_waited_for_when_another_is_rejected(tmp_path):
     cases = '[cases.a]\n[cases.b]\n[[steps]]\nname = "start"\napply = ["a", "b"]\ndeadline_s = 0\n'
     (tmp_path / "manifests" / "cases.toml").write_text(cases)
     ctx = MagicMock(experiment=Experiment.load(tmp_path))
+    ctx.cluster.is_kubelet_stopped = False
     ctx.create_pod.side_effect = [respond('The Pod "a" is invalid'), respond()]
     ctx.list_pods.return_value = {"b": {"metadata": {}, "status": {"phase": "Pending"}}}
     ctx.kubectl.get_text.return_value = ctx.kubectl.raw.return_value = '{"items": []}'
     with pytest.raises(WaitTimeout, match="b Pending"):
         by_name["steps"].collect(ctx)
+
+
+def test_a_kubelet_that_exits_after_it_has_started_has_refused():
+    cluster = MagicMock(stopped_units=set(), kubelet_unit="lab-kubelet")
+    cluster.swap.side_effect = CommandError("curl: (7) Failed to connect")
+    refusal = ComponentRefusal("kubelet exited", "kubelet", "invalid state")
+    cluster.check_processes.side_effect = [refusal, None]
+    cluster.kubectl.get.return_value = {"items": [], "status": {"conditions": [{"type": "Ready", "status": "Unknown"}]}}
+    ctx = StageContext(cluster=cluster, experiment=None, save=print, params={}, seed=0, progress=print)
+    answer, _ = execute(ctx, Step(name="a", restart="kubelet"))
+    assert (answer.exit, answer.text, cluster.stopped_units) == (1, "invalid state", {"lab-kubelet"})

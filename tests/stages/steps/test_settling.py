@@ -57,6 +57,7 @@ def test_transient_states(status, expected):
 @pytest.fixture
 def ctx(monkeypatch):
     ctx = SimpleNamespace(now=0.0, kubectl=MagicMock(), cluster=MagicMock(), progress=print)
+    ctx.experiment = SimpleNamespace(node=SimpleNamespace(real_images=False))
     monkeypatch.setattr(time, "monotonic", lambda: ctx.now)
     monkeypatch.setattr(time, "sleep", lambda seconds: setattr(ctx, "now", ctx.now + seconds))
     ctx.kubectl.raw.return_value = '{"items": []}'
@@ -110,3 +111,13 @@ def test_a_crashed_kubelet_ends_every_wait(ctx, condition):
     with pytest.raises(NodeError, match="the kubelet exited"):
         wait_for(ctx, "a", condition, None, 120)
     assert ctx.now <= 1
+
+
+def test_a_probe_that_keeps_timing_out_is_a_result_with_real_images(ctx):
+    ctx.experiment = SimpleNamespace(node=SimpleNamespace(real_images=True), pods=())
+    subject = {"uid": "u", "fieldPath": "spec.containers{app}"}
+    message = "Startup probe failed: context deadline exceeded"
+    event = {"reason": "Unhealthy", "involvedObject": subject, "message": message}
+    ctx.kubectl.raw.return_value = json.dumps({"items": [event]})
+    with pytest.raises(PodsStuck, match=f"container app is not ready: {message}"):
+        settle(ctx, pod(containerStatuses=[{"name": "app", "restartCount": 0, "state": {"running": {}}}]))

@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from lab.core.model import Outcome
 from lab.results.store import Store
 from lab.stages.steps import stage, waits
+from lab.stages.steps.snapshot import Journal
 from tests.captures_helper import cell_of, read_tables
 from tests.conftest import ROOT
 from tests.raw_helper import decide, read_raw
@@ -88,10 +89,11 @@ def test_no_line_of_the_journal_falls_between_two_steps():
     ctx = SimpleNamespace(
         get_journal_cursor=lambda: len(lines), read_journal=read_journal, cluster=SimpleNamespace(kubelet_unit="k")
     )
-    logs, parts = stage._Logs(0), []
+    journal = Journal(0)
+    parts = []
     for _ in range(3):
         lines.append(f"before an action {len(lines)}\n")
-        parts.append(logs.read(ctx)[1])
+        parts.append(journal.read(ctx)[1])
     assert "".join(parts) == "".join(lines)
 
 

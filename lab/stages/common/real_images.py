@@ -1,0 +1,49 @@
+"""What the stages share that run pods with their own images: validation, and keeping Secrets out of results."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.experiment.loads import build_command
+from lab.experiment.render import render_objects
+from lab.experiment.schema import Load
+from lab.experiment.secrets import Masker, strip_values
+
+UNREPRESENTATIVE = (
+    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
+    "25 times more, and the threads of a process share one CPU."
+)
+
+
+def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
+    """Raise UsageError unless these pods can run their own programs."""
+    for name in names:
+        case = experiment.cases[name]
+        if any(build_command(case.get_load(container)) != build_command(Load()) for container in case.containers):
+            raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
+    build_masker(experiment)
+
+
+def build_masker(experiment: Experiment) -> Masker:
+    """Return a masker for the Secrets of all namespaces. Raise UsageError if one is malformed."""
+    namespaces = {experiment.cases[name].namespace for name in experiment.pods}
+    return Masker(obj for namespace in namespaces for obj in experiment.index_objects(namespace).values())
+
+
+def mask_text(experiment: Experiment, text: str) -> str:
+    """Mask the experiment's Secrets in a text in which the output of a real image may appear."""
+    if not experiment.node.real_images:
+        return text
+    return build_masker(experiment).mask(text, len(text))
+
+
+def strip_secrets(experiment: Experiment, manifests: Mapping[str, str]) -> dict[str, str]:
+    """Return rendered cases without the values of Secrets, for a stamp."""
+    stripped = dict(manifests)
+    for name in manifests:
+        case = experiment.cases[name]
+        if case.objects:
+            stripped[name] = render_objects(map(strip_values, case.objects), case.namespace)
+    return stripped

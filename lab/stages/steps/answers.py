@@ -1,0 +1,55 @@
+"""The answer to a step's action, and how it follows from the output of kubectl."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from lab.kubernetes.kubectl import require_response
+from lab.nodes.host import Completed
+
+UNSUPPORTED = ("no matches for kind", "field not declared in schema")
+"""Responses of an API server that lacks a kind or a field. kubectl prints them without a status reason."""
+MAX_OUTPUT_CHARS = 65536
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ActionResult:
+    """The exit status and output of kubectl. The defaults stand for an action that makes no API request."""
+
+    exit: int = 0
+    text: str = ""
+    is_partial: bool = False
+    """Whether some objects were rejected and others accepted."""
+    command: Completed | None = None
+    """The result of the command of an ``exec`` step, if it ran."""
+
+    def serialize(self, mask: Callable[[str], str]) -> str:
+        """Return the content of ``N-answer.json``. Output that is too long is cut, and marked as such."""
+        record: dict[str, object] = {"exit": self.exit, "text": mask(self.text)}
+        if self.command:
+            streams = {"stdout": self.command.stdout, "stderr": self.command.stderr}
+            record["exit_code"] = self.command.exit_status
+            record["cut"] = [name for name, text in streams.items() if len(text) > MAX_OUTPUT_CHARS]
+            for name, text in streams.items():
+                record[name] = mask(text[:MAX_OUTPUT_CHARS])
+        return json.dumps(record) + "\n"
+
+
+def combine_responses(completed: Sequence[Completed]) -> ActionResult:
+    """Return the first rejection, or else the first response. Raise CommandError if kubectl itself failed."""
+    if not completed:
+        return ActionResult()
+    for result in completed:
+        if not any(text in result.stderr for text in UNSUPPORTED):
+            require_response(result)
+    rejections = [result for result in completed if result.exit_status != 0]
+    first = (rejections or completed)[0]
+    is_partial = 0 < len(rejections) < len(completed)
+    return ActionResult(exit=first.exit_status, text=join_output(first), is_partial=is_partial)
+
+
+def join_output(result: Completed) -> str:
+    """Return both streams of a command on one line."""
+    return " ".join((result.stdout + result.stderr).split())
