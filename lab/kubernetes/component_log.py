@@ -65,7 +65,7 @@ def explain_delay(component: str, log: str) -> str:
 
 def find_refusal(log: str) -> str:
     """Return the error with which a unit gave up by itself; empty if it crashed, was killed or met a faulty node."""
-    if not any(UNIT_FAILED in line for line in _select_last_start(log)):
+    if not any(UNIT_FAILED in line for line in select_last_start(log)):
         return ""
     error = find_last_error(log)
     if any(re.search(pattern, error, re.IGNORECASE) for pattern in (*NODE_ADVICE, UNREACHABLE)):
