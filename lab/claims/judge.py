@@ -21,6 +21,8 @@ from lab.stages.common.contract import Stage
 
 PROBLEM = "problem.txt"
 """The raw file that explains why collection ended early."""
+PAUSES = "pauses.json"
+"""The raw file that exists if the run was paused during the stage. No value of such an attempt is valid."""
 LATER = "the claim was written in this form after the measurement: measure again"
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
@@ -31,7 +33,8 @@ MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeE
 class Judged:
     """The result of judging an attempt.
 
-    ``observation`` is None if the output is unreadable. ``view`` is also None if the components do not match the cell.
+    ``observation`` is None if the output is unreadable or the run was paused.
+    ``view`` is also None if the components do not match the cell.
     """
 
     observation: Observation | None
@@ -44,7 +47,10 @@ def judge(
     stage: Stage, cell: Cell, raw: Mapping[str, str], claims: Sequence[Claim], later: Container[str] = ()
 ) -> Judged:
     """Parse and judge the raw output of an attempt. Claims written ``later`` than the measurement are UNKNOWN."""
-    observation, parse_error = _try_read(stage, stage.parse, raw)
+    observation = None
+    parse_error = ""
+    if PAUSES not in raw:
+        observation, parse_error = _try_read(stage, stage.parse, raw)
     mismatch = verify_components(cell, raw)
     has_view = observation is not None and not mismatch
     view, view_error = _try_read(stage, stage.view, observation) if has_view else (None, "")

@@ -156,6 +156,7 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
 
 STAGE = Stage(
     name="kernel",
+    measures_time=False,
     title="Kernel numbers: weights, limits and OOM values",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "node_facts.sh"),

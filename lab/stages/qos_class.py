@@ -90,6 +90,7 @@ def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
 
 STAGE = Stage(
     name="class",
+    measures_time=False,
     title="QoS class: spec.resources, status and cgroup path",
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "node_facts.sh"),

@@ -166,6 +166,7 @@ def notes(answers: Answers, labels: Labels) -> list[str]:
 
 STAGE = Stage(
     name="quota",
+    measures_time=False,
     title="Admission with a quota that forbids BestEffort",
     version=1,
     scripts=("node_facts.sh",),

@@ -157,6 +157,8 @@ class Stage(Generic[ObservationT]):
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """The node scripts that only some experiments need."""
     quiet: bool = False
+    measures_time: bool = True
+    """Whether a pause of the run invalidates an attempt."""
     chart: Callable[[Axes, Columns, Labels], None] | None = None
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
