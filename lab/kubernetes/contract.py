@@ -51,6 +51,8 @@ class Cluster:
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
         start_workload_controllers: Makes Deployments and the like create pods, which no measurement needs.
+        read_clock_s: Returns the node's monotonic clock.
+        has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
         check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
         stopped_units: The units that a step has left stopped, which these checks accept. ``swap`` starts them again.
     """
@@ -67,6 +69,8 @@ class Cluster:
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
     start_workload_controllers: Callable[[], None] = lambda: None
+    read_clock_s: Callable[[], float | None] = lambda: None
+    has_stopped_process: Callable[[], bool] = lambda: False
     check_node: Callable[..., None] = lambda experiment, is_fresh=False: None
     check_processes: Callable[..., None] = lambda force=False: None
     stopped_units: set[str] = field(default_factory=set)

@@ -25,6 +25,7 @@ from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes import journal, page_cache
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts
+from lab.nodes.local import processes
 
 RELEASE = Product(
     name="k3s",
@@ -152,6 +153,8 @@ class K3s(Distro):
             environment=replace(environment, shown={**environment.shown, "k3s": version}),
             texts=raw_output,
             swap=_reject_swap,
+            read_clock_s=check.read_clock_s,
+            has_stopped_process=lambda: processes.is_any_stopped(node.folder),
             check_node=check.check_node,
             check_processes=check.check_processes,
         )

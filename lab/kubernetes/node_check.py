@@ -77,6 +77,10 @@ class NodeCheck:
                 raise _build_exit_fault(self._host, unit)
         self._checked_at = time.monotonic()
 
+    def read_clock_s(self) -> float:
+        """Return the node's monotonic clock, which stands still while its machine is suspended."""
+        return float(_run(self._host, "python3", "-S", "-c", "import time; print(time.monotonic())"))
+
     def wait_ready(self, since: str, deadline: Deadline) -> None:
         """Wait as :meth:`lab.kubernetes.kubectl.Kubectl.wait_ready` does, but only while the components run."""
         while True:

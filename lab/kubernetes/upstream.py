@@ -387,6 +387,8 @@ class Installation:
             restart_kubelet=lambda flags: self.restart_kubelet(check, flags),
             restore_kubelet=lambda: self.restart_kubelet(check, ()) if self._kubelet_flags else None,
             start_workload_controllers=lambda: self._start_manager("workload-controllers", WORKLOAD_CONTROLLERS),
+            read_clock_s=check.read_clock_s,
+            has_stopped_process=lambda: processes.is_any_stopped(self.node.folder),
             check_node=check.check_node,
             check_processes=check.check_processes,
             stopped_units=self._stopped_units,

@@ -8,13 +8,13 @@ from __future__ import annotations
 import os
 import time
 import traceback
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext, suppress
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from multiprocessing import connection
 
-from lab.claims.judge import PROBLEM
+from lab.claims.judge import PAUSES, PROBLEM
 from lab.core.children import Child
 from lab.core.files import explain_os_error
 from lab.core.model import (
@@ -40,6 +40,7 @@ from lab.results import revisions
 from lab.results.reading import Reading, read
 from lab.runner import cores, keeping
 from lab.runner.bug_report import BugReport
+from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
 from lab.runner.plan import prepare_images
 from lab.runner.prebuild import build_missing
 from lab.runner.records import Lab, Plan, new_run_id
@@ -196,7 +197,8 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         for name, text in cluster.texts.items():
             attempt.save(name, text)
         try:
-            _collect_and_check(stage, context, lab)
+            with _record_pauses(context) if stage.measures_time else nullcontext():
+                _collect_and_check(stage, context, lab)
         except NodeFault:
             lab.log(f"{cell.label}: {stage.name} was not stored; its raw output is in {attempt.path}")
             progress.failures.raw_folders[stage.name] = attempt.path / "raw"
@@ -204,6 +206,21 @@ def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Read
         if context.problems:
             attempt.save(PROBLEM, "; ".join(context.problems) + "\n")
         return read(attempt.seal(), lab.claims)
+
+
+@contextmanager
+def _record_pauses(context: StageContext) -> Iterator[None]:
+    """Make a pause during the block the attempt's first problem, because it may have caused the other failures."""
+    detector = PauseDetector(context.cluster)
+    try:
+        with detector.watch():
+            yield
+        detector.compare_node_clock()
+    finally:
+        if detector.pauses:
+            context.save(PAUSES, format_pauses(detector.pauses))
+            context.problems.insert(0, explain_pauses(detector.pauses))
+            context.progress(context.problems[0])
 
 
 def _collect_and_check(stage: Stage, context: StageContext, lab: Lab) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import multiprocessing
 import os
 import signal
@@ -10,6 +11,7 @@ from collections import Counter
 from contextlib import contextmanager
 from dataclasses import replace
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -40,7 +42,9 @@ from lab.nodes.contract import Node
 from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
+from lab.runner import adhoc
 from lab.runner import run as lifecycle
+from lab.runner.pauses import PauseDetector
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
@@ -387,3 +391,42 @@ def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
         return lab.compute_stamp(by_name["class"], NEW, Options())
 
     assert compute_stamp("a" * 64) == compute_stamp("a" * 64) != compute_stamp("b" * 64)
+
+
+@pytest.fixture
+def suspend(monkeypatch):
+    """Return a function that advances only the wall clock that the pause detector reads."""
+    offsets = []
+    detector = partial(PauseDetector, read_wall_s=lambda: time.time() + sum(offsets))
+    monkeypatch.setattr(lifecycle, "PauseDetector", detector)
+    return lambda: offsets.append(600)
+
+
+def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
+    timed = replaying("class", suspend, measures_time=True)
+
+    lifecycle.run(plan(timed, replaying("kernel", suspend)), lab)
+
+    assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
+    reading = read(lab.store.attempts(stage="class")[0], lab.claims)
+    assert reading.observation is None
+    assert not adhoc.is_usable(reading, lab.experiment)
+    assert all("paused for 600 s (this machine was suspended" in verdict.reason for verdict in reading.verdicts)
+    assert json.loads(reading.raw()["pauses.json"])[0]["seconds"] == pytest.approx(600, abs=1)
+
+    lifecycle.run(plan(replaying("class", measures_time=True), replaying("kernel"), only_missing=True), lab)
+
+    assert outcomes(lab)[OLD, "class"] == {"HELD"}
+    assert len(lab.store.attempts(stage="kernel")) == 1
+
+
+def test_a_pause_is_named_before_the_timeout_that_it_caused(lab, suspend):
+    def time_out():
+        suspend()
+        raise NodeError("timed out")
+
+    lifecycle.run(plan(replaying("class", time_out, measures_time=True)), lab)
+
+    problem = lab.store.attempts()[0].raw()["problem.txt"]
+    assert problem.startswith("the run was paused")
+    assert problem.endswith("; timed out\n")

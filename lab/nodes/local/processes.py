@@ -69,6 +69,19 @@ def is_logging_to(folder: Path, log: Path) -> bool:
     return False
 
 
+def is_any_stopped(folder: Path) -> bool:
+    """Report whether a signal has stopped a process that this one started for a node."""
+    for child in tuple(_children.get(folder, ())):
+        # The PID of a process that was reaped may belong to another one.
+        if child.returncode is not None:
+            continue
+        with contextlib.suppress(OSError):
+            stat = Path(f"/proc/{child.pid}/stat").read_text(errors="replace")
+            if stat.rpartition(")")[2].startswith(" T "):
+                return True
+    return False
+
+
 def _find_pids(folder: Path) -> list[int]:
     marker = os.fsencode(f"{MARK}={folder.resolve()}")
     pids = []

@@ -1,0 +1,107 @@
+"""Notice that the lab or its node stood still during a stage, which makes its durations invalid."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+
+from lab.core.signals import defer_signals
+from lab.kubernetes.contract import Cluster
+
+INTERVAL_S = 0.25
+THRESHOLD_S = 5.0
+"""The shortest pause that counts. Load delays a sleeping thread by a fraction of a second, even with five runnable
+processes per core, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pause:
+    """A time in which something stood still. ``noticed`` is in ISO 8601, UTC."""
+
+    cause: str
+    seconds: float
+    noticed: str
+
+
+class PauseDetector:
+    """Finds pauses between consecutive samples of the clocks and of the node's processes."""
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        read_monotonic_s: Callable[[], float] = time.monotonic,
+        read_wall_s: Callable[[], float] = time.time,
+    ) -> None:
+        self.pauses: list[Pause] = []
+        self._cluster = cluster
+        self._read_monotonic_s = read_monotonic_s
+        self._read_wall_s = read_wall_s
+        self._node_start_s = cluster.read_clock_s()
+        self._start_s = read_monotonic_s()
+        self._monotonic_s = self._start_s
+        self._wall_s = read_wall_s()
+        self._stopped_s = 0.0
+
+    @contextmanager
+    def watch(self) -> Iterator[None]:
+        """Take samples in a thread during the block, and a last one after it."""
+        done = threading.Event()
+
+        def repeat() -> None:
+            while not done.wait(INTERVAL_S):
+                self.sample()
+
+        thread = threading.Thread(target=repeat, daemon=True)
+        # The thread inherits the blocked signals, so they keep interrupting the main thread.
+        with defer_signals():
+            thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+            # After a pause, the block can end before the thread wakes up.
+            self.sample()
+            self._add("a process of the node was stopped", self._stopped_s)
+
+    def sample(self) -> None:
+        """Account for the time since the previous sample."""
+        monotonic_s = self._read_monotonic_s()
+        wall_s = self._read_wall_s()
+        elapsed_s = monotonic_s - self._monotonic_s
+        self._add("the lab was stopped", elapsed_s)
+        # On Linux and macOS, the monotonic clock stands still during a suspend.
+        self._add("this machine was suspended, or its clock was set forward", wall_s - self._wall_s - elapsed_s)
+        if elapsed_s < THRESHOLD_S and self._cluster.has_stopped_process():
+            self._stopped_s += elapsed_s
+        self._monotonic_s = monotonic_s
+        self._wall_s = wall_s
+
+    def compare_node_clock(self) -> None:
+        """Add a pause if the node's clock fell behind, as it does while a hypervisor pauses a virtual machine."""
+        # This interval lies within the node's, so a slow command cannot look like a pause.
+        elapsed_s = self._read_monotonic_s() - self._start_s
+        node_end_s = self._cluster.read_clock_s()
+        if node_end_s is not None and self._node_start_s is not None:
+            self._add("the node's clock stood still", elapsed_s - (node_end_s - self._node_start_s))
+
+    def _add(self, cause: str, seconds: float) -> None:
+        if seconds >= THRESHOLD_S:
+            noticed = datetime.fromtimestamp(self._read_wall_s(), UTC).isoformat(timespec="seconds")
+            self.pauses.append(Pause(cause=cause, seconds=round(seconds, 1), noticed=noticed))
+
+
+def format_pauses(pauses: Sequence[Pause]) -> str:
+    """Return the raw output that records the pauses."""
+    return json.dumps([asdict(pause) for pause in pauses], indent=1) + "\n"
+
+
+def explain_pauses(pauses: Sequence[Pause]) -> str:
+    """Return the reason for the UNKNOWN verdicts of an attempt with these pauses."""
+    longest = max(pauses, key=lambda pause: pause.seconds)
+    return f"the run was paused for {longest.seconds:.0f} s ({longest.cause}), so its times are invalid: measure again"

@@ -1,0 +1,113 @@
+"""Pauses of the lab, of its machine and of the node, with simulated clocks."""
+
+import os
+import signal
+import sys
+from dataclasses import dataclass
+
+import pytest
+
+from lab.nodes.local import processes
+from lab.runner import pauses
+from lab.runner.pauses import PauseDetector
+from lab.stages import STAGES
+
+
+@dataclass
+class World:
+    """The clocks and the node, in place of a cluster."""
+
+    monotonic_s: float = 100.0
+    wall_s: float = 1_800_000_000.0
+    node_s: float = 7.0
+    is_stopped: bool = False
+    command_s: float = 0.0
+
+    def advance(self, seconds):
+        self.monotonic_s += seconds
+        self.wall_s += seconds
+        self.node_s += seconds
+
+    def read_clock_s(self):
+        self.advance(self.command_s)
+        reading_s = self.node_s
+        self.advance(self.command_s)
+        return reading_s
+
+    def has_stopped_process(self):
+        return self.is_stopped
+
+
+@pytest.fixture(autouse=True)
+def no_background_samples(monkeypatch):
+    monkeypatch.setattr(pauses, "INTERVAL_S", 3600)
+
+
+def find_pauses(world, *events):
+    """Sample between the events, but not after the last, which is left to the end of the stage."""
+    detector = PauseDetector(world, lambda: world.monotonic_s, lambda: world.wall_s)
+    with detector.watch():
+        for event in events:
+            detector.sample()
+            event(world)
+    detector.compare_node_clock()
+    return [(pause.cause, pause.seconds) for pause in detector.pauses]
+
+
+def run_a_second(world):
+    world.advance(1)
+
+
+def test_a_stopped_lab_is_noticed_even_if_the_stage_ends_at_once():
+    assert find_pauses(World(), run_a_second, lambda world: world.advance(30)) == [("the lab was stopped", 30)]
+
+
+def test_a_run_that_was_stopped_with_its_node_has_one_pause():
+    assert find_pauses(World(is_stopped=True), lambda world: world.advance(30)) == [("the lab was stopped", 30)]
+
+
+def test_a_suspend_is_noticed_although_the_monotonic_clock_stood_still():
+    def suspend(world):
+        world.wall_s += 900
+
+    [(cause, seconds)] = find_pauses(World(), suspend, run_a_second)
+    assert cause.startswith("this machine was suspended")
+    assert seconds == 900
+
+
+def test_a_stopped_node_is_noticed_after_it_has_continued():
+    def resume(world):
+        world.is_stopped = False
+
+    found = find_pauses(World(is_stopped=True), *[run_a_second] * 8, resume, run_a_second)
+    assert found == [("a process of the node was stopped", 8)]
+
+
+def test_a_node_whose_clock_fell_behind_is_noticed():
+    def pause_node(world):
+        world.advance(1)
+        world.node_s -= 1
+
+    assert find_pauses(World(), *[pause_node] * 20) == [("the node's clock stood still", 20)]
+
+
+def test_late_samples_and_slow_commands_are_no_pause():
+    assert find_pauses(World(command_s=40), *[lambda world: world.advance(4)] * 100) == []
+
+
+def test_only_the_stages_that_read_settings_ignore_pauses():
+    assert {stage.name for stage in STAGES if not stage.measures_time} == {"class", "kernel", "quota"}
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="local nodes need Linux")
+def test_a_stopped_process_is_attributed_to_its_node(tmp_path):
+    child = processes.start(["sleep", "600"], folder=tmp_path, log=tmp_path / "log")
+    try:
+        assert not processes.is_any_stopped(tmp_path)
+        child.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, child.pid, os.WSTOPPED)
+        assert processes.is_any_stopped(tmp_path)
+        assert not processes.is_any_stopped(tmp_path / "another")
+    finally:
+        child.kill()
+        processes.kill_all(tmp_path)
