@@ -15,8 +15,8 @@ from lab.kubernetes.contract import Cluster
 
 INTERVAL_S = 0.25
 THRESHOLD_S = 5.0
-"""The shortest pause that counts. Load delays a sleeping thread by a fraction of a second, even with five runnable
-processes per core, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
+"""The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
+a machine that swaps, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
