@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from lab.core.model import Cell, Gate, NodeError, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, UsageError
 from lab.experiment.program import Program
 from lab.kubernetes.contract import KUBELET_URL
 from lab.kubernetes.status import read_status
@@ -127,6 +127,16 @@ def test_invalid_kubelet_settings_are_reported_with_the_kubelets_error(kubernete
     base_cell = cell(NEW)
     with node_with(kubernetes.prepare(base_cell, "local")) as node, pytest.raises(NodeError, match="reserv"):
         kubernetes.install(node, base_cell, {"cpuManagerPolicy": "static"})
+
+
+def test_a_gate_reaches_every_component_and_a_misspelt_zero_value_is_refused(kubernetes, node_with):
+    gated = cell(NEW, f"{FIX}=false")
+    with node_with(kubernetes.prepare(gated, "local")) as node:
+        cluster = kubernetes.install(node, gated, {"cpuCFSQuota": False, "podsPerCore": 0})
+        for component in GATED_COMPONENTS:
+            assert f'{{name="{FIX}",stage="BETA"}} 0' in cluster.texts[f"gates-{component}.txt"]
+        with pytest.raises(NodeError, match=r"podsPerCor \(did you mean podsPerCore"):
+            cluster.swap("kubelet", "", {"podsPerCor": 0})
 
 
 def test_an_unknown_feature_gate_is_rejected_with_the_closest_name(kubernetes):
