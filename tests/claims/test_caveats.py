@@ -1,0 +1,270 @@
+"""A claim that reads a value which a substitution decides gets a warning, in the plan and in the verdict."""
+
+import json
+import shutil
+
+import pytest
+import yaml
+
+from lab.claims import history
+from lab.claims.judge import judge
+from lab.claims.language import Claim
+from lab.cli.main import main
+from lab.experiment import Experiment
+from lab.experiment.substitution.draft import Substitution
+from lab.experiment.substitution.table import HANDLER, TABLE
+from lab.results.store import Store
+from lab.runner.claim_check import list_warnings
+from lab.stages import STAGES, by_name
+from lab.stages.common.context import StageContext
+from lab.stages.common.declarations import Each
+from tests.captures_helper import cell_of
+from tests.conftest import ROOT
+
+ROWS = {row.name: row for row in (*TABLE, HANDLER)}
+STEPS = """
+[[steps]]
+name = "a"
+apply = "web"
+
+[[steps]]
+name = "b"
+apply = "other"
+"""
+EXEC = """
+[[steps]]
+name = "inside"
+exec = { pod = "web", command = "id" }
+
+[[steps]]
+name = "elsewhere"
+exec = { pod = "other", command = "id" }
+
+[[steps]]
+name = "outside"
+exec = { node = true, command = "echo web" }
+"""
+REAL = "[node]\nreal_images = true\n"
+LOAD = "[cases.web]\nmemory_mib = 10\n"
+WEB = "steps.a.pods.web"
+OUTPUT = "steps.inside.output"
+PROBE = {"exec": {"command": ["false"]}}
+GPU = {"resources": {"limits": {"a.io/gpu": 1}}}
+QUOTA = {"kind": "ResourceQuota", "metadata": {"name": "gpus"}, "spec": {"hard": {"requests.a.io/gpu": 1}}}
+KATA = {"kind": "RuntimeClass", "metadata": {"name": "kata"}, "handler": "kata"}
+EXAMPLES = {
+    "ServiceAccount": (OUTPUT, {"spec": {"serviceAccountName": "shop", "automountServiceAccountToken": True}}),
+    "PriorityClass": ("steps.a.evicted", {"spec": {"priorityClassName": "high"}}),
+    "RuntimeClass": (f"{WEB}.pod.memory_max", {"spec": {"runtimeClassName": "kata"}}),
+    "runtime handler": ("steps.a.killed", {"spec": {"runtimeClassName": "kata"}, "objects": [KATA]}),
+    "image and command": (f"{WEB}.containers.app.exit_code", {"container": {"command": ["server"]}}),
+    "defaults": (f"{WEB}.shutdown_s", {"spec": {"terminationGracePeriodSeconds": None}}),
+    "restart policy": (f"{WEB}.restarts", {"cases": LOAD}),
+    "probes and hooks": (f"{WEB}.restarts", {"container": {"livenessProbe": PROBE}}),
+    "variables": (OUTPUT, {"container": {"envFrom": [{"secretRef": {"name": "absent"}}]}}),
+    "volumes": (OUTPUT, {"spec": {"volumes": [{"name": "logs", "hostPath": {"path": "/var/log"}}]}}),
+    "network": (f"{WEB}.phase", {"container": {"ports": [{"containerPort": 80, "hostPort": 80}]}}),
+    "user": (OUTPUT, {"spec": {"securityContext": {"runAsNonRoot": True}}}),
+    "page cache": (OUTPUT, {"spec": {"securityContext": {"runAsUser": 5}}, "cases": "[cases.web]\nfile_mib = 1\n"}),
+    "security profiles": (OUTPUT, {"spec": {"securityContext": {"appArmorProfile": {"type": "RuntimeDefault"}}}}),
+    "placement": (f"{WEB}.phase", {"spec": {"nodeSelector": {"disk": "ssd"}}}),
+    "devices": (f"{WEB}.phase", {"container": GPU}),
+    "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
+    "API token": (f"{WEB}.restarts", {"spec": {"serviceAccountName": "shop"}, "cases": REAL}),
+    "persistent volumes": (
+        "steps.a.evicted",
+        {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}, "cases": REAL},
+    ),
+    "missing objects": (f"{WEB}.phase", {"container": {"envFrom": [{"secretRef": {"name": "absent"}}]}, "cases": REAL}),
+    "Services and DNS": (f"{WEB}.restarts", {"container": {"args": ["postgres://db/shop"]}, "cases": REAL}),
+}
+"""For every row that decides something: a value that it decides, and a pod to which it applies."""
+
+
+def build_claim(expression, stage="steps"):
+    return Claim(id="c", stage=stage, title="T", when="True", predict=expression, falsify="False", line=1)
+
+
+@pytest.fixture
+def warn(tmp_path):
+    """Return the plan's warning for an expression about ``web``. The pod ``other`` has nothing to substitute."""
+
+    def build_pod(name, container=(), spec=()):
+        containers = [{"name": "app", "image": "any", **dict(container)}, {"name": "proxy", "image": "any"}]
+        fields = {"terminationGracePeriodSeconds": 5, "containers": containers, **dict(spec)}
+        return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": fields}
+
+    def warn(expression, *, container=(), spec=(), objects=(), cases="", stage="steps"):
+        folder = tmp_path / "manifests"
+        folder.mkdir(exist_ok=True)
+        documents = [build_pod("web", container, spec), build_pod("other"), *objects]
+        (folder / "pods.yaml").write_text(yaml.safe_dump_all(documents))
+        (folder / "cases.toml").write_text(cases + STEPS + EXEC)
+        return "".join(list_warnings([build_claim(expression, stage)], Experiment.load(tmp_path)))
+
+    return warn
+
+
+def test_a_row_has_to_say_what_it_decides():
+    with pytest.raises(TypeError, match="decides"):
+        Substitution(name="new", reason="none")
+    assert ROWS.keys() - EXAMPLES.keys() == {"running state", "missing image", "image pull"}
+    assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys()
+
+
+@pytest.mark.parametrize("name", EXAMPLES)
+def test_a_row_warns_about_its_values_with_a_remedy(warn, name):
+    expression, pod = EXAMPLES[name]
+    warning = warn(expression, **pod)
+
+    decisions = [decision for decision in ROWS[name].decides if decision.action.format(pods="web") in warning]
+    assert decisions
+    assert decisions[0].remedy in warning
+    assert "other" not in warning
+    assert warn(f"{WEB}.status_class", **pod) == ""
+    assert warn(expression, cases=REAL if ROWS[name].real_images else "") == ""
+
+
+def list_names(shape, owner="stage"):
+    if isinstance(shape, Each):
+        return list_names(shape.item or {}, shape.kind or owner)
+    names = set()
+    for name, child in shape.items():
+        names.add(f"{owner}.{name}")
+        if isinstance(child, Each):
+            names |= list_names(child, owner)
+    return names
+
+
+def test_every_declared_value_is_one_that_a_stage_measures():
+    measured = set().union(*(list_names(stage.record.describe({})) for stage in STAGES))
+    declared = {value for row in ROWS.values() for decision in row.decides for value in decision.values}
+    assert declared - measured == set()
+
+
+@pytest.mark.parametrize(
+    ("container", "is_program"),
+    [
+        ({}, False),
+        ({"image": None}, False),
+        ({"image": "lab.local/busybox:1"}, False),
+        ({"image": "example.com/app:1"}, False),
+        ({"image": "registry.example/app:1"}, False),
+        ({"image": "nginx"}, True),
+        ({"image": "ghcr.io/example/app:1"}, True),
+        ({"command": ["server"]}, True),
+        ({"args": ["--serve"]}, True),
+    ],
+)
+def test_a_placeholder_is_not_a_program(warn, container, is_program):
+    assert bool(warn(f"{WEB}.shutdown_s", container=container)) == is_program
+
+
+def test_a_load_replaces_the_program_on_request_but_not_its_probes_or_its_neighbours(warn):
+    pod = {"spec": {"restartPolicy": "Always"}, "cases": LOAD}
+    proxy_load = "[cases.web.load]\nproxy = { busy = 1 }\n"
+
+    assert warn("steps.a.killed", container={"image": "nginx"}, **pod) == ""
+    assert "replaces the image" in warn(OUTPUT, container={"image": "nginx"}, **pod)
+    assert "liveness probe" in warn(f"{WEB}.restarts", container={"livenessProbe": PROBE}, **pod)
+    assert "program" in warn(f"{WEB}.containers.app.ended", container={"image": "nginx"}, cases=proxy_load)
+
+
+def test_an_init_container_without_a_load_does_not_hide_the_program(warn):
+    spec = {"initContainers": [{"name": "migrate", "image": "any"}]}
+    assert "program" in warn(f"{WEB}.shutdown_s", container={"image": "nginx"}, spec=spec)
+
+
+@pytest.mark.parametrize(
+    ("expression", "is_decided"),
+    [
+        ("steps.a.pods.other.restarts", False),
+        ("steps.a.pods.other.restarts > 0 and steps.a.pods.web.uid", False),
+        (f"{WEB}.containers.proxy.restarts", False),
+        (f"{WEB}.containers.app.restarts", True),
+        ("all(steps.a.pods[name].restarts for name in steps.a.pods)", True),
+        ("all(steps.a.pods[name].uid for name in steps.a.pods)", False),
+        (f"{WEB} == steps.b.pods.web", True),
+        ("steps.b.killed", True),
+        ("steps.a.duration_s", True),
+        ("steps.b.duration_s", False),
+        ("steps.inside.exit_code", True),
+        ("steps.elsewhere.exit_code", False),
+        ("steps.outside.exit_code", False),
+        ("steps.a.message", False),
+    ],
+)
+def test_only_the_pods_and_containers_that_a_claim_reads_count(warn, expression, is_decided):
+    assert bool(warn(expression, container={"command": ["server"]})) == is_decided
+
+
+@pytest.mark.parametrize(
+    ("container", "decided"),
+    [
+        ({"livenessProbe": PROBE}, {"restarts", "ready"}),
+        ({"readinessProbe": PROBE}, {"ready"}),
+        ({"startupProbe": PROBE}, {"restarts", "ready", "shutdown_s"}),
+        ({"lifecycle": {"postStart": PROBE}}, {"restarts", "ready"}),
+        ({"lifecycle": {"preStop": PROBE}}, {"shutdown_s"}),
+    ],
+)
+def test_each_probe_and_hook_decides_its_own_values(warn, container, decided):
+    names = ("restarts", "ready", "shutdown_s")
+    assert {name for name in names if warn(f"{WEB}.{name}", container=container)} == decided
+
+
+def test_the_remedy_removes_the_warning(warn):
+    container = {"command": ["server"], "livenessProbe": PROBE}
+    assert warn(f"{WEB}.restarts", container=container) == (
+        "claim c: the lab replaces the program of web and removes the liveness probe of web, "
+        "which can decide restarts: set real_images = true in [node]"
+    )
+    assert warn(f"{WEB}.restarts", container=container, cases=REAL) == ""
+
+
+def test_a_pod_outside_the_stage_does_not_count(warn):
+    pod = {"container": {"image": "nginx"}, "stage": "eviction"}
+    assert "memory_mib" in warn("orders", **pod)
+    assert warn("orders", cases='[stages.eviction]\npods = "other"\n', **pod) == ""
+
+
+def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
+    expression = "steps.a.pods['web-node'].restarts == 0"
+    planned = warn(expression, container={"livenessProbe": PROBE}, cases="[cases.web]\nstatic = true\n")
+    raw = {}
+    ctx = StageContext(
+        cluster=None, experiment=Experiment.load(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
+    )
+    ctx.record_static_pod("web")
+
+    (verdict,) = judge(by_name["steps"], cell_of("v1.37.1"), raw, [build_claim(expression)]).verdicts
+    assert "liveness probe" in verdict.warning
+    assert planned == f"claim c: {verdict.warning}"
+
+
+def test_the_bundled_experiment_has_no_warning():
+    assert list_warnings(history.read(ROOT / "CLAIM.md").claims, Experiment.load(ROOT)) == []
+
+
+def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, capfd):
+    """Release 0a67a5e7 measured the attempt, before substitutions declared anything."""
+    folder = shutil.copytree(ROOT / "tests/captures_substituted", tmp_path / "experiment")
+    planned = list_warnings(history.read(folder / "CLAIM.md").claims, Experiment.load(folder))
+    junit = tmp_path / "junit.xml"
+
+    assert main(["summary", str(folder), "--json", "--junit", str(junit)]) == 0
+    verdicts = json.loads(capfd.readouterr().out)
+    assert main(["judge", str(folder), "--dry-run"]) == 0
+    terminal = " ".join(capfd.readouterr().out.split())
+
+    assert len(Store(folder / "results").attempts()) == 1
+    assert {item["claim"]: (item["outcome"], bool(item["warning"])) for item in verdicts} == {
+        "exits-on-sigterm": ("FALSIFIED", True),
+        "not-restarted": ("HELD", True),
+        "best-effort": ("HELD", False),
+    }
+    assert [f"claim {item['claim']}: {item['warning']}" for item in verdicts if item["warning"]] == planned
+    assert terminal.count("warning:") == 2
+    for item in verdicts:
+        assert item["warning"] in junit.read_text()
+        assert item["warning"] in (folder / "results/summary.md").read_text().replace("\\", "")
