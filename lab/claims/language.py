@@ -389,6 +389,8 @@ class _Record:
             return _Record(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):
             raise ValueError(f"{label} has the type {type(value).__name__}, which a claim cannot read")
+        if (key, value) == ("Ready", "Unknown"):
+            return operands.UnknownReadiness(value)
         # The strings in lists are names.
         is_text = isinstance(value, str) and (not self.is_mapping or str(key).startswith("cpuset"))
         return operands.Text(value) if is_text else value

@@ -31,6 +31,12 @@ class Text(str):
     __slots__ = ()
 
 
+class UnknownReadiness(Text):
+    """The ``Ready`` condition of a node whose kubelet has stopped reporting. Kubernetes treats it as not ready."""
+
+    __slots__ = ()
+
+
 def abbreviate(value: Any) -> str:
     """Format a value for a message."""
     text = f"{value:.6g}" if isinstance(value, float) else repr(value)
@@ -50,6 +56,8 @@ def parse_number(value: Any) -> float | None:
 
 def parse_boolean(value: Any) -> bool | None:
     """Return the value of a boolean or a condition status; otherwise None."""
+    if isinstance(value, UnknownReadiness):
+        return False
     if isinstance(value, str):
         return _BOOLEANS.get(value)
     return value if isinstance(value, bool) else None
@@ -104,7 +112,7 @@ def equal(left: Any, right: Any) -> bool:
         return sum(map(equal, left, right)) == len(left) == len(right)
     if isinstance(left, dict) and isinstance(right, dict):
         return sum(equal(left[key], right[key]) for key in left if key in right) == len(left) == len(right)
-    if isinstance(left, str) and isinstance(right, str) and Text in (type(left), type(right)):
+    if isinstance(left, str) and isinstance(right, str) and (isinstance(left, Text) or isinstance(right, Text)):
         return left == right
     if parse_boolean(left) is not None and parse_boolean(right) is not None:
         return parse_boolean(left) is parse_boolean(right)

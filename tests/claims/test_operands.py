@@ -17,7 +17,7 @@ VIEW = {
     "pids": "65535", "memory": "134217728", "unlimited": "max", "cpu": "max 100000", "pressure": "False",
     "ready": "Unknown", "size_mib": 128, "phase": "Running", "killed": ["web"], "evicted": [], "hangs": "",
     "swap": "0", "cpuset_cpus": "0", "pods": {"1g": 1, "512m": 2, "1000m": 3, "1": 4}, "order": ["512m", "1g"],
-    "numbered": ["10", "9"],
+    "numbered": ["10", "9"], "node": {"Ready": "Unknown"},
 }  # fmt: skip
 COMPARISONS = {
     "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
@@ -38,6 +38,7 @@ def evaluate(expression, view=VIEW):
     [
         "pids == 65535 and pids == '65535' and pids != 'max'",
         "pressure == False and pressure == 'False' and pressure == 'false' and pressure != True",
+        "node.Ready != True and not node.Ready and node.Ready == 'Unknown' and node.Ready != 'False'",
         "unlimited == 'max' and unlimited != 5 and unlimited > memory > '99' > 9",
         "memory == '128Mi' and memory != '128M' and within(memory, '64Mi', '1Gi')",
         "size_mib == mib('128Mi') and '0.1' == 0.1",
