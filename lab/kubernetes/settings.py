@@ -20,12 +20,14 @@ _DURATION = r"(\d+\.?\d*|\.\d+)(ms|us|µs|ns|h|m|s)"
 
 
 def build_kubelet_config(gates: Mapping[str, bool], *settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Merge ``settings`` into the default KubeletConfiguration. Later settings take precedence."""
+    """Merge ``settings`` into the default KubeletConfiguration. Later settings take precedence, and ``gates`` last."""
     config = dict(KUBELET)
     for overrides in settings:
         config |= overrides
     if gates:
-        config["featureGates"] = dict(gates)
+        own_gates = config.get("featureGates", {})
+        # The kubelet reports a value of another type.
+        config["featureGates"] = {**own_gates, **gates} if isinstance(own_gates, dict) else own_gates
     return config
 
 

@@ -63,6 +63,17 @@ def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment)
     return False
 
 
+def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the cell or an upgrade gives the kubelet a gate, and its configuration has further ones."""
+    steps = recorded.read_steps(attempt)
+    tables = [experiment.kubelet, *(step.get("kubelet") or {} for step in steps)]
+    if not any(table.get("featureGates") for table in tables):
+        return False
+    if any(gate.component in (None, "kubelet") for gate in attempt.cell.gates):
+        return True
+    return any("=" in (step.get("upgrade") or {}).get("kubelet", "") for step in steps)
+
+
 CHANGES = (
     Change(
         revision=2,
@@ -81,6 +92,12 @@ CHANGES = (
         name="gates",
         before="the scheduler and the controller manager were not given the feature gates",
         affects=_sets_a_gate_for_the_control_plane,
+    ),
+    Change(
+        revision=3,
+        name="featureGates",
+        before="the cell's feature gates replaced those in the kubelet's configuration",
+        affects=_has_gates_from_two_sources,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

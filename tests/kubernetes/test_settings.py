@@ -26,3 +26,8 @@ def test_the_kubelet_must_report_every_setting():
     # The kubelet ignores unknown fields.
     with pytest.raises(NodeError, match="maxPod is None, not 1"):
         check_config_applied("node", {"maxPod": 1}, json.dumps({"kubeletconfig": reported}))
+
+
+def test_the_gates_of_a_cell_are_added_to_those_of_the_configuration():
+    config = build_kubelet_config({"A": True}, {"featureGates": {"A": False, "B": True}})
+    assert config["featureGates"] == {"A": True, "B": True}

@@ -132,3 +132,10 @@ def test_an_attempt_whose_scheduler_lacked_a_gate_is_set_apart(make_lab, tmp_pat
 
     assert bool(list_missed_changes(old, lab.experiment)) is is_affected
     assert list_missed_changes(new, lab.experiment) == ()
+
+
+@pytest.mark.parametrize(("cases", "expected"), [("", []), ("kubelet.featureGates.B = true\n", ["featureGates"])])
+def test_an_attempt_whose_kubelet_lost_its_own_gates_is_set_apart(make_lab, cases, expected):
+    lab = make_lab(cases)
+    old = measure(lab, OLD.with_change("A=true@kubelet"), extra={REVISION: 2})
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected
