@@ -18,7 +18,7 @@ import pytest
 
 from lab.claims.judge import Judged, judge
 from lab.claims.language import Claim, applies, parse_claims
-from lab.core.model import GATED_COMPONENTS, Cell, Gate
+from lab.core.model import Cell, Gate
 from lab.experiment import Experiment
 from lab.stages import by_name
 
@@ -212,7 +212,8 @@ def nothing_shows_the_cell(claims: Sequence[str], fixed: str | None = None) -> l
     files = ("gates-apiserver.txt", "gates-kubelet.txt", "node-facts.txt", "apiserver-version.json")
     mutants = [Mutant(name=f"{name} deleted", change=without(name), verdicts=unknown) for name in files]
     mutants += [Mutant(name=f"{name} emptied", change=emptied(name), verdicts=unknown) for name in files]
-    for component in GATED_COMPONENTS:
+    # The other components report their gates only in a cell that sets some.
+    for component in ("apiserver", "kubelet"):
         mutants.append(
             Mutant(
                 name=f"PodLevelResources not reported by the {component}",

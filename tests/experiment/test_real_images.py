@@ -105,7 +105,7 @@ def test_a_malformed_secret_is_not_quoted(value):
     ("tables", "message"),
     [
         ({"cases": {"web": {"busy": 1}}}, "a load would replace"),
-        ({"stages": {"cpu": {}}}, "only with the watch stage"),
+        ({"stages": {"cpu": {}}}, "only with the steps and watch stages"),
         ({"stages": {"cpu": {"duration_s": 5}}}, "only the watch stage has"),
         ({"stages": {"watch": {"neighbour": "web"}}}, "besides the neighbour"),
         ({"stages": {"watch": {}}, "node": {}}, "set real_images"),

@@ -23,7 +23,8 @@ EXPERIMENT = Experiment.load(ROOT)
 
 @pytest.fixture(scope="module")
 def readings():
-    return read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md"))
+    newest = {(attempt.cell, attempt.stage): attempt for attempt in Store(ROOT / "results").attempts()}
+    return read_all(list(newest.values()), history.read(ROOT / "CLAIM.md"))
 
 
 def find(readings):
