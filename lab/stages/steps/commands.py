@@ -6,7 +6,7 @@ import json
 import re
 from dataclasses import replace
 
-from lab.core.model import CommandError
+from lab.core.model import CommandError, WaitTimeout
 from lab.experiment import NAMESPACE
 from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Command, Completed
@@ -26,13 +26,25 @@ EXEC_REFUSALS = (
 """The reasons of Kubernetes and the runtime not to start a command. Any other failure is one of the lab's node."""
 PATCH_REFUSAL = re.compile(
     r"^Error from server \((BadRequest|Conflict|Forbidden|Invalid|MethodNotAllowed|NotFound|UnsupportedMediaType)\)"
-    r"|^The .* is invalid|^error: the server doesn't have a resource type",
+    r"|^The .* is invalid|^error: the server doesn't have a resource type"
+    # The API server reports a malformed strategic merge patch without a reason.
+    r"|^Error from server: .*(does not contain declared merge key|unknown patch type)",
     re.MULTILINE,
 )
 
 
 def run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResult:
     """Run a command on the node or in a container. Its exit code is a result, whatever it is."""
+    try:
+        return _run_command(ctx, action, timeout_s)
+    except WaitTimeout as error:
+        raise WaitTimeout(
+            f"the command did not end within {timeout_s:g} s: raise the step's deadline_s, or start it in the "
+            "background with its output redirected"
+        ) from error
+
+
+def _run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResult:
     argv = ("sh", "-c", action.command) if isinstance(action.command, str) else tuple(action.command)
     if action.pod is None:
         return ActionResult(command=ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False)))

@@ -6,7 +6,7 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from lab.core.model import Cell, CommandError, UsageError
+from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
 from lab.experiment import Experiment
 from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Completed
@@ -62,6 +62,12 @@ def test_a_command_that_cannot_start_is_refused_and_has_no_exit_code(ctx):
     assert "executable file not found" in step["message"]
 
 
+def test_a_command_that_does_not_end_names_the_deadline(ctx):
+    ctx.kubectl.call.side_effect = WaitTimeout("this machine: timed out after 15 s: env -i kubectl")
+    with pytest.raises(WaitTimeout, match="did not end within 5 s: raise the step's deadline_s"):
+        run_command(ctx, Exec(pod="web", command="sleep 60"), 5)
+
+
 def test_output_that_was_cut_is_missing(ctx):
     respond(ctx, 0, "x" * (MAX_OUTPUT_CHARS + 1), "short")
     step = read_step(run_command(ctx, Exec(pod="web", command="yes"), 5))
@@ -79,8 +85,17 @@ def test_a_failure_of_the_lab_is_no_result(ctx, error):
         send_patch(ctx, Patch(pod="web", body={}))
 
 
-def test_a_rejected_patch_is_a_result(ctx):
-    respond(ctx, 1, stderr='The Pod "web" is invalid: spec: Forbidden: pod updates may not change fields')
+@pytest.mark.parametrize(
+    "error",
+    [
+        'The Pod "web" is invalid: spec: Forbidden: pod updates may not change fields',
+        "The request is invalid: the server rejected our request due to an error in our request",
+        "Error from server (NotFound): the server could not find the requested resource",
+        "Error from server: map: map[image:x] does not contain declared merge key: name",
+    ],
+)
+def test_a_rejected_patch_is_a_result(ctx, error):
+    respond(ctx, 1, stderr=error)
     assert read_step(send_patch(ctx, Patch(pod="web", body={})))["answer"] == "refused"
 
 
