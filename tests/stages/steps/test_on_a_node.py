@@ -1,0 +1,54 @@
+"""Steps with real images on a real node, where exec needs the API server's connection to the kubelet."""
+
+import subprocess
+import sys
+
+from tests.conftest import NEWEST
+
+POD = """
+apiVersion: v1
+kind: Pod
+metadata: {name: web}
+spec:
+  terminationGracePeriodSeconds: 60
+  containers:
+    - name: app
+      image: lab.local/busybox:1
+      command: [sh, -c, "trap 'echo signal=TERM; exit 0' TERM; while :; do sleep 1; done"]
+      readinessProbe: {exec: {command: [cat, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 30}
+"""
+CASES = """
+node.real_images = true
+steps = [
+  { name = "start", apply = "web", until = "pod web started" },
+  { name = "ready", exec = { pod = "web", command = "touch /tmp/ready; echo done; exit 3" }, until = "pod web Ready" },
+  { name = "stop", delete = "web" },
+]
+"""
+CLAIM = """
+```yaml
+id: as-written
+stage: steps
+title: The pod keeps its probe and its signal handler
+when: "True"
+predict: >-
+  not steps.start.pods.web.ready and steps.ready.became_ready == ['web']
+  and steps.ready.exit_code == 3 and steps.ready.output == 'done' and steps.ready.error_output == ''
+  and steps.stop.pods.web.containers.app.log.signal == 'TERM'
+falsify: steps.start.pods.web.ready
+```
+"""
+
+
+def test_a_pod_runs_as_written_and_a_command_changes_it(tmp_path, artifacts, cache, monkeypatch):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests/web.yaml").write_text(POD)
+    (tmp_path / "manifests/cases.toml").write_text(CASES)
+    (tmp_path / "CLAIM.md").write_text(CLAIM)
+    flags = ["--versions", NEWEST, "--provider=local", "--quick", f"--artifacts={artifacts}"]
+
+    argv = [sys.executable, "-m", "lab", "run", str(tmp_path), *flags]
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=600)
+
+    assert "1 claim: 1 held" in result.stdout, result.stdout + result.stderr[-3000:]
