@@ -28,6 +28,7 @@ from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
 from lab.results.identity import identify_plan
 from lab.results.reading import Reading, read_all
+from lab.results.revisions import CURRENT, REVISION
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
@@ -413,7 +414,7 @@ def test_junit_fails_falsified_claims_and_never_passes_unknown_ones():
 
 def test_a_cell_with_a_changed_feature_gate_is_named_in_words():
     gated = Cell(distro="upstream", version=AFTER, gates=(Gate.parse("PodLevelResourcesFixKubeletQOSClass=false"),))
-    readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated)]
+    readings = [attempt(AFTER, "class"), attempt(AFTER, "class", cell=gated, extra={REVISION: CURRENT})]
     for report in (summary, page):
         text = report.render([build_finding(*readings)], select(readings))
         assert "v1.37.1, fix off" in text
