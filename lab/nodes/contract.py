@@ -57,6 +57,8 @@ class Node:
     cpu_s: Callable[[], float | None] = lambda: None
     set_up: Callable[[], None] = lambda: None
     explain_exit: Callable[[], str] = lambda: ""
+    kernel_lacks: tuple[str, ...] = ()
+    """The features of the lab's own kernel that this one lacks, if it is from an older exported folder."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -67,6 +69,8 @@ class NodeRecord:
     provider: str
     state: str
     is_left_over: bool
+    kubeconfig: str | None = None
+    """The administrator's file, if the API server runs on this machine."""
 
 
 class Provider(ABC):

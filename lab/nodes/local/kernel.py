@@ -10,6 +10,7 @@ import lzma
 import os
 import re
 import shutil
+import subprocess
 import tempfile
 import threading
 from collections.abc import Callable, Iterator
@@ -26,9 +27,11 @@ TOOLS = {
     "xz": "xz-utils", "/usr/include/stdio.h": "libc6-dev", **APT_TOOLS,
 }  # fmt: skip
 RECIPE = ("kernel.sh", "kernel-cc.sh", "node.config", "kernel.patch")
-BUILT_FILES, BUILD_CPU_S = 935, 380.0
+BUILT_FILES, BUILD_CPU_S = 1042, 430.0
 """The number of compiled files and the CPU time of a build, for progress estimates."""
 PROGRESS_S = 30.0
+KUBE_PROXY = "the netfilter modules of kube-proxy"
+"""One of the features in ``node.config``."""
 
 
 def describe_build_time() -> str:
@@ -39,6 +42,18 @@ def describe_build_time() -> str:
 def read_max_cpus() -> int:
     """Return the maximum number of CPUs that the kernel supports."""
     return int(_read_config(HERE / "node.config")["CONFIG_NR_CPUS"])
+
+
+def list_missing_features(binary: Path) -> tuple[str, ...]:
+    """Return the features in ``node.config`` of which a kernel lacks an option."""
+    result = subprocess.run([binary, "--showconfig"], capture_output=True, text=True, errors="replace", check=False)
+    actual = _parse_config(result.stdout)
+    missing = []
+    for section in (HERE / "node.config").read_text(encoding="utf-8").split("\n# feature: ")[1:]:
+        name, _, options = section.partition("\n")
+        if any(value == "y" and option not in actual for option, value in _parse_config(options).items()):
+            missing.append(name)
+    return tuple(missing)
 
 
 def find(cache: Path, artifacts: Path | None) -> tuple[Path, Path | None]:
@@ -141,7 +156,11 @@ def _configure(folder: Path, log: Path) -> None:
 
 
 def _read_config(file: Path) -> dict[str, str]:
-    return dict(re.findall(r"^(CONFIG_\w+)=(.*)$", file.read_text(encoding="utf-8"), re.MULTILINE))
+    return _parse_config(file.read_text(encoding="utf-8"))
+
+
+def _parse_config(text: str) -> dict[str, str]:
+    return dict(re.findall(r"^(CONFIG_\w+)=(.*)$", text, re.MULTILINE))
 
 
 @contextmanager

@@ -120,8 +120,19 @@ class LocalProvider(folders.FolderProvider):
         image.ensure(self._cache, self._progress, self._artifacts)
         self._warn([self._check_engine()])
         if self._uses_user_mode():
-            self._ensure_kernel()
+            self._warn(self._check_kernel(self._ensure_kernel()))
         self._warn(self._check_versions())
+
+    def _check_kernel(self, binary: Path) -> list[Check]:
+        """Return a warning if a kernel from the artifacts is older than this version's recipe."""
+        missing = kernel.list_missing_features(binary)
+        if not missing:
+            return []
+        state = (
+            f"the kernel in {self._artifacts} is outdated and lacks {', '.join(missing)}; "
+            "export the folder again with this version, or remove its uml-* file so that the lab builds a kernel"
+        )
+        return [Check("kernel", state, is_warning=True)]
 
     def _ensure_kernel(self) -> Path:
         target, archive = kernel.find(self._cache, self._artifacts)
@@ -158,6 +169,8 @@ class LocalProvider(folders.FolderProvider):
         # Check again: KVM can only be probed once the image exists.
         require(self._find_problems())
         self._warn([self._check_engine(), *self._check_versions()])
+        if self.engine() == USER_MODE:
+            self._warn(self._check_kernel(self._ensure_kernel()))
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None
             try:
@@ -179,11 +192,14 @@ class LocalProvider(folders.FolderProvider):
         write_seed(folder, host_key, login, files)
         size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
+        kernel_lacks: tuple[str, ...] = ()
         if engine == KVM:
             running = [start_qemu(folder, disk, port, options)]
         else:
             vde_plug = network.ensure(self._cache, self._artifacts, self._progress)
-            running = start_user_mode(folder, disk, port, options, self._ensure_kernel(), vde_plug)
+            linux = self._ensure_kernel()
+            running = start_user_mode(folder, disk, port, options, linux, vde_plug)
+            kernel_lacks = kernel.list_missing_features(linux)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -206,6 +222,7 @@ class LocalProvider(folders.FolderProvider):
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             set_up=partial(_add_swap, host, options.swap_mib),
             explain_exit=partial(_explain_exit, folder, running),
+            kernel_lacks=kernel_lacks,
         )
 
     def _has_stopped(self, folder: Path) -> bool:
@@ -224,9 +241,16 @@ class LocalProvider(folders.FolderProvider):
             Check("image", "will be built once, in about a minute" if self._lacks_image() else "built"),
         ]
         if self.engine() == USER_MODE:
-            state = f"will be built {kernel.describe_build_time()}" if self._lacks_kernel() else "available"
-            checks.append(Check("kernel", state))
+            checks += self._describe_kernel()
         return [*checks, *self._check_versions(), system.check_memory(self._options.memory_mib)]
+
+    def _describe_kernel(self) -> list[Check]:
+        if self._lacks_kernel():
+            return [Check("kernel", f"will be built {kernel.describe_build_time()}")]
+        binary = kernel.find(self._cache, self._artifacts)[0]
+        # One that is not unpacked yet is checked before the first boot.
+        warnings = self._check_kernel(binary) if binary.exists() else []
+        return warnings or [Check("kernel", "available")]
 
     def _check_engine(self) -> Check:
         disk = image.cached(self._cache)

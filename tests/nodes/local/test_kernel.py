@@ -99,3 +99,17 @@ def test_precompiled_headers_are_used_unless_the_file_configures_or_contradicts_
     compiled = (tmp_path / "out.o").read_bytes()
     assert b"module net/udp" in compiled
     assert (b"only_in_header" in compiled) == precompiled
+
+
+def test_the_features_that_a_kernel_lacks_are_named(tmp_path):
+    binary = tmp_path / "linux"
+
+    def list_missing(*removed):
+        lines = [line for line in (kernel.HERE / "node.config").read_text().splitlines() if not line.endswith("=n")]
+        (tmp_path / "config").write_text("\n".join(line for line in lines if line.partition("=")[0] not in removed))
+        binary.write_text(f'#!/bin/sh\n[ "$1" = --showconfig ] && cat "{tmp_path}/config"')
+        binary.chmod(0o755)
+        return kernel.list_missing_features(binary)
+
+    assert list_missing() == ()
+    assert list_missing("CONFIG_IPV6", "CONFIG_IP_NF_TARGET_REJECT") == ("IPv6", kernel.KUBE_PROXY)
