@@ -112,7 +112,7 @@ main() {
     check 15 "pods are below kubepods.slice" pod_slices
     check 16 "no pod but the lab's is there" lacks 'coredns|traefik|svclb|metrics-server|local-path|helm' \
         kubectl get pods --all-namespaces --no-headers
-    check 17 "the sandboxes are made of the lab's image" says 'lab\.local/busybox' \
+    check 17 "the sandboxes are made of the lab's image" says 'lab\.local/pause' \
         cat "$data/agent/etc/containerd/config.toml"
     check 18 "no taint is left on the node" says '^$' kubectl get node node -o 'jsonpath={.spec.taints[*].key}'
     return "$failed"

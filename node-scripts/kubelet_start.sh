@@ -1,6 +1,6 @@
 #!/bin/sh
 # kubelet_start.sh FILE [FLAG...]: start or replace the kubelet, and print its start time.
-# The first call also starts containerd and imports the pods' image.
+# The first call also starts containerd and imports the lab's images.
 file=$1
 shift
 unit=lab-kubelet
@@ -10,7 +10,7 @@ image=/run/lab-image
 sh /opt/lab/node-scripts/uml_topology.sh || exit
 systemctl start containerd || exit
 if [ ! -e "$image" ]; then
-    python3 /opt/lab/node-scripts/oci_image.py >"$image" 2>&1 &
+    python3 /opt/lab/node-scripts/oci_image.py /bin/busybox ctr >"$image" 2>&1 &
 fi
 systemctl stop "$unit" 2>/dev/null
 systemctl reset-failed "$unit" 2>/dev/null

@@ -27,3 +27,9 @@ echo 10 >node/node0/distance
 echo "$cpus" >node/node0/cpulist
 echo "Node 0 $memory" >node/node0/meminfo
 mount -t overlay -o "ro,lowerdir=$layer:$system" lab-topology $system
+
+# A user namespace may mount proc and sysfs only if the node has a mount of each that nothing covers. The mount above
+# covers a part of /sys, and lab-boot covers /proc/cpuinfo.
+mkdir -p /run/lab-proc /run/lab-sys
+mount -t proc proc /run/lab-proc
+mount -t sysfs sysfs /run/lab-sys

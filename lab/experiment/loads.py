@@ -87,7 +87,9 @@ def _find_write_error(path: PurePosixPath, original: JSON, container: JSON, spec
         return f"it is a system directory; {advice}"
     if context.get("readOnlyRootFilesystem"):
         return f"the root filesystem is read-only; remove readOnlyRootFilesystem, or {advice}"
-    return f"only root can write to the lab's image; run as root, or {advice}" if context.get("runAsUser") else ""
+    if context.get("runAsUser") and not path.is_relative_to("/tmp"):
+        return f"outside /tmp, only root can write to the lab's image; run as root, or {advice}"
+    return ""
 
 
 def _normalize(path: str) -> PurePosixPath:

@@ -13,7 +13,7 @@ from typing import Any, ClassVar
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeError, NodeFault, UsageError
 from lab.experiment import NODE
-from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
+from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.kubelet_fields import LAST_LISTED, explain_unknown_fields, find_unlisted_fields
@@ -55,8 +55,8 @@ CONFIG: Mapping[str, Any] = {
     "disable-network-policy": True,
     "flannel-backend": "host-gw",
     "node-name": NODE,
-    # The workload image sleeps by default, so it can serve as the sandbox image and avoids a registry pull.
-    "pause-image": "lab.local/busybox:1",
+    # The lab makes this image on the node, which avoids a registry pull.
+    "pause-image": SANDBOX_IMAGE,
     # The timeline and the steps read lines of this level, such as "Evicting pod" and "Container exited normally".
     # The process has a single klog, so verbosity cannot be set for the kubelet alone.
     "v": KUBELET_VERBOSITY,
@@ -68,10 +68,7 @@ class K3s(Distro):
     """Installs k3s releases."""
 
     version_suffix = "+k3s"
-    script_replacements: ClassVar = {
-        "node_facts.sh": ("k3s_facts.sh",),
-        "oci_image.py": ("oci_image.py", "busybox_image.py"),
-    }
+    script_replacements: ClassVar = {"node_facts.sh": ("k3s_facts.sh",)}
     has_separate_components = False
     # Without a kubelet restart, every repetition waits for the pressure transition and for slower statistics.
     slowdown: ClassVar = {"eviction": 1.6, "eviction-priority": 1.6}
@@ -122,10 +119,8 @@ class K3s(Distro):
             # Some releases can exit during their first start (k3s-io/k3s#7328), which the installer's unit hides.
             _start(host, check)
         host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_busybox.sh", f"{BIN}/busybox"), timeout_s=START_S))
-        is_arm = self._architecture() == "arm64"
-        script = "arm64_image.py" if is_arm else "busybox_image.py"
-        image = ("python3", "-B", f"{SCRIPTS}/{script}", f"{BIN}/busybox", f"{BIN}/ctr")
-        host.run(Command(argv=(*image, SOCKET), timeout_s=120))
+        ctr = (f"{BIN}/ctr", "--address", SOCKET)
+        host.run(Command(argv=("python3", "-B", f"{SCRIPTS}/oci_image.py", f"{BIN}/busybox", *ctr), timeout_s=120))
         environment, raw_output = read_back(
             node,
             kubectl,
@@ -141,7 +136,7 @@ class K3s(Distro):
         )
         if cell.minor > LAST_LISTED:
             _check_fields(cell, kubelet, parse_object(raw_output["configz.json"])["kubeletconfig"])
-        if is_arm:
+        if self._architecture() == "arm64":
             environment = replace(environment, must_agree={**environment.must_agree, "architecture": "arm64"})
         version = split_sections(raw_output["node-facts.txt"])["k3s"].partition("\n")[0].removeprefix("k3s version ")
         return Cluster(

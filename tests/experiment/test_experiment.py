@@ -296,7 +296,7 @@ STORED = sorted(ROOT.glob("experiments/*/results/*/*/*/stamp.json")) + sorted(RO
 
 @pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
-    """Otherwise they could no longer share a table with new attempts."""
+    """The bundled ones must share a table with new attempts. Others may be results of earlier node scripts."""
     experiment = Experiment.load(folder)
     newest = {path.parents[1]: path for path in STORED if path.parents[4] == folder}
     for path in newest.values():
@@ -312,4 +312,5 @@ def test_stored_results_have_the_current_stamps(folder):
         # The runner adds the digests of images, whose archives are not in the repository.
         images = sorted(f"image/{reference}" for reference in list_sources(experiment))
         current, measured = (identify_plan(item, {}).stamp for item in (stamp, Stamp(inputs=stored["inputs"])))
-        assert current.difference(measured) == images, path
+        names = [name for name in current.difference(measured) if folder == ROOT or not name.startswith("script/")]
+        assert names == images, path

@@ -7,14 +7,20 @@ import hashlib
 import io
 import json
 import os
+import signal
+import subprocess
 import sys
 import tarfile
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
+import psutil
 import pytest
 
+from lab.experiment.substitution.edited import IMAGE
+from lab.kubernetes.contract import SANDBOX_IMAGE
+from lab.nodes.host import Deadline, wait_until
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules import cgroups
 from lab.stages import STAGES
@@ -244,50 +250,68 @@ def file_of(content: bytes, name: str) -> bytes:
         return file.read()
 
 
-def test_the_image_depends_only_on_the_program(scripts):
-    first, second = scripts.oci_image.archive(BUSYBOX), scripts.oci_image.archive(bytes(BUSYBOX))
+def test_the_images_depend_only_on_the_program(scripts):
+    layout = scripts.oci_image.build_layout(BUSYBOX, ["sh", "ls"], "amd64")
 
-    assert first == second
-    assert scripts.oci_image.archive(BUSYBOX + b"x")[1] != first[1]
-    assert {member.mtime for member in members(first[0]).values()} == {0}
+    assert scripts.oci_image.build_layout(BUSYBOX, ["ls", "sh"], "amd64") == layout
+    assert scripts.oci_image.build_layout(BUSYBOX + b"x", ["sh", "ls"], "amd64") != layout
+    assert {member.mtime for member in members(layout).values()} == {0}
 
 
-@pytest.mark.parametrize(("script", "arch"), [("oci_image", "amd64"), ("arm64_image", "arm64")])
-def test_the_image_is_an_oci_layout_whose_digests_and_sizes_match(scripts, script, arch):
-    content, digest = getattr(scripts, script).archive(BUSYBOX)
-    blobs = {name.rpartition("/")[2]: file_of(content, name) for name in members(content) if name.startswith("blobs/")}
+@pytest.mark.parametrize("arch", ["amd64", "arm64"])
+def test_the_images_are_an_oci_layout_whose_digests_and_sizes_match(scripts, arch):
+    content = scripts.oci_image.build_layout(BUSYBOX, ["sh"], arch)
 
-    def blob(entry: dict[str, Any]) -> bytes:
-        blob_bytes = blobs[entry["digest"].removeprefix("sha256:")]
-        assert len(blob_bytes) == entry["size"]
-        return blob_bytes
+    def read_blob(entry: dict[str, Any]) -> bytes:
+        blob = file_of(content, "blobs/" + entry["digest"].replace(":", "/"))
+        assert (f"sha256:{hashlib.sha256(blob).hexdigest()}", len(blob)) == (entry["digest"], entry["size"])
+        return blob
 
     assert json.loads(file_of(content, "oci-layout")) == {"imageLayoutVersion": "1.0.0"}
-    assert all(hashlib.sha256(data).hexdigest() == name for name, data in blobs.items())
-    index = json.loads(file_of(content, "index.json"))
-    [entry] = index["manifests"]
-    manifest = json.loads(blob(entry))
-    config = json.loads(blob(manifest["config"]))
-    [layer] = manifest["layers"]
-    assert digest == entry["digest"]
-    assert index["schemaVersion"] == manifest["schemaVersion"] == 2
-    assert entry["mediaType"] == manifest["mediaType"] == "application/vnd.oci.image.manifest.v1+json"
-    assert entry["annotations"]["io.containerd.image.name"] == "lab.local/busybox:1"
-    assert config["rootfs"] == {"type": "layers", "diff_ids": [layer["digest"]]}
-    assert (config["os"], config["architecture"]) == ("linux", arch)
-    assert len(blobs) == 3
-    assert blob(layer) == scripts.oci_image.layer(BUSYBOX)
+    entrypoints = {}
+    for entry in json.loads(file_of(content, "index.json"))["manifests"]:
+        manifest = json.loads(read_blob(entry))
+        config = json.loads(read_blob(manifest["config"]))
+        [layer] = manifest["layers"]
+        assert entry["mediaType"] == manifest["mediaType"] == "application/vnd.oci.image.manifest.v1+json"
+        assert config["rootfs"] == {"type": "layers", "diff_ids": [layer["digest"]]}
+        assert (config["os"], config["architecture"]) == ("linux", arch)
+        entrypoints[entry["annotations"]["io.containerd.image.name"]] = config["config"]["Entrypoint"][0]
+        read_blob(layer)
+    assert entrypoints == {IMAGE: "/bin/sleep", SANDBOX_IMAGE: "/pause"}
 
 
-def test_the_layer_contains_the_program_and_a_link_for_every_command_that_a_pod_runs(scripts):
-    content = scripts.oci_image.layer(BUSYBOX)
+def test_the_layer_contains_the_program_and_a_link_for_each_of_its_commands(scripts):
+    content = scripts.oci_image.build_workload_layer(BUSYBOX, ["busybox", "sh", "tar", "["])
     entries = members(content)
 
     assert file_of(content, "bin/busybox") == BUSYBOX
     assert entries["bin/busybox"].mode == 0o755
-    for applet in ("sh", "sleep", "dd"):
+    for applet in ("sh", "tar", "["):
         assert (entries[f"bin/{applet}"].issym(), entries[f"bin/{applet}"].linkname) == (True, "busybox")
     assert all(entries[name].isdir() for name in ("dev", "etc", "proc", "sys", "tmp"))
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_the_sandbox_program_reaps_children_and_exits_on_a_signal(scripts, tmp_path, number):
+    path = tmp_path / "pause"
+    path.write_bytes(scripts.pause.build_executable(scripts.oci_image.ARCHITECTURES[os.uname().machine]))
+    path.chmod(0o755)
+
+    def wait_for(condition):
+        wait_until("the sandbox program", lambda: (condition(), ""), Deadline.after(60), interval_s=0.02)
+
+    with subprocess.Popen(["sh", "-c", 'sleep 600 >&- & echo $!; exec "$0"', path], stdout=subprocess.PIPE) as sandbox:
+        try:
+            child = int(sandbox.stdout.readline())
+            process = psutil.Process(sandbox.pid)
+            wait_for(lambda: process.name() == "pause" and process.status() == psutil.STATUS_SLEEPING)
+            os.kill(child, signal.SIGKILL)
+            wait_for(lambda: not psutil.pid_exists(child))
+            sandbox.send_signal(number)
+            assert sandbox.wait(60) == 0
+        finally:
+            sandbox.kill()
 
 
 # --- pod_cgroups ------------------------------------------------------------------------------------------------------
