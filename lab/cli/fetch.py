@@ -40,14 +40,17 @@ def fetch(
         _create_folder(to)
     kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
     with console.progress_display.live(fork=True):
-        build_missing(cells, kubernetes, provider, console.say, console.progress_display)
+        build_missing(cells, kubernetes, provider, console.say, console.progress_display, with_addons=True)
     for cell in cells:
         kubernetes.prepare(cell, "local")
+    with_addons = [cell for cell in cells if not kubernetes.prepare_addons(cell).problem]
     provider.prepare()
     console.show(f"Cached: {', '.join(cell.label for cell in cells)}.")
+    for problem in sorted({kubernetes.prepare_addons(cell).problem for cell in cells} - {""}):
+        console.show(f"Not cached: {problem}, so a kept cluster will have no Services or DNS.", "yellow")
     if to:
         console.say(f"exporting to {to}")
-        export_binaries(kubernetes.releases, cells, to)
+        export_binaries(kubernetes.releases, cells, to, with_addons)
         provider.export(to)
         console.show(f"Exported. On any x86-64 Linux, set LAB_ARTIFACTS={shlex.quote(str(to))}")
 

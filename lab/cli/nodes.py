@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -50,7 +51,7 @@ def _report_errors(errors: list[LabError]) -> int:
 
 
 def nodes(as_json: console.JsonOption = False) -> int:
-    """List running nodes and when they expire."""
+    """List running nodes, when they expire, and their kubeconfig."""
     records, errors = _list_nodes()
     code = _report_errors(errors)
     if as_json:
@@ -60,6 +61,10 @@ def nodes(as_json: console.JsonOption = False) -> int:
     rows = [[record.id, record.provider, record.state] for _, record in records]
     if rows:
         console.show_table(["node", "provider", "state"], rows)
+        for _, record in records:
+            if record.kubeconfig and not record.is_left_over:
+                console.show(f"Use {record.id}:")
+                console.show_line(f"  export KUBECONFIG={shlex.quote(record.kubeconfig)}")
         console.show("Delete a node: lab down NODE. Delete leftover nodes: lab gc")
     elif not errors:
         console.show("No nodes found.")

@@ -1,16 +1,15 @@
-"""`lab try --real-images`: turn its flags into experiment settings, and print how the containers fared."""
+"""`lab try --real-images`: print how the containers fared."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from pathlib import Path
 
 from rich.text import Text
 
 from lab.cli import console
 from lab.cli.why_tree import show_caveats
 from lab.core.formatting import count, format_gib, group_pairs
-from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, JSON, UsageError, combine_exit_codes
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.experiment.substitution.real_rows import NEEDS
 from lab.kubernetes.node_facts import parse_node_facts
@@ -27,19 +26,6 @@ LOG_LINES = 8
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""
 _NEEDS = tuple(row.name for row in NEEDS)
-
-
-def build_settings(duration_s: int | None, images: Sequence[str]) -> JSON:
-    """Return the tables of ``cases.toml`` that correspond to the flags."""
-    archives = {}
-    for text in images:
-        reference, _, path = text.partition("=")
-        if not reference or not path:
-            raise UsageError(f"--image-archive {text!r} is not REFERENCE=ARCHIVE, such as app:1=app.tar")
-        if reference in archives:
-            raise UsageError(f"--image-archive names {reference} twice: remove one")
-        archives[reference] = str(Path(path).expanduser().absolute())
-    return {"images": archives, "stages": {"watch": {"duration_s": duration_s} if duration_s else {}}}
 
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Mapping[str, Sequence[Reading]]) -> int:
@@ -67,7 +53,8 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Map
         console.show(printable(line), "dim")
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
-    console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, without Services or DNS.", "dim")
+    network = "with the Services of the input" if first.has_services else "without Services or DNS"
+    console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, {network}.", "dim")
     if first.is_user_mode:
         console.show(f"* {UNREPRESENTATIVE}", "dim")
     all_pods = [pod for observation in watched.values() for pod in observation.runs[0].values()]

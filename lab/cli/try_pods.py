@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import tempfile
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NamedTuple
 
@@ -31,7 +32,7 @@ from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.unevaluated import Reason
 from lab.manifest.walk import Walker
-from lab.manifest.workloads import CONFIG_KINDS, Workload
+from lab.manifest.workloads import PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 
 if TYPE_CHECKING:
@@ -49,6 +50,8 @@ class Request(NamedTuple):
     artifacts: Path | None
     cpu: bool
     keep: bool
+    archives: Mapping[str, str]
+    """The paths of image archives by reference."""
 
 
 @with_provider_options
@@ -76,7 +79,7 @@ def try_pod(
     ] = None,
     image_archive: Annotated[
         list[str] | None,
-        typer.Option("--image-archive", help="For --real-images: REFERENCE=ARCHIVE, instead of a registry."),
+        typer.Option("--image-archive", help="REFERENCE=ARCHIVE: load an image, for --real-images or --keep."),
     ] = None,
     kernel_parameter: Annotated[
         list[str] | None, typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.")
@@ -112,18 +115,19 @@ def try_pod(
     size = node_cpus or 0, 0 if node_memory is None else max(1, parse_node_memory(node_memory) >> 20)
     tables: JSON = {"node": {"real_images": real_images, "kernel_parameters": kernel_parameter or []}}
     if real_images:
-        from lab.cli import try_images
         from lab.nodes import preflight
 
         if cpu:
             raise UsageError("--cpu replaces the pods' commands with a busy loop: remove it, or --real-images")
-        tables |= try_images.build_settings(duration, image_archive or ())
+        tables["stages"] = {"watch": {"duration_s": duration} if duration else {}}
         preflight.require([preflight.check_system(is_local=True)])
         warn_about_real_images(artifacts)
     else:
-        _reject("only --real-images runs your images: add it, or remove", image_flags)
+        unused = {"--duration": duration} if keep else image_flags
+        _reject("only --real-images runs your images: add it, or remove", unused)
+    archives = _parse_archives(image_archive or ())
     # With --live, -n only selects where the dry run takes place.
-    walker = Walker(paths, "try", None if live else namespace, CONFIG_KINDS if real_images else ())
+    walker = Walker(paths, "try", None if live else namespace, PROGRAM_KINDS if real_images else ())
     workloads = collect_workloads(walker, walker.stream(), "<stdin>" if paths == ["-"] else ", ".join(paths))
     show_problems(walker.problems)
     skipped = [entry for entry in walker.unevaluated if not (live and entry.reason is Reason.ADMISSION)]
@@ -139,7 +143,7 @@ def try_pod(
         with ExitStack() as stack:
             if valid:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-try-")))
-                request = Request(versions, gate or (), size, results or folder, artifacts, cpu, keep)
+                request = Request(versions, gate or (), size, results or folder, artifacts, cpu, keep, archives)
                 plan, lab = _make_plan(valid, folder, tables, request, nodes)
                 stack.enter_context(console.closing_lines(lab.kept))
                 code = combine_exit_codes([code, _measure(valid, plan, lab, request.gates)])
@@ -151,6 +155,18 @@ def try_pod(
 def _reject(message: str, flags: JSON) -> None:
     if given := ", ".join(flag for flag, value in flags.items() if value):
         raise UsageError(f"{message} {given}")
+
+
+def _parse_archives(texts: Sequence[str]) -> dict[str, str]:
+    archives = {}
+    for text in texts:
+        reference, _, path = text.partition("=")
+        if not reference or not path:
+            raise UsageError(f"--image-archive {text!r} is not REFERENCE=ARCHIVE, such as app:1=app.tar")
+        if reference in archives:
+            raise UsageError(f"--image-archive names {reference} twice: remove one")
+        archives[reference] = str(Path(path).expanduser().absolute())
+    return archives
 
 
 def _show_rejection(workload: Workload) -> bool:
@@ -171,23 +187,27 @@ def _make_plan(
     from lab.runner.plan import choose_distro
     from lab.runner.sizing import Size
 
-    versions, gates, size, results, artifacts, cpu, keep = request
+    versions, gates, size, results, artifacts, cpu, keep, archives = request
     # A token in the environment must not make a quick question cost money.
     provider, chosen = nodes.choose(default="local"), Size(*size)
     if any(chosen) and not provider.is_local:
         raise UsageError(f"--node-cpus and --node-memory size a local node: remove them, or provider {provider.name}")
+    if archives and not provider.is_local:
+        raise UsageError(f"--image-archive needs a local node: remove it, or provider {provider.name}")
     preflight.require([preflight.check_system(provider.is_local)])
     distro = choose_distro(provider)
     cells = make_cells(open_releases(), distro, versions or choose_default_versions(distro, keep=keep), gates, ())
     is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
     kubelet = adhoc.DEFAULT_EVICTION if keep or chosen.memory_mib else {}
     experiment = adhoc.build_experiment(workloads, folder, kubelet=kubelet, **tables)
+    experiment, kept_images = adhoc.add_archives(experiment, archives, keep=keep)
     experiment = adhoc.fit_node(
         experiment, workloads, chosen, kernel.read_max_cpus() if is_user_mode else None, cpu=cpu
     )
     options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=experiment.node.memory_mib)
     lab = make_lab(experiment, provider.name, options, results, artifacts)
-    return adhoc.build_plan(lab, workloads, cells, cpu=cpu, keep=keep), lab
+    plan = adhoc.build_plan(lab, workloads, cells, cpu=cpu, keep=keep)
+    return replace(plan, kept_images=kept_images), lab
 
 
 def choose_default_versions(distro: str, *, keep: bool) -> str:
@@ -223,6 +243,7 @@ def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, gates: Sequenc
     if gates:
         console.show(f"With {', '.join(gates)}:")
     show = try_images.show if lab.experiment.node.real_images else try_cgroups.show
+    workloads = adhoc.add_namespace_warnings(workloads)
     return combine_exit_codes([code, show(workloads, _choose_titles(workloads), by_stage)])
 
 

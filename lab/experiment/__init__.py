@@ -25,9 +25,10 @@ from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.program import Program
 from lab.experiment.render import render_objects, render_pod
 from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
+from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
-from lab.manifest.workloads import CONFIG_KINDS, get_mapping
+from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment", "find_folder"]
 
@@ -187,6 +188,12 @@ class Experiment:
         return self.node.real_images or any(load.file_mib or load.write_mib for load in loads)
 
     @property
+    def uses_services(self) -> bool:
+        """Whether the pods run their own programs and there is a Service, so that the node needs cluster DNS."""
+        kinds = [obj.get("kind") for case in self.cases.values() for obj in case.objects]
+        return self.node.real_images and SERVICE in kinds
+
+    @property
     def runs_in_containers(self) -> bool:
         """Whether a step runs a command in a container, for which the API server must reach the kubelet."""
         return any(step.exec and step.exec.pod for step in self.steps)
@@ -256,9 +263,9 @@ class Experiment:
         if not case.spec:
             return None
         objects = self.index_objects(self.cases[name].namespace)
-        return substitute(
-            case, _choose_command(case, changes), objects, self.program is not None, self.node.real_images
-        )
+        hosts = list_reachable_hosts(self.cases.values(), case.namespace) if self.uses_services else set()
+        command = _choose_command(case, changes)
+        return substitute(case, command, objects, self.program is not None, self.node.real_images, hosts)
 
     def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
         """Return the objects other than pods by kind and name, without those that only affect other namespaces."""

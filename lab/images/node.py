@@ -13,7 +13,8 @@ LAYOUT = "/var/lib/lab-images"
 IMPORT_S = 1800.0
 IMPORT = f"""\
 cd {LAYOUT} && cat >index.json && echo '{{"imageLayoutVersion": "1.0.0"}}' >oci-layout &&
-tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.io images import --local - && sync
+tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.io images import --local \\
+    --label io.cri-containerd.pinned=pinned - && sync
 """
 
 
@@ -27,7 +28,7 @@ def list_files(images: Sequence[Image]) -> dict[str, Path]:
 
 
 def import_images(host: Host, images: Sequence[Image]) -> None:
-    """Unpack the images under the references that the pods use."""
+    """Unpack the images under the references that the pods use, and pin them against garbage collection."""
     manifests = [
         image.read_descriptor() | {"annotations": {"io.containerd.image.name": str(image.reference)}}
         for image in images

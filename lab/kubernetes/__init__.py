@@ -12,6 +12,7 @@ from lab.core.model import UsageError
 if TYPE_CHECKING:
     from lab.core.model import Cell
     from lab.experiment.program import Program
+    from lab.kubernetes.addons import Addons
     from lab.kubernetes.contract import Cluster, Distro
     from lab.nodes.contract import Node
 
@@ -47,6 +48,7 @@ class Kubernetes:
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
         self.images = ImageCache(self._cache, progress)
         self._distros = {name: distro(name)(self.releases, node_scripts, architecture) for name in DISTROS}
+        self._addons: dict[str, Addons] = {}
 
     def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:
         """Fetch a cell's binaries and validate its feature gates. Return local files by their path on the node."""
@@ -59,6 +61,22 @@ class Kubernetes:
         """Return the builds that a cell requires, as (description, CPU seconds)."""
         products = self._distros[cell.distro].products(cell)
         return [build for product in products if (build := self.releases.plan_build(*product))]
+
+    def prepare_addons(self, cell: Cell) -> Addons:
+        """Fetch kube-proxy and CoreDNS for a cell. A failure is reported as a warning, and not tried again."""
+        from lab.kubernetes import addons
+
+        if cell.version not in self._addons:
+            self._addons[cell.version], errors = addons.obtain(self.releases, cell)
+            if errors:
+                self._progress(f"warning: the cluster will have no Services or DNS: {errors}")
+        return self._addons[cell.version]
+
+    def list_addon_builds(self, cell: Cell) -> list[tuple[str, float]]:
+        """Return the builds that :meth:`prepare_addons` requires, as (description, CPU seconds)."""
+        from lab.kubernetes import addons
+
+        return [build for product in addons.list_products(cell) if (build := self.releases.plan_build(*product))]
 
     def install(
         self,

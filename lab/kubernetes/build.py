@@ -1,7 +1,7 @@
-"""Builds Kubernetes from its Go modules and extracts etcd from Debian, for networks that block release downloads.
+"""Builds binaries from their Go modules and extracts etcd from Debian, for networks that block release downloads.
 
 ``k8s.io/kubernetes`` replaces its staging modules with folders that are not published. The generated go.mod uses
-``k8s.io/X v0.N.P`` instead. All components are linked into one multi-call binary.
+``k8s.io/X v0.N.P`` instead. All components except kube-proxy are linked into one multi-call binary.
 """
 
 from __future__ import annotations
@@ -13,7 +13,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 
 from lab.core.model import NodeError
@@ -24,6 +25,9 @@ Progress = Callable[[str], None]
 TICK_S = 20.0
 CPU_S, PACKAGES = 850.0, 2750
 """The typical CPU time of a build, and the number of packages that `go build -v` prints."""
+
+ADDON_CPU_S = 200.0
+"""The CPU time of a build of kube-proxy or CoreDNS, unless Go has cached their packages."""
 
 NO_DEBUGGING = "-gcflags=all=-dwarf=false"
 """Debug information is stripped anyway. Not generating it saves a tenth of the build's CPU time."""
@@ -74,19 +78,32 @@ func main() {
 }
 """
 
+COREDNS = """\
+package main
+
+import (
+	"github.com/coredns/coredns/coremain"
+	_ "github.com/coredns/coredns/plugin/bind"
+	_ "github.com/coredns/coredns/plugin/errors"
+	_ "github.com/coredns/coredns/plugin/forward"
+	_ "github.com/coredns/coredns/plugin/kubernetes"
+	_ "github.com/coredns/coredns/plugin/loadbalance"
+)
+
+func main() {
+	coremain.Run()
+}
+"""
+"""Only the plugins that :mod:`lab.kubernetes.services` configures. The others need the SDKs of several clouds."""
+
 
 def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress) -> None:
     """Build the multi-call binary of a version at ``target``."""
     go = find_go(cache, progress)
-    module = f"k8s.io/kubernetes@{version}"
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        progress(f"downloading the Go module {module}")
-        source = Path(json.loads(run([go, "mod", "download", "-json", module], folder, progress))["Dir"])
-        (folder / "go.mod").write_text(render_go_mod((source / "go.mod").read_text(), version))
-        (folder / "go.sum").write_text((source / "go.sum").read_text())
+    with _make_kubernetes_module(go, version, progress) as folder:
         (folder / "main.go").write_text(HYPERKUBE)
-        build, label = [go, "build", "-v", "-trimpath", NOT_OPTIMISED], f"building Kubernetes {version}"
+        build = [go, "build", "-v", "-trimpath", NOT_OPTIMISED]
+        label = f"building Kubernetes {version}"
         packages = re.findall(r'"(k8s\.io/.+)"', HYPERKUBE)
         run([*build, *packages], folder, progress, lambda stderr: f"{label}: {estimate_percent(stderr)} %", env=LAZY_GC)
         # Link separately: the linker needs more memory than the limit of LAZY_GC.
@@ -94,9 +111,58 @@ def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress
         run([*build, *args], folder, progress, lambda _: f"{label}: linking")
 
 
+def build_kube_proxy(version: str, target: Path, cache: Path, progress: Progress) -> None:
+    """Build kube-proxy at ``target``. It reuses the packages that a build of the same Kubernetes has cached."""
+    go = find_go(cache, progress)
+    with _make_kubernetes_module(go, version, progress) as folder:
+        args = ["-ldflags", format_ldflags(version), "-o", str(target), "k8s.io/kubernetes/cmd/kube-proxy"]
+        _build_addon(go, args, folder, f"kube-proxy {version}", progress)
+
+
+def build_coredns(version: str, target: Path, cache: Path, progress: Progress) -> None:
+    """Build CoreDNS at ``target``, with the dependencies that its own go.mod pins."""
+    go = find_go(cache, progress)
+    module = "github.com/coredns/coredns"
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        source = _download_module(go, f"{module}@{version}", folder, progress)
+        (folder / "go.mod").write_text(_wrap_module((source / "go.mod").read_text(), module, version))
+        (folder / "go.sum").write_text((source / "go.sum").read_text())
+        (folder / "main.go").write_text(COREDNS)
+        _build_addon(go, ["-ldflags", "-s -w", "-o", str(target), "."], folder, f"CoreDNS {version}", progress)
+
+
+def _build_addon(go: str, args: list[str], folder: Path, title: str, progress: Progress) -> None:
+    def describe(stderr: str) -> str:
+        return f"building {title}: {count_packages(stderr)} packages so far"
+
+    run([go, "build", "-v", "-trimpath", NOT_OPTIMISED, *args], folder, progress, describe, env=LAZY_GC)
+
+
+@contextmanager
+def _make_kubernetes_module(go: str, version: str, progress: Progress) -> Iterator[Path]:
+    """Yield a temporary Go module that can import the packages of a Kubernetes version."""
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        source = _download_module(go, f"k8s.io/kubernetes@{version}", folder, progress)
+        (folder / "go.mod").write_text(render_go_mod((source / "go.mod").read_text(), version))
+        (folder / "go.sum").write_text((source / "go.sum").read_text())
+        yield folder
+
+
+def _download_module(go: str, module: str, folder: Path, progress: Progress) -> Path:
+    progress(f"downloading the Go module {module}")
+    return Path(json.loads(run([go, "mod", "download", "-json", module], folder, progress))["Dir"])
+
+
+def count_packages(stderr: str) -> int:
+    """Count the packages that `go build -v` has printed so far. Go does not print cached packages."""
+    return stderr.count("\n") - stderr.count("go: downloading")
+
+
 def estimate_percent(stderr: str) -> int:
-    """Estimate build progress from the packages printed so far. Go does not print cached packages."""
-    return min(99, 100 * (stderr.count("\n") - stderr.count("go: downloading")) // PACKAGES)
+    """Estimate the progress of a build of Kubernetes."""
+    return min(99, 100 * count_packages(stderr) // PACKAGES)
 
 
 def extract_etcd(_version: str, target: Path, cache: Path, progress: Progress) -> None:
@@ -117,7 +183,12 @@ def render_go_mod(text: str, version: str) -> str:
     text = re.sub(r"(\S+) => \./staging/src/\S+", rf"\1 => \1 {staged}", text)
     # These directives apply only inside the Kubernetes source tree.
     text = re.sub(r"^(?:ignore|tool) (?:\([^)]*\)|.*)\n", "", text, flags=re.MULTILINE)
-    head = f"module lab.local/hyperkube\n\nrequire k8s.io/kubernetes {version}"
+    return _wrap_module(text, "k8s.io/kubernetes", version)
+
+
+def _wrap_module(text: str, module: str, version: str) -> str:
+    """Turn the go.mod of a module into that of a program which requires the module and the same dependencies."""
+    head = f"module lab.local/hyperkube\n\nrequire {module} {version}"
     return re.sub(r"^module .*$", head, text, count=1, flags=re.MULTILINE)
 
 

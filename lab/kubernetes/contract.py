@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
 from lab.core.model import UsageError
 
@@ -17,6 +17,8 @@ if TYPE_CHECKING:
     from lab.nodes.contract import Node
 
 PROJECT_FOLDER = "/opt/lab"
+SANDBOX_IMAGE = "lab.local/pause:1"
+"""node-scripts/oci_image.py makes it."""
 EVICTION_THRESHOLD = "2Gi"
 PRESSURE_TRANSITION_S = 30
 KUBELET_PORT = 10250
@@ -36,6 +38,21 @@ KUBELET: Mapping[str, Any] = {
 }
 """The kubelet configuration shared by all distributions."""
 
+DISK_THRESHOLDS: Mapping[str, str] = {
+    "nodefs.available": "10%",
+    "nodefs.inodesFree": "5%",
+    "imagefs.available": "15%",
+    "imagefs.inodesFree": "5%",
+}
+"""The kubelet's defaults (``DefaultEvictionHard``). ``mergeDefaultEvictionSettings`` exists only in recent versions."""
+
+
+class Extend(Protocol):
+    """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
+
+    def __call__(self, cluster: Cluster, *, with_services: bool, disk_thresholds: bool) -> Cluster:
+        """Return the updated cluster. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Cluster:
@@ -50,7 +67,8 @@ class Cluster:
         plane_cpu_s: Returns the CPU seconds used by each local control plane component.
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
-        start_workload_controllers: Makes Deployments and the like create pods, which no measurement needs.
+        extend: Adds what a stock cluster has and most measurements do not need. None if the lab cannot add it.
+        has_services: Whether kube-proxy and CoreDNS run.
         read_clock_s: Returns the node's monotonic clock.
         has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
         check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
@@ -68,7 +86,8 @@ class Cluster:
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
-    start_workload_controllers: Callable[[], None] = lambda: None
+    extend: Extend | None = None
+    has_services: bool = False
     read_clock_s: Callable[[], float | None] = lambda: None
     has_stopped_process: Callable[[], bool] = lambda: False
     check_node: Callable[..., None] = lambda experiment, is_fresh=False: None

@@ -7,17 +7,19 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core.model import Cell, UsageError
-from lab.kubernetes import distro
+from lab.kubernetes import addons, distro
 from lab.kubernetes.releases import COMPONENTS, Releases
 from lab.nodes import artifacts
 from lab.nodes.host import compute_sha256
 
 
-def export_binaries(releases: Releases, cells: Sequence[Cell], folder: Path) -> None:
-    """Add the binaries that the cells need to an artifacts folder."""
-    products = {
-        product for cell in cells for product in distro(cell.distro)(releases, {}, lambda: "amd64").products(cell)
-    }
+def export_binaries(releases: Releases, cells: Sequence[Cell], folder: Path, with_addons: Sequence[Cell] = ()) -> None:
+    """Add the binaries that the cells need to an artifacts folder, and the add-ons of some of them."""
+    products = set()
+    for cell in cells:
+        products.update(distro(cell.distro)(releases, {}, lambda: "amd64").products(cell))
+    for cell in with_addons:
+        products.update(addons.list_products(cell))
     for product, version in products:
         binaries = releases.get(product, version)
         if product.binary in binaries.sha256:

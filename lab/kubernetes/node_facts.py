@@ -16,6 +16,9 @@ FAILED = re.compile(r"^\(exit \d+\)$", flags=re.MULTILINE)
 UNKNOWN_GATES = "gates-unknown.json"
 """The raw file that lists, by component, the gates of the cell that it does not know. Usually absent."""
 
+KERNEL_LACKS = "kernel-lacks.txt"
+"""The raw file that names the features which an outdated kernel lacks. Usually absent."""
+
 KUBELET = r"^Kubernetes (v\S+)$"
 
 

@@ -17,13 +17,15 @@ SUBJECTS: Mapping[str, tuple[str, str]] = {
     "scheduler": ("system:kube-scheduler", "lab"),
     "controller-manager": ("system:kube-controller-manager", "system:masters"),
     "kubelet": ("system:node:node", "system:nodes"),
+    "kube-proxy": ("system:kube-proxy", "lab"),
+    "coredns": ("system:coredns", "lab"),
 }
 """Common name and organization of each certificate, which Kubernetes uses as user and group."""
 
 
 @dataclass(frozen=True, slots=True)
 class Pki:
-    """PEM files by name: ``ca.crt``, ``SUBJECT.crt``, ``SUBJECT.key``, and ``sa.key`` for service account tokens."""
+    """PEM files by name: ``NAME.crt`` and ``NAME.key`` for ``ca`` and each subject, and ``sa.key`` for tokens."""
 
     texts: Mapping[str, str]
 
@@ -31,7 +33,8 @@ class Pki:
     def make(cls, *addresses: str) -> Pki:
         """Create a CA and certificates that are valid for loopback and ``addresses``."""
         authority = trustme.CA()
-        texts = {"ca.crt": authority.cert_pem.bytes().decode()}
+        texts = {"ca.crt": authority.cert_pem.bytes().decode(), "ca.key": authority.private_key_pem.bytes().decode()}
+        register_secret(texts["ca.key"])
         for subject, (name, group) in SUBJECTS.items():
             pair = authority.issue_cert("localhost", "127.0.0.1", *addresses, common_name=name, organization_name=group)
             texts[f"{subject}.crt"] = pair.cert_chain_pems[0].bytes().decode()

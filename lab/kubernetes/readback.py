@@ -10,7 +10,7 @@ from lab.core.model import Cell, Environment, NodeError
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.gates import check_gates_applied, filter_gate_metrics
 from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.node_facts import UNKNOWN_GATES, NodeFacts, parse_node_facts
+from lab.kubernetes.node_facts import KERNEL_LACKS, UNKNOWN_GATES, NodeFacts, parse_node_facts
 from lab.kubernetes.settings import check_config_applied
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Host
@@ -90,6 +90,8 @@ def read_back(
         "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
         **verify_gates(cells, gates, metrics),
     }
+    if node.kernel_lacks:
+        texts[KERNEL_LACKS] = ", ".join(node.kernel_lacks) + "\n"
     return Environment(must_agree=must_agree, shown={name: value for name, value in shown.items() if value}), texts
 
 

@@ -43,7 +43,8 @@ class Product:
     """Software whose releases are published at ``address``.
 
     ``file`` is the release asset and ``hashes`` its checksum file. If they are empty, each component is downloaded
-    separately. ``binary`` names the single executable in artifacts and builds.
+    separately. ``member`` is the executable in an asset that is an archive. All three may contain ``{version}``, or
+    ``{number}`` for the version without its ``v``. ``binary`` names the single executable in artifacts and builds.
     """
 
     name: str
@@ -51,21 +52,58 @@ class Product:
     binary: str
     file: str = ""
     hashes: str = ""
+    member: str = ""
     arch: str = "amd64"
+    variable: str = ""
+    """The variable that overrides ``address``, if it is not named after the product."""
+    build_cpu_s: float = 0.0
+    """The CPU time of a build from Go modules, if the lab can make one."""
 
     @property
     def mirror(self) -> str:
         """The download URL, which a variable such as LAB_KUBERNETES_MIRROR overrides."""
-        return os.environ.get(f"LAB_{self.name.upper()}_MIRROR", self.address).rstrip("/")
+        return os.environ.get(self.variable or f"LAB_{self.name.upper()}_MIRROR", self.address).rstrip("/")
+
+    def locate(self, pattern: str, version: str) -> str:
+        """Return the URL of a file of a release."""
+        return f"{self.mirror}/{version}/{_fill(pattern, version)}"
 
 
-KUBERNETES = Product(name="kubernetes", address="https://dl.k8s.io/release", binary="hyperkube")
+def _fill(pattern: str, version: str) -> str:
+    return pattern.format(version=version, number=version.removeprefix("v"))
+
+
+KUBERNETES = Product(
+    name="kubernetes",
+    address="https://dl.k8s.io/release",
+    binary="hyperkube",
+    build_cpu_s=build.CPU_S,
+)
 ETCD = Product(
     name="etcd",
     address="https://github.com/etcd-io/etcd/releases/download",
     binary="etcd",
     file="etcd-{version}-linux-amd64.tar.gz",
     hashes="SHA256SUMS",
+    member="etcd-{version}-linux-amd64/etcd",
+)
+KUBE_PROXY = Product(
+    name="kube-proxy",
+    address=KUBERNETES.address,
+    variable="LAB_KUBERNETES_MIRROR",
+    binary="kube-proxy",
+    file="bin/linux/amd64/kube-proxy",
+    hashes="bin/linux/amd64/kube-proxy.sha256",
+    build_cpu_s=build.ADDON_CPU_S,
+)
+COREDNS = Product(
+    name="coredns",
+    address="https://github.com/coredns/coredns/releases/download",
+    binary="coredns",
+    file="coredns_{number}_linux_amd64.tgz",
+    hashes="coredns_{number}_linux_amd64.tgz.sha256",
+    member="coredns",
+    build_cpu_s=build.ADDON_CPU_S,
 )
 
 
@@ -192,14 +230,25 @@ class Releases:
 
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
         """Return the description and CPU seconds of the build that :meth:`get` would run, if any."""
-        if product is not KUBERNETES or (self._locate_entry(product, version) / "origin.json").exists():
+        if not product.build_cpu_s or (self._locate_entry(product, version) / "origin.json").exists():
             return None
-        if self._artifacts and any(path.exists() for path in self._locate_artifacts(product, version)):
+        if self._find_artifact(product, version):
             return None
+        url = product.locate(product.file or "bin/linux/amd64/kubelet", version)
         with suppress(requests.RequestException):
-            if requests.head(f"{product.mirror}/{version}/bin/linux/amd64/kubelet", timeout=5, allow_redirects=True).ok:
+            if requests.head(url, timeout=5, allow_redirects=True).ok:
                 return None
-        return f"Kubernetes {version} from its Go modules", build.CPU_S
+        title = "Kubernetes" if product is KUBERNETES else product.name
+        return f"{title} {version} from its Go modules", product.build_cpu_s
+
+    def _find_artifact(self, product: Product, version: str) -> Path | None:
+        """Return the compressed binary, the plain binary or the folder that has a product, if any."""
+        if self._artifacts is None:
+            return None
+        archive, single, folder = self._locate_artifacts(product, version)
+        # kube-proxy has the version of Kubernetes, but a folder of Kubernetes need not contain it.
+        last = folder / product.binary if product.file else folder
+        return next((path for path in (archive, single, last) if path.exists()), None)
 
     def _locate_artifacts(self, product: Product, version: str) -> tuple[Path, Path, Path]:
         """Return the candidate paths: a compressed binary, a plain binary and a folder."""
@@ -216,7 +265,7 @@ class Releases:
             entry.unlink()
         reasons = []
         sources = {"artifacts": self._copy, "download": self._fetch}
-        if product in (KUBERNETES, ETCD):
+        if product.name in _list_builders():
             sources["build"] = self._compile
         for origin, source in sources.items():
             shutil.rmtree(entry, ignore_errors=True)
@@ -240,13 +289,16 @@ class Releases:
             )
             return
         known = ", ".join(KNOWN["k3s" if product.name == "k3s" else "upstream"])
-        summary = f"{product.name} {version} could not be downloaded or built (known releases: {known}):"
+        hint = "" if product in (KUBE_PROXY, COREDNS) else f" (known releases: {known})"
+        summary = f"{product.name} {version} could not be downloaded or built{hint}:"
         raise NodeError("\n".join([summary, *reasons]))
 
     def _copy(self, entry: Path, product: Product, version: str) -> None:
         if self._artifacts is None:
             raise NodeError("no folder given (--artifacts or LAB_ARTIFACTS)")
         archive, single, folder = self._locate_artifacts(product, version)
+        if not self._find_artifact(product, version):
+            raise NodeError(f"{self._artifacts} has no {archive.name}")
         if archive.exists():
             verify(self._artifacts, archive)
             self._progress(f"unpacking {archive.name}")
@@ -255,33 +307,40 @@ class Releases:
         elif single.exists():
             verify(self._artifacts, single)
             shutil.copyfile(single, entry / product.binary)
-        elif folder.is_dir():
+        else:
             for name in (product.binary,) if product.file else COMPONENTS:
                 verify(self._artifacts, folder / name)
                 shutil.copyfile(folder / name, entry / name)
-        else:
-            raise NodeError(f"{self._artifacts} has no {archive.name}")
 
     def _fetch(self, entry: Path, product: Product, version: str) -> None:
         """Download the official release and verify its published SHA-256."""
-        release = f"{product.mirror}/{version}"
         if not product.file:
             for name in COMPONENTS:
-                url = f"{release}/bin/linux/amd64/{name}"
+                url = product.locate(f"bin/linux/amd64/{name}", version)
                 download_verified(url, f"{url}.sha256", entry / name, self._progress)
             return
-        file = product.file.format(version=version)
-        download_verified(f"{release}/{file}", f"{release}/{product.hashes}", entry / file, self._progress)
-        if file.endswith(".tar.gz"):
-            with tarfile.open(entry / file) as tar:
-                source = tar.extractfile(f"{file.removesuffix('.tar.gz')}/{product.binary}")
+        url = product.locate(product.file, version)
+        asset = entry / url.rpartition("/")[2]
+        download_verified(url, product.locate(product.hashes, version), asset, self._progress)
+        if product.member:
+            with tarfile.open(asset) as tar:
+                source = tar.extractfile(_fill(product.member, version))
                 assert source is not None
                 (entry / product.binary).write_bytes(source.read())
-            (entry / file).unlink()
+            asset.unlink()
 
     def _compile(self, entry: Path, product: Product, version: str) -> None:
-        builder = build.extract_etcd if product is ETCD else build.build_kubernetes
-        builder(version, entry / product.binary, self._cache, self._progress)
+        _list_builders()[product.name](version, entry / product.binary, self._cache, self._progress)
+
+
+def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
+    """Return the functions that make a product's binary if it cannot be downloaded, by the product's name."""
+    return {
+        KUBERNETES.name: build.build_kubernetes,
+        ETCD.name: build.extract_etcd,
+        KUBE_PROXY.name: build.build_kube_proxy,
+        COREDNS.name: build.build_coredns,
+    }
 
 
 def _write_origin(entry: Path, origin: str, sha256: Mapping[str, str]) -> None:

@@ -16,10 +16,19 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeError, NodeFault, TransportError
-from lab.kubernetes import pod_network, tunnel
+from lab.experiment.services import DOMAIN
+from lab.kubernetes import pod_network, services, tunnel
 from lab.kubernetes.api import Api
 from lab.kubernetes.component_log import explain_exit, select_last_start
-from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, Cluster, Distro, place_scripts
+from lab.kubernetes.contract import (
+    DISK_THRESHOLDS,
+    KUBELET_VERBOSITY,
+    PROJECT_FOLDER,
+    SANDBOX_IMAGE,
+    Cluster,
+    Distro,
+    place_scripts,
+)
 from lab.kubernetes.gates import ListKnown, check_gates_exist, format_gate_flags, read_known_gates, select_known_gates
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.kubelet_fields import explain_unknown_fields, find_logged_fields
@@ -29,6 +38,7 @@ from lab.kubernetes.readback import collect_facts, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
 from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes.contract import Node
+from lab.nodes.folders import KUBECONFIG
 from lab.nodes.host import Command, Deadline, LocalHost, find_free_ports, put_texts, wait_until
 from lab.nodes.local import network, processes
 
@@ -43,10 +53,10 @@ BINARIES = {
 }
 CONTROL_PLANE = ("apiserver", "scheduler", "controller-manager")
 
-CONTAINERD = """\
+CONTAINERD = f"""\
 version = 3
 [plugins.'io.containerd.cri.v1.images'.pinned_images]
-  sandbox = "lab.local/busybox:1"
+  sandbox = "{SANDBOX_IMAGE}"
 [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
   [plugins.'io.containerd.cri.v1.runtime'.containerd.runtimes.runc.options]
@@ -73,12 +83,8 @@ CONTROLLERS = (
     "pod-garbage-collector-controller", "serviceaccount-controller", "root-ca-certificate-publisher-controller",
     "resourceclaim-controller",
 )  # fmt: skip
-WORKLOAD_CONTROLLERS = (
-    "deployment-controller", "replicaset-controller", "statefulset-controller", "daemonset-controller",
-    "job-controller", "cronjob-controller", "replicationcontroller-controller", "garbage-collector-controller",
-    "disruption-controller", "ttl-after-finished-controller", "persistentvolume-binder-controller",
-    "persistentvolume-protection-controller", "persistentvolumeclaim-protection-controller",
-)  # fmt: skip
+"""Those that measurements need."""
+API_NAMES = ("kubernetes", "kubernetes.default", "kubernetes.default.svc", f"kubernetes.default.svc.{DOMAIN}")
 
 
 class Upstream(Distro):
@@ -149,13 +155,16 @@ class Installation:
         self._user_access = user_access
         self._isolated = isolated
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
-        self._folder = node.folder / "control-plane"
+        self._folder = node.folder / KUBECONFIG.parent
         self._folder.mkdir(mode=0o700)
         self._since = ""
         self._kubelet_flags: Sequence[str] = ()
         self._stopped_units: set[str] = set()
+        self._is_extended = False
+        self._has_services = False
+        self._has_disk_thresholds = False
         assert node.controller_address is not None
-        self._keys = Pki.make(node.controller_address)
+        self._keys = Pki.make(node.controller_address, pod_network.API_ADDRESS, *API_NAMES)
         (self._port,) = find_free_ports(1)
         texts = dict(self._keys.texts)
         for subject in ("admin", "scheduler", "controller-manager"):
@@ -178,15 +187,18 @@ class Installation:
     def render_node_files(self) -> dict[str, tuple[str, int]]:
         """Return the node's configuration files and credentials, as (content, mode) by path."""
         keys = self._keys
-        config = keys.kubeconfig(f"https://{self.node.controller_address}:{self._port}", "kubelet")
         return {
             "/etc/containerd/config.toml": (CONTAINERD, 0o644),
             "/etc/cni/net.d/10-lab.conflist": (pod_network.CNI, 0o644),
             f"{CREDENTIALS}/ca.crt": (keys.texts["ca.crt"], 0o644),
             f"{CREDENTIALS}/reader.crt": (keys.texts["kubelet.crt"], 0o644),
             f"{CREDENTIALS}/reader.key": (keys.texts["kubelet.key"], 0o600),
-            f"{CREDENTIALS}/kubelet.kubeconfig": (config, 0o600),
+            f"{CREDENTIALS}/kubelet.kubeconfig": (self._render_kubeconfig("kubelet"), 0o600),
         }
+
+    def _render_kubeconfig(self, subject: str) -> str:
+        """Return the credentials of a component that runs on the node."""
+        return self._keys.kubeconfig(f"https://{self.node.controller_address}:{self._port}", subject)
 
     def start_etcd(self) -> None:
         """Start etcd on a Unix socket in the node's folder, the working directory of all its processes."""
@@ -199,7 +211,7 @@ class Installation:
         )  # fmt: skip
 
     def start_tunnel(self) -> None:
-        """Start the API server's route to the kubelet."""
+        """Start the API server's route to the kubelet, pods and Services."""
         (self._folder / "egress.yaml").write_text(tunnel.EGRESS_CONFIG)
         argv, env = [sys.executable, "-m", tunnel.__name__], {"PYTHONPATH": str(Path(__file__).parents[2])}
         processes.start(argv, folder=self.node.folder, log=self._folder / "tunnel.log", env=env)
@@ -207,9 +219,7 @@ class Installation:
     def start_apiserver(self) -> None:
         """Stop the control plane, except etcd, and start the API server."""
         for name in [name for name in self._processes if name != "etcd"]:
-            process = self._processes.pop(name)
-            process.kill()
-            process.wait()
+            self._stop(name)
         folder = self._folder
         access = ["--authorization-mode=AlwaysAllow"]
         if self._user_access:
@@ -226,7 +236,8 @@ class Installation:
             f"--tls-cert-file={folder}/apiserver.crt", f"--tls-private-key-file={folder}/apiserver.key",
             f"--kubelet-client-certificate={folder}/admin.crt", f"--kubelet-client-key={folder}/admin.key",
             f"--service-account-key-file={folder}/sa.key", f"--service-account-signing-key-file={folder}/sa.key",
-            "--service-account-issuer=https://kubernetes.default.svc", "--service-cluster-ip-range=10.96.0.0/16",
+            "--service-account-issuer=https://kubernetes.default.svc",
+            f"--service-cluster-ip-range={pod_network.SERVICE_SUBNET}",
             f"--allow-privileged={not self._isolated}", "--anonymous-auth=false", *access, "--profiling=false",
             *self._format_gate_flags("apiserver"),
         )  # fmt: skip
@@ -240,20 +251,54 @@ class Installation:
             "scheduler", self._binaries["kube-scheduler"], f"--kubeconfig={self._folder}/scheduler.kubeconfig",
             "--leader-elect=false", *self._format_serving_flags("scheduler"), *self._format_gate_flags("scheduler"),
         )  # fmt: skip
+        self._start_controller_manager()
+
+    def _start_controller_manager(self) -> None:
+        name = "controller-manager"
+        folder = self._folder
+        self._start(
+            name, self._binaries["kube-controller-manager"], "--leader-elect=false", *self._format_serving_flags(name),
+            f"--kubeconfig={folder}/controller-manager.kubeconfig", *self._format_controller_flags(),
+            f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
+            *self._format_gate_flags(name),
+        )  # fmt: skip
+
+    def _format_controller_flags(self) -> list[str]:
+        if self._is_extended:
+            return [
+                "--controllers=*",
+                f"--cluster-signing-cert-file={self._folder}/ca.crt",
+                f"--cluster-signing-key-file={self._folder}/ca.key",
+                # It creates this folder, by default under /usr/libexec.
+                f"--flex-volume-plugin-dir={self._folder}/volume-plugins",
+            ]
         controllers = list(CONTROLLERS)
         if self._user_access:
             # The roles view, edit and admin are empty without aggregation.
             controllers.append("clusterrole-aggregation-controller")
-        self._start_manager("controller-manager", controllers)
+        return [f"--controllers={','.join(controllers)}"]
 
-    def _start_manager(self, name: str, controllers: Sequence[str]) -> None:
-        folder = self._folder
-        self._start(
-            name, self._binaries["kube-controller-manager"], "--leader-elect=false", *self._format_serving_flags(name),
-            f"--kubeconfig={folder}/controller-manager.kubeconfig", f"--controllers={','.join(controllers)}",
-            f"--root-ca-file={folder}/ca.crt", f"--service-account-private-key-file={folder}/sa.key",
-            *self._format_gate_flags("controller-manager"),
-        )  # fmt: skip
+    def extend(self, cluster: Cluster, *, with_services: bool, disk_thresholds: bool) -> Cluster:
+        """See :class:`lab.kubernetes.contract.Extend`."""
+        config = self._build_config()
+        if not self._is_extended:
+            self._is_extended = True
+            self._stop("controller-manager")
+            self._start_controller_manager()
+            pod_network.install_routes(self.node.host)
+        if with_services and not self._has_services:
+            self._start_services()
+        self._has_disk_thresholds |= disk_thresholds
+        is_unchanged = self._build_config() == config and cluster.has_services == self._has_services
+        if is_unchanged or cluster.is_kubelet_stopped:
+            return cluster
+        self.start_kubelet()
+        return self.cluster()
+
+    def _start_services(self) -> None:
+        self._has_services = True
+        kubeconfigs = {component: self._render_kubeconfig(component) for component in services.COMPONENTS}
+        services.start(self.node.host, self._build_kubectl(), kubeconfigs, isolated=self._isolated)
 
     def _format_serving_flags(self, name: str) -> list[str]:
         """A component listens only if its gates have to be verified. Only the group system:masters may read them."""
@@ -293,6 +338,11 @@ class Installation:
         env["NO_PROXY"] = "*"
         self._processes[name] = processes.start([str(binary), *args], folder=self.node.folder, log=log, env=env)
 
+    def _stop(self, name: str) -> None:
+        process = self._processes.pop(name)
+        process.kill()
+        process.wait()
+
     def apply_kubelet_settings(self, texts: Mapping[str, tuple[str, int]] = {}) -> None:
         """Start the kubelet as :meth:`start_kubelet` does, and raise NodeError if it ignored an unknown field."""
         try:
@@ -328,7 +378,11 @@ class Installation:
         check.wait_ready(self._since, Deadline.after(START_S))
 
     def _build_config(self) -> dict[str, Any]:
-        return build_kubelet_config(self._gates["kubelet"], KUBELET, self._settings)
+        dns = services.KUBELET if self._has_services else {}
+        config = build_kubelet_config(self._gates["kubelet"], KUBELET, dns, self._settings)
+        if self._has_disk_thresholds:
+            config["evictionHard"] = {**DISK_THRESHOLDS, **config["evictionHard"]}
+        return config
 
     def swap(self, component: str, change: str, kubelet: Mapping[str, Any]) -> Cluster:
         """See :class:`lab.kubernetes.contract.Cluster`."""
@@ -346,21 +400,29 @@ class Installation:
             self.apply_kubelet_settings()
         return self.cluster()
 
+    def _build_kubectl(self) -> Kubectl:
+        return Kubectl(
+            host=LocalHost(),
+            argv=(str(self._binaries["kubectl"]), f"--cache-dir={self._folder}/cache"),
+            kubeconfig=f"{self._folder}/{KUBECONFIG.name}",
+            api=Api(f"https://127.0.0.1:{self._port}", self._folder),
+        )
+
     def cluster(self) -> Cluster:
         """Wait until pods can be created and return the cluster."""
         binaries = self._binaries
-        kubectl = Kubectl(
-            host=LocalHost(),
-            argv=(str(binaries["kubectl"]), f"--cache-dir={self._folder}/cache"),
-            kubeconfig=f"{self._folder}/admin.kubeconfig",
-            api=Api(f"https://127.0.0.1:{self._port}", self._folder),
-        )
-        check = NodeCheck(self.node.host, kubectl, (KUBELET_UNIT, "containerd"), self.check_alive, self._stopped_units)
+        kubectl = self._build_kubectl()
+        units = [KUBELET_UNIT, "containerd"]
+        if self._has_services:
+            units += services.UNITS
+        check = NodeCheck(self.node.host, kubectl, units, self.check_alive, self._stopped_units)
         with ThreadPoolExecutor() as pool:
             # Collecting facts takes two seconds, so overlap it with the wait.
             future = pool.submit(collect_facts, self.node, "node_facts.sh")
             check.wait_ready(self._since, Deadline.after(START_S))
             facts = future.result()
+        if self._has_services:
+            services.wait_ready(self.node.host, check.check_processes)
         kubelet = self._releases.get(KUBERNETES, self.cells["kubelet"].version)
         environment, texts = read_back(
             self.node,
@@ -386,7 +448,8 @@ class Installation:
             plane_cpu_s=self.cpu_s,
             restart_kubelet=lambda flags: self.restart_kubelet(check, flags),
             restore_kubelet=lambda: self.restart_kubelet(check, ()) if self._kubelet_flags else None,
-            start_workload_controllers=lambda: self._start_manager("workload-controllers", WORKLOAD_CONTROLLERS),
+            extend=self.extend,
+            has_services=self._has_services,
             read_clock_s=check.read_clock_s,
             has_stopped_process=lambda: processes.is_any_stopped(self.node.folder),
             check_node=check.check_node,

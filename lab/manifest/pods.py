@@ -4,6 +4,9 @@ from lab.core.model import JSON
 from lab.manifest.controllers import add_identity
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 
+MEASURED = "lab/measured"
+"""The annotation of a pod that the lab measures in the namespace that it has in the input."""
+
 
 def make_pod_name(workload: Workload) -> str:
     """Return a pod name whose number distinguishes it from other workloads and from the lab's own pods."""

@@ -12,7 +12,16 @@ from typing import Any, NamedTuple
 
 from lab.manifest.kustomize import Inclusion, Kustomizations
 from lab.manifest.read import Item
-from lab.manifest.workloads import CLUSTER_KINDS, CONFIG_KINDS, NAMESPACED_KINDS, Object, get_mapping, get_namespace
+from lab.manifest.workloads import (
+    CLUSTER_KINDS,
+    NAMESPACED_KINDS,
+    PROGRAM_KINDS,
+    SERVICE,
+    Object,
+    get_group,
+    get_mapping,
+    get_namespace,
+)
 
 POD_SECURITY = "pod-security.kubernetes.io/"
 
@@ -64,7 +73,7 @@ class Scopes:
     def add(self, item: Item, kind: str | None) -> bool:
         """Record an object's namespace, and keep the object if it can reach pods. Return whether it was kept."""
         own = str(get_mapping(item.value, "metadata").get("name")) if kind == "Namespace" else get_namespace(item.value)
-        is_kept = kind in self._kinds or (kind == "Namespace" and bool(select_security_labels(item.value)))
+        is_kept = self._should_keep(item.value, kind)
         if is_kept:
             self.objects.append(Located(item, str(kind)))
         for inclusion in self._kustomizations.find_inclusions(item.file):
@@ -72,12 +81,21 @@ class Scopes:
                 self._namespaces[inclusion.root].add(namespace)
             if is_kept:
                 member = _Member(self.objects[-1], inclusion.root, namespace)
-                if kind in (*CLUSTER_KINDS, *CONFIG_KINDS):
+                if kind in (*CLUSTER_KINDS, *PROGRAM_KINDS):
                     self._by_name.append(member)
                 else:
                     self._by_unit[member.unit].append(member)
                     self._by_namespace[namespace].append(member)
         return is_kept
+
+    def _should_keep(self, obj: Object, kind: str | None) -> bool:
+        if kind == "Namespace":
+            return bool(select_security_labels(obj))
+        if kind == SERVICE:
+            # Knative has a kind of the same name, and every cluster has the Service of its own API.
+            is_api = (get_mapping(obj, "metadata").get("name"), get_namespace(obj)) == ("kubernetes", "default")
+            return kind in self._kinds and not get_group(obj) and not is_api
+        return kind in self._kinds
 
     def is_selected(self, file: str, namespace: str | None) -> bool:
         """Return whether an object may end up in the default namespace, if there is one."""
@@ -98,7 +116,7 @@ class Scopes:
                 continue
             rivals = {other.root for other in inclusions} - {inclusion.root}
             context, warnings = self._find_context(file, inclusion.root, actual, rivals)
-            targets = [(kind, name), *((obj["kind"], obj.name) for obj in context if obj["kind"] not in CONFIG_KINDS)]
+            targets = [(kind, name), *((obj["kind"], obj.name) for obj in context if obj["kind"] not in PROGRAM_KINDS)]
             if any(patch.matches(*target) for patch in inclusion.patches for target in targets):
                 warnings.append(f"`{self._kustomizations.format_build(inclusion.root)}` may change this answer")
             key = (actual, *map(id, context))
@@ -127,7 +145,7 @@ class Scopes:
 
     def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[Located]:
         """Return one object of each kind and name, preferably from the pod's unit."""
-        names = {member.namespace for member in self._by_name if member.obj["kind"] in CONFIG_KINDS} - {None}
+        names = {member.namespace for member in self._by_name if member.obj["kind"] in PROGRAM_KINDS} - {None}
         namespace = names.pop() if namespace is None and len(names) == 1 else namespace
         selected: dict[str, Located] = {}
         for obj, other, actual in self._by_name:

@@ -23,6 +23,7 @@ from lab.nodes.contract import NodeRecord, Provider
 from lab.nodes.ssh import Address
 
 KEPT, ADDRESS = "kept-until", "address.json"
+KUBECONFIG = Path("control-plane/admin.kubeconfig")
 LEFT_OVER = "left over (lab gc removes it)"
 
 
@@ -47,7 +48,14 @@ class FolderProvider(Provider):
             state = LEFT_OVER
         else:
             state = f"kept for {remaining_s / 3600:.1f} h more"
-        return NodeRecord(id=folder.name, provider=self.name, state=state, is_left_over=state == LEFT_OVER)
+        kubeconfig = folder / KUBECONFIG
+        return NodeRecord(
+            id=folder.name,
+            provider=self.name,
+            state=state,
+            is_left_over=state == LEFT_OVER,
+            kubeconfig=str(kubeconfig) if kubeconfig.exists() else None,
+        )
 
     def _has_stopped(self, folder: Path) -> bool:
         """Report whether a kept node is known to have stopped, as after a reboot of this machine."""

@@ -133,6 +133,7 @@ class SshHost:
         self._sudo = ("sudo", "-n", "--") if become else ()
         self._wait_booted = wait_booted
         self._client: paramiko.SSHClient | None = None
+        self._connecting = threading.Lock()
 
     def connect(self) -> None:
         """Connect. Raise NodeError for an unknown or changed host key, and TransportError for other failures."""
@@ -254,19 +255,36 @@ class SshHost:
             raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
         raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
 
-    def open_channel(self, port: int | None = None) -> paramiko.Channel:
-        """Open a session, or a connection to a loopback ``port``. Reconnecting is safe: nothing has been sent yet."""
+    def open_channel(self, target: tuple[str, int] | None = None) -> paramiko.Channel:
+        """Open a session, or a connection from the node to an address and port. Several threads may call this.
+
+        Reconnecting is safe: nothing has been sent yet.
+        """
+        client = self._client
+        if client is not None:
+            try:
+                return self._request_channel(target)
+            except TransportError:
+                # A target that does not respond must not cost the other channels their connection.
+                if target is not None and self._is_connected():
+                    raise
+        with self._connecting:
+            if self._client in (client, None):
+                self.connect()
+        return self._request_channel(target)
+
+    def _request_channel(self, target: tuple[str, int] | None) -> paramiko.Channel:
         import paramiko
 
-        kind, address = ("session", None) if port is None else ("direct-tcpip", ("127.0.0.1", port))
-        if self._client is not None:
-            with contextlib.suppress(paramiko.SSHException, OSError, EOFError):
-                return self._get_transport().open_channel(kind, address, address, timeout=CONNECT_S)
-        self.connect()
+        kind = "session" if target is None else "direct-tcpip"
         try:
-            return self._get_transport().open_channel(kind, address, address, timeout=CONNECT_S)
+            return self._get_transport().open_channel(kind, target, target, timeout=CONNECT_S)
         except (paramiko.SSHException, OSError, EOFError) as error:
             raise TransportError(f"{self.name}: cannot open an SSH channel: {error}") from error
+
+    def _is_connected(self) -> bool:
+        transport = None if self._client is None else self._client.get_transport()
+        return transport is not None and transport.is_active()
 
     def _get_transport(self) -> paramiko.Transport:
         transport = None if self._client is None else self._client.get_transport()

@@ -12,6 +12,8 @@ import yaml
 
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
+from lab.manifest.pods import MEASURED
+from lab.manifest.workloads import get_mapping
 from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
@@ -59,7 +61,9 @@ class ListedPod:
     @property
     def is_measured(self) -> bool:
         """Whether the pod is the experiment's. `lab try` uses a namespace for each set of LimitRanges and quotas."""
-        return self.namespace == "lab" or self.namespace.startswith("lab-try-")
+        if self.namespace == "lab" or self.namespace.startswith("lab-try-"):
+            return True
+        return MEASURED in get_mapping(self.item["metadata"], "annotations")
 
     @property
     def stored(self) -> str:

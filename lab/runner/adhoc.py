@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,13 +11,15 @@ from msgspec import structs
 from lab.core.model import JSON, Cell, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.cases import Case
-from lab.experiment.substitution.needs import find_references
-from lab.manifest.pods import build_pod, make_pod_name, select_metadata
+from lab.experiment.images import BUILT_IN, list_sources
+from lab.images.reference import Reference
+from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
 from lab.manifest.scope import select_security_labels
-from lab.manifest.workloads import CONFIG_KINDS, Object, Workload, drop_nulls, get_mapping, get_namespace
+from lab.manifest.workloads import SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_memory_bytes
-from lab.runner import sizing
+from lab.runner import namespaces, sizing
+from lab.runner.namespaces import ADMITTING, get_name
 from lab.runner.records import Lab, Plan, new_run_id
 from lab.runner.schedule import set_parallel
 from lab.stages import by_name, kernel, select
@@ -28,43 +30,45 @@ USED_MIB = 1000
 """The host memory that a node uses while its pods are idle."""
 DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
 """The kubelet's own threshold. The lab's would take 2 GiB from the allocatable memory."""
-_ADMITTING = ("Namespace", "ResourceQuota")
 
 
 def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:
-    """Return an experiment in which workloads with equal context objects share a namespace.
+    """Return an experiment with a case for each workload and for the objects of each namespace.
 
     Quotas and Pod Security judge the originals in a *home* namespace, as the pods that run differ in number and spec.
     """
     cases: dict[str, Case] = {}
-    contexts: list[list[Object]] = []
     homes: dict[object, str] = {}
-    used = {(kind, name) for workload in workloads for kind, name, _ in find_references(workload.spec)}
-    for workload in workloads:
-        context = [
-            obj
-            for obj in workload.context
-            if obj["kind"] not in _ADMITTING and (obj["kind"] not in CONFIG_KINDS or (obj["kind"], _name(obj)) in used)
-        ]
-        if context not in contexts:
-            contexts.append(context)
-        namespace = f"{NAMESPACE}-try-{index}" if (index := contexts.index(context)) else NAMESPACE
-        cases.setdefault(f"{namespace}.objects", _build_namespace(namespace, context))
+    for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
+        cases.setdefault(f"{namespace.name}.objects", _build_namespace(namespace.name, namespace.objects))
         home = ""
-        if admitting := workload.get_context(*_ADMITTING):
+        if admitting := workload.get_context(*ADMITTING):
             key = workload.namespace or get_namespace(admitting[0]), *map(id, admitting)
             home = homes.setdefault(key, f"{NAMESPACE}-home-{len(homes) + 1}")
-            cases.setdefault(f"{home}.objects", _build_namespace(home, workload.get_context("LimitRange", *_ADMITTING)))
-        pod, name = build_pod(workload), make_pod_name(workload)
+            cases.setdefault(f"{home}.objects", _build_namespace(home, workload.get_context("LimitRange", *ADMITTING)))
+        pod = build_pod(workload)
+        if namespace.wanted:
+            pod["metadata"]["annotations"] = {**get_mapping(pod["metadata"], "annotations"), MEASURED: "true"}
+        name = make_pod_name(workload)
         cases[name] = Case(
-            name=name, namespace=namespace, spec=pod["spec"], metadata=select_metadata(pod), origin=workload.origin,
-            home=home, replicas=workload.parallel_pods if workload.get_context("ResourceQuota") else 0,
-        )  # fmt: skip
+            name=name,
+            namespace=namespace.name,
+            spec=pod["spec"],
+            metadata=select_metadata(pod),
+            origin=workload.origin,
+            home=home,
+            replicas=workload.parallel_pods if workload.get_context("ResourceQuota") else 0,
+        )
     return Experiment.from_cases(folder, tables, cases)
 
 
-def _name(obj: Object) -> str:
-    return str(get_mapping(obj, "metadata").get("name") or "")
+def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
+    """Return the workloads with warnings about the namespaces in which they will run."""
+    result = []
+    for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
+        warnings = (*workload.warnings, *namespaces.list_warnings(workload, namespace))
+        result.append(replace(workload, warnings=warnings))
+    return result
 
 
 def _build_namespace(name: str, context: Sequence[Object]) -> Case:
@@ -74,9 +78,29 @@ def _build_namespace(name: str, context: Sequence[Object]) -> Case:
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels or None}}
     ]
     for number, obj in enumerate(context):
-        if obj["kind"] != "Namespace":
-            objects.append({**obj, "metadata": {"name": _name(obj) or f"unnamed-{number}"}, "status": None})
+        if obj["kind"] == "Namespace":
+            continue
+        fields = namespaces.prepare_service(obj) if obj["kind"] == SERVICE else obj
+        objects.append({**fields, "metadata": {"name": get_name(obj) or f"unnamed-{number}"}, "status": None})
     return Case(template="", namespace=name, objects=tuple(map(drop_nulls, objects)))
+
+
+def add_archives(
+    experiment: Experiment, archives: Mapping[str, str], *, keep: bool
+) -> tuple[Experiment, dict[Reference, Path]]:
+    """Return the experiment with the archives that its pods use, and the others, which only a kept cluster can use."""
+    used = list_sources(experiment)
+    own = {}
+    others: dict[Reference, Path] = {}
+    for name, path in archives.items():
+        reference = Reference.parse(name)
+        if reference == BUILT_IN:
+            raise UsageError(f"--image-archive cannot replace the lab's own image {name}: choose another name")
+        if reference in used or not keep:
+            own[name] = Path(path)
+        elif others.setdefault(reference, Path(path)) != Path(path):
+            raise UsageError(f"two archives are given for the image {reference}; remove one")
+    return replace(experiment, images=own), others
 
 
 def fit_node(

@@ -1,4 +1,4 @@
-"""Hand a kept node over to the user, and say how to reach it, what it costs and how to delete it."""
+"""Hand a kept node over to the user, and say how to reach it, what it lacks, what it costs and how to delete it."""
 
 from __future__ import annotations
 
@@ -8,27 +8,57 @@ from contextlib import suppress
 
 from lab.core.model import Cell, LabError
 from lab.experiment import NAMESPACE
+from lab.kubernetes import admission_policy
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
 from lab.runner.records import Lab
 
+NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
+ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
+LEFT_AS_IT_WAS = "it is left as it was after the failure"
+NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
+NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
 
-def hand_over(cluster: Cluster, lab: Lab) -> None:
-    """Prepare a kept cluster for the user's own work."""
+
+def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services: str) -> str:
+    """Prepare a kept cluster for the user, and return one line with what a stock cluster has and this one lacks.
+
+    Unless it ``is_for_work``, its kubelet is not restarted. ``missing_services`` says why it cannot have Services.
+    """
+    is_isolated = lab.experiment.node.real_images
+    if is_isolated:
+        admission_policy.enforce(cluster.kubectl)
     homes = sorted({case.home for case in lab.experiment.cases.values()} - {""})
     if homes:
         with suppress(LabError):
             cluster.kubectl.call("delete", "namespace", *homes, "--wait=false", "--ignore-not-found")
-    cluster.start_workload_controllers()
+    if cluster.extend is None:
+        return f"This cluster lacks DNS, {ALWAYS_LACKING}."
+    with_services = is_for_work and not missing_services
+    cluster.extend(cluster, with_services=with_services, disk_thresholds=is_for_work)
+    lacking = []
+    if not with_services and not cluster.has_services:
+        lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")
+    if is_isolated:
+        lacking.append("access from pods to the node, the API and other networks")
+    return f"This cluster lacks {'; '.join([*lacking, ALWAYS_LACKING])}."
 
 
-def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab) -> str:
+def describe_failed_hand_over(lab: Lab) -> str:
+    """Return the line that replaces the result of :func:`hand_over` after an error."""
+    if lab.experiment.node.real_images:
+        return f"{NOT_HANDED_OVER} {NOT_ISOLATED}"
+    return NOT_HANDED_OVER
+
+
+def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab, limits: str) -> str:
     """Return the closing lines about a kept node. ``cluster`` is None if the installation failed."""
     if cluster is None:
         lines = [f"{cell.label} is kept for eight hours, as it was when the installation failed."]
     else:
-        lines = [f"{cell.label} is kept for eight hours. The lab's pods are in namespace {NAMESPACE}."]
+        lines = [f"{cell.label} is kept for eight hours. The lab's pods are in {_describe_namespaces(lab)}."]
         lines += _describe_access(cluster)
+        lines.append(limits)
     if node.facts.get("engine") == "user-mode":
         lines.append("Run only images that you trust: without KVM, a node is not a security boundary.")
     if price := describe_price(lab):
@@ -44,6 +74,13 @@ def describe_price(lab: Lab) -> str:
     if not price:
         return ""
     return f"It costs ${price:.3f} an hour until you delete it, even after it expires."
+
+
+def _describe_namespaces(lab: Lab) -> str:
+    experiment = lab.experiment
+    names = sorted({experiment.cases[pod].namespace for pod in experiment.pods} or {NAMESPACE})
+    noun = "namespace" if len(names) == 1 else "namespaces"
+    return f"{noun} {', '.join(names)}"
 
 
 def _describe_access(cluster: Cluster) -> list[str]:

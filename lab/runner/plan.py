@@ -168,4 +168,4 @@ def prepare_images(plan: Plan, lab: Lab) -> None:
     if None in list_sources(lab.experiment).values():
         # Nothing is downloaded from a registry for a node that cannot start.
         lab.provider.require_ready()
-    lab.fetch_images()
+    lab.fetch_all_images(plan)

@@ -21,9 +21,15 @@ def build_missing(
     provider: Provider,
     log: Callable[[str], None],
     display: Display | None = None,
+    *,
+    with_addons: bool = False,
 ) -> None:
     """Build everything that the cells need and that is neither cached nor downloadable."""
-    needed = dict([*provider.builds(), *(build for cell in cells for build in kubernetes.builds(cell))])
+    needed = dict(provider.builds())
+    for cell in cells:
+        needed.update(kubernetes.builds(cell))
+        if with_addons:
+            needed.update(kubernetes.list_addon_builds(cell))
     if not needed:
         return
     cpus = os.cpu_count() or 1
@@ -36,6 +42,9 @@ def build_missing(
         for cell in cells:
             with _show_build(display, f"Kubernetes {cell.version}", kubernetes.builds(cell)):
                 kubernetes.prepare(cell, provider.name)
+            if with_addons:
+                with _show_build(display, "kube-proxy and CoreDNS", kubernetes.list_addon_builds(cell)):
+                    kubernetes.prepare_addons(cell)
         child.join()
     finally:
         child.stop()

@@ -14,6 +14,7 @@ from lab.core.progress import Display
 from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.images.cache import Image
+from lab.images.reference import Reference
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.results.identity import Identity, identify_plan
@@ -43,6 +44,8 @@ class Plan:
     """Whether ``only_missing`` accepts attempts that this release of the lab would measure differently."""
     parallel: int = 1
     cpu_sets: tuple[frozenset[int], ...] = ()
+    kept_images: Mapping[Reference, Path] = field(default_factory=dict)
+    """Archives to load for the user's work in a kept cluster. No stamp covers them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,6 +79,17 @@ class Lab:
         """Return the experiment's own images. Only the first call reads registries and archives."""
         sources = list_sources(self.experiment)
         return self.kubernetes.images.fetch(sources) if sources else []
+
+    def fetch_all_images(self, plan: Plan) -> list[Image]:
+        """Return the images that a node gets: those of the experiment, and those for the user's own work."""
+        if not plan.kept_images:
+            return self.fetch_images()
+        return self.kubernetes.images.fetch({**list_sources(self.experiment), **plan.kept_images})
+
+    def needs_addons(self, plan: Plan) -> bool:
+        """Return whether the nodes of a plan get kube-proxy and CoreDNS."""
+        is_upstream = all(cell.distro == "upstream" for cell in plan.cells)
+        return is_upstream and (plan.keep == "always" or self.experiment.uses_services)
 
     def mask(self, text: str) -> str:
         """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""

@@ -36,6 +36,7 @@ from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
+from lab.nodes.local import kernel
 from lab.results import revisions
 from lab.results.reading import Reading, read
 from lab.runner import cores, keeping
@@ -61,6 +62,7 @@ __all__ = ["Lab", "Plan", "new_run_id", "run"]
 SPARE_S = 3600.0
 """The grace period before `lab gc` considers a node leaked."""
 KEPT_S = 8 * 3600.0
+HAND_OVER_S = 15.0
 
 
 def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
@@ -77,7 +79,9 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     files = {path: file for target in cells for path, file in lab.kubernetes.prepare(target, lab.provider.name).items()}
     if lab.experiment.program:
         files |= lab.kubernetes.prepare_program(lab.experiment.program)
-    files |= list_files(lab.fetch_images())
+    files |= list_files(lab.fetch_all_images(plan))
+    if lab.needs_addons(plan):
+        files |= lab.kubernetes.prepare_addons(cell).files
     expected_s = max(sum(phases.values()), sum(stage.seconds(lab.experiment, plan.options) for stage in stages))
     expires_s = time.time() + max(SPARE_S + 3 * expected_s, 0 if plan.keep == "never" else expected_s + KEPT_S)
     try:
@@ -100,6 +104,7 @@ def _use_node(node: Node, stages: Sequence[Stage], progress: CellRun, lab: Lab) 
         # This machine failed, so the node's logs explain nothing.
         raise
     except LabError as error:
+        progress.has_aborted = True
         if isinstance(error, NodeError) and (cause := node.explain_exit()):
             progress.failures.errors.append(cause)
             raise NodeFault(cause) from error
@@ -123,7 +128,9 @@ def _install(node: Node, progress: CellRun, lab: Lab) -> None:
         user_access=progress.plan.keep != "never" or lab.experiment.runs_in_containers,
         isolated=lab.experiment.node.real_images,
     )
-    if own_images := lab.fetch_images():
+    if lab.experiment.uses_services:
+        _start_services(progress, lab)
+    if own_images := lab.fetch_all_images(progress.plan):
         progress.report("install", "importing images")
         import_images(node.host, own_images)
     if lab.experiment.program:
@@ -131,6 +138,25 @@ def _install(node: Node, progress: CellRun, lab: Lab) -> None:
     progress.cluster.check_node(lab.experiment, is_fresh=True)
     progress.end("install")
     lab.log(f"{progress.cell.label}: Kubernetes is ready on {node.id}")
+
+
+def _start_services(progress: CellRun, lab: Lab) -> None:
+    """Start Services and DNS for the pods of the experiment. Without them, the results say so for every pod."""
+    cluster = progress.cluster
+    assert cluster is not None
+    assert cluster.extend is not None
+    if reason := _explain_missing_services(cluster.node, progress, lab):
+        lab.log(f"{progress.cell.label}: warning: the pods have no Services or DNS: {reason}")
+        return
+    progress.report("install", "starting kube-proxy and CoreDNS")
+    progress.cluster = cluster.extend(cluster, with_services=True, disk_thresholds=False)
+
+
+def _explain_missing_services(node: Node, progress: CellRun, lab: Lab) -> str:
+    """Return why a node cannot run kube-proxy and CoreDNS, or an empty string."""
+    if kernel.KUBE_PROXY in node.kernel_lacks:
+        return f"the exported kernel lacks {kernel.KUBE_PROXY}"
+    return lab.kubernetes.prepare_addons(progress.cell).problem
 
 
 def _run_stages(stages: Sequence[Stage], progress: CellRun, lab: Lab) -> None:
@@ -152,12 +178,33 @@ def _release_node(node: Node, progress: CellRun, lab: Lab) -> None:
     finally:
         ignore_signals()
         if progress.should_keep_node():
-            lab.kept.append(keeping.describe_kept_node(progress.cell, node, progress.cluster, lab))
-            # The closing lines are lost if the main process is killed.
-            lab.log(f"{progress.cell.label}: the node is kept until `lab down {node.id}`")
-            progress.is_kept = True
-    if progress.is_kept and progress.cluster:
-        keeping.hand_over(progress.cluster, lab)
+            _keep_node(node, progress, lab)
+
+
+def _keep_node(node: Node, progress: CellRun, lab: Lab) -> None:
+    # The closing lines are lost if the main process is killed.
+    lab.log(f"{progress.cell.label}: the node is kept until `lab down {node.id}`")
+    progress.is_kept = True
+    limits = keeping.describe_failed_hand_over(lab)
+    try:
+        if progress.cluster is not None:
+            limits = _hand_over(progress.cluster, progress, lab)
+    except LabError as error:
+        if not progress.has_aborted:
+            raise
+        # The error that ended the cell must not be replaced.
+        lab.display.report_error(f"{progress.cell.label}: {lab.mask(str(error))}")
+    finally:
+        lab.kept.append(keeping.describe_kept_node(progress.cell, node, progress.cluster, lab, limits))
+
+
+def _hand_over(cluster: Cluster, progress: CellRun, lab: Lab) -> str:
+    lab.display.update(progress.cell.label, "preparing the cluster for your work", HAND_OVER_S)
+    is_for_work = progress.plan.keep == "always" and not progress.has_aborted
+    missing_services = ""
+    if is_for_work and lab.needs_addons(progress.plan):
+        missing_services = _explain_missing_services(cluster.node, progress, lab)
+    return keeping.hand_over(cluster, lab, is_for_work=is_for_work, missing_services=missing_services)
 
 
 def collect(stage: Stage, cluster: Cluster, progress: CellRun, lab: Lab) -> Reading:
@@ -250,7 +297,8 @@ def run(plan: Plan, lab: Lab) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
     prepare_images(plan, lab)
     with lab.display.live(fork=lab.provider.is_local):
-        build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display)
+        with_addons = lab.needs_addons(plan)
+        build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.
             lab.kubernetes.prepare_program(lab.experiment.program)
@@ -367,6 +415,8 @@ class CellRun:
         self.failures = failures
         self.cluster: Cluster | None = None
         self.is_kept = False
+        self.has_aborted = False
+        """Whether an error ended the cell, so that its cluster may not work."""
         self.applied: dict[str, set[str]] = {}
         self._display = display
         self._expected = expected

@@ -16,6 +16,7 @@ import lab.cli.run  # imported before patching: it reads the options of all prov
 import lab.kubernetes
 from lab import stages
 from lab.core.model import Environment
+from lab.kubernetes.addons import Addons
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.contract import Node, NodeOptions
@@ -139,6 +140,12 @@ class FakeBackend:
 
     def prepare(self, cell, provider):
         return {}
+
+    def prepare_addons(self, cell):
+        return Addons()
+
+    def list_addon_builds(self, cell):
+        return []
 
     def install(self, node, cell, kubelet, *, user_access, isolated):
         return Cluster(

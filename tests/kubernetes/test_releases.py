@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
 import lzma
 import socket
@@ -12,10 +13,13 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.core.model import NodeError, UsageError
+from lab.core.model import Cell, NodeError, UsageError
 from lab.core.version import Version
-from lab.kubernetes import build, k3s
-from lab.kubernetes.releases import COMPONENTS, ETCD, KUBERNETES, Releases, find_version
+from lab.kubernetes import Kubernetes, build, k3s
+from lab.kubernetes.download import ChecksumError
+from lab.kubernetes.export import export_binaries
+from lab.kubernetes.releases import COMPONENTS, COREDNS, ETCD, KNOWN, KUBERNETES, Releases, find_version
+from tests.image_helper import pack
 
 
 @pytest.fixture
@@ -36,7 +40,7 @@ def off_the_network(monkeypatch):
     # A bound socket that does not listen refuses connections.
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        for product in (KUBERNETES, ETCD, k3s.RELEASE):
+        for product in (KUBERNETES, ETCD, COREDNS, k3s.RELEASE):
             monkeypatch.setenv(f"LAB_{product.name.upper()}_MIRROR", f"http://127.0.0.1:{closed.getsockname()[1]}")
         yield
 
@@ -225,3 +229,61 @@ replace (
 )
 """
     assert build.render_go_mod(text, "v1.35.12").split() == expected.split()
+
+
+CELL = Cell(distro="upstream", version="v1.37.1")
+
+
+@pytest.fixture
+def published_addons(mirror, monkeypatch):
+    """The layouts of dl.k8s.io, and of Makefile.release in CoreDNS."""
+    folder, address = mirror
+    proxy = folder / "v1.37.1/bin/linux/amd64/kube-proxy"
+    proxy.parent.mkdir(parents=True)
+    proxy.write_text("the proxy")
+    proxy.with_suffix(".sha256").write_text(hashlib.sha256(b"the proxy").hexdigest())
+    archive = folder / KNOWN["coredns"] / f"coredns_{KNOWN['coredns'][1:]}_linux_amd64.tgz"
+    archive.parent.mkdir()
+    archive.write_bytes(gzip.compress(pack({"coredns": b"the server"})))
+    archive.with_suffix(".tgz.sha256").write_text(
+        f"{hashlib.sha256(archive.read_bytes()).hexdigest()}  {archive.name}\n"
+    )
+    monkeypatch.setenv("LAB_KUBERNETES_MIRROR", address)
+    monkeypatch.setenv("LAB_COREDNS_MIRROR", address)
+    return proxy, archive
+
+
+def open_kubernetes(cache, artifacts=None, progress=print):
+    return Kubernetes(cache=cache, artifacts=artifacts, node_scripts={}, progress=progress)
+
+
+def test_addons_are_downloaded_and_exported(published_addons, tmp_path):
+    first = open_kubernetes(tmp_path / "first")
+    assert first.list_addon_builds(CELL) == []
+    export_binaries(first.releases, [], tmp_path / "export", [CELL])
+    for path in published_addons:
+        path.unlink()
+
+    files = open_kubernetes(tmp_path / "second", tmp_path / "export").prepare_addons(CELL).files
+
+    texts = {name: path.read_text() for name, path in files.items()}
+    assert texts == {"/opt/lab/bin/kube-proxy": "the proxy", "/opt/lab/bin/coredns": "the server"}
+
+
+def test_an_addon_with_a_wrong_checksum_stops_the_run(published_addons, tmp_path):
+    published_addons[0].write_text("something else")
+    with pytest.raises(ChecksumError):
+        open_kubernetes(tmp_path).prepare_addons(CELL)
+
+
+def test_an_unavailable_addon_is_reported_once_and_is_not_an_error(tmp_path):
+    # An exported folder of Kubernetes has the version of kube-proxy, but not its binary.
+    (tmp_path / "export/v1.37.1").mkdir(parents=True)
+    messages = []
+    kubernetes = open_kubernetes(tmp_path, tmp_path / "export", messages.append)
+    assert len(kubernetes.list_addon_builds(CELL)) == 2
+
+    for _ in range(2):
+        addons = kubernetes.prepare_addons(CELL)
+        assert (addons.files, addons.problem) == ({}, "kube-proxy v1.37.1 could not be downloaded or built")
+    assert sum("no Services or DNS" in message and "no go" in message for message in messages) == 1

@@ -4,10 +4,22 @@ import os
 import signal
 from dataclasses import replace
 from decimal import Decimal
+from unittest.mock import ANY, Mock
 
 import pytest
 
-from lab.core.model import EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_NODE, CleanupError, NodeError, TransportError
+from lab.core.model import (
+    EXIT_INTERRUPTED,
+    EXIT_LEFT_BEHIND,
+    EXIT_NODE,
+    EXIT_OK,
+    CleanupError,
+    NodeError,
+    NodeFault,
+    TransportError,
+)
+from lab.kubernetes.addons import Addons
+from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
 from lab.runner import run as lifecycle
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, usual_signals  # noqa: F401
@@ -71,12 +83,54 @@ def test_ctrl_c_keeps_only_a_node_that_was_ready(lab, notes, phase, end):
 
 def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
     install = lab.kubernetes.install
-    fail = raising(NodeError("no controllers"))
-    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), start_workload_controllers=fail)
+    fail = Mock(side_effect=NodeError("no controllers"))
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=fail)
 
     assert lifecycle.run(plan(replaying("class"), keep="always"), lab) == EXIT_NODE
     assert notes.read() == ["made", "kept"]
     assert "lab down" in lab.kept[0]
+    assert "could not be prepared" in lab.kept[0]
+
+
+@pytest.mark.parametrize(
+    ("keep", "problem", "kernel_lacks", "reason"),
+    [
+        ("always", "", (), ""),
+        ("always", "coredns v1 could not be built", (), "coredns v1 could not be built"),
+        ("always", "", ("IPv6", kernel.KUBE_PROXY), "the exported kernel lacks"),
+        ("failed", "", (), "after the failure"),
+    ],
+)
+def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_lacks, reason):
+    install = lab.kubernetes.install
+    extend = Mock()
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
+    lab.kubernetes.prepare_addons = lambda cell: Addons(problem=problem)
+    lab.provider.node_changes = {"kernel_lacks": kernel_lacks}
+
+    lifecycle.measure(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab)
+
+    extend.assert_called_once_with(ANY, with_services=not reason, disk_thresholds=keep == "always")
+    assert ("lacks Services, DNS" in lab.kept[0]) == bool(reason)
+    assert reason in lab.kept[0]
+
+
+def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):
+    install = lab.kubernetes.install
+    extend = Mock(side_effect=NodeError("no route"))
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
+
+    with pytest.raises(NodeFault, match="the kubelet exited"):
+        lifecycle.measure(NEW, plan(replaying("class", raising(NodeFault("the kubelet exited"))), keep="always"), lab)
+
+    extend.assert_called_once_with(ANY, with_services=False, disk_thresholds=False)
+    assert "could not be prepared" in lab.kept[0]
+
+
+@pytest.mark.parametrize("keep", ["never", "failed"])
+def test_a_measuring_run_needs_neither_kube_proxy_nor_coredns(lab, keep):
+    lab.kubernetes.prepare_addons = lab.kubernetes.list_addon_builds = raising(AssertionError("not needed"))
+    assert lifecycle.run(plan(replaying("class"), keep=keep), lab) == EXIT_OK
 
 
 def test_keep_always_keeps_one_node_per_cell_with_all_its_stages(lab, notes):

@@ -35,6 +35,7 @@ from lab.core.model import (
 from lab.core.signals import interrupt_on_signal
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.kubernetes.addons import Addons
 from lab.kubernetes.contract import Cluster
 from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.logs import collect_logs
@@ -116,6 +117,12 @@ class Kubernetes:
 
     def prepare(self, cell, provider):
         return {}
+
+    def prepare_addons(self, cell):
+        return Addons()
+
+    def list_addon_builds(self, cell):
+        return []
 
     def install(self, node, cell, kubelet, *, user_access, isolated):
         texts = {name: text for name, text in load(cell.version, "class").items() if name not in OWN}

@@ -244,4 +244,4 @@ STORAGE = (
     ),
 )
 MISSING_OBJECTS = _affect_programs("runs {pods} without some ConfigMaps or Secrets", "add them to manifests/")
-HOSTS = _affect_programs("has no Services or DNS for {pods}", "run what the pod needs as a sidecar, with hostAliases")
+HOSTS = _affect_programs("cannot provide some hosts for {pods}", "add them to manifests/, each as a pod and a Service")

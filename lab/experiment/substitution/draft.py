@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import Any
@@ -31,6 +31,8 @@ class Draft:
     objects: Mapping[tuple[str, str], JSON]
     has_driver: bool
     real_images: bool
+    hosts: Collection[str] = ()
+    """The names under which the pod reaches other pods."""
     metadata: JSON
     spec: JSON
     required: list[JSON] = field(default_factory=list)

@@ -39,7 +39,7 @@ def _edit_missing_objects(draft: Draft) -> list[str]:
 def _list_hosts(draft: Draft) -> list[str]:
     used = [draft.objects.get((kind, name), {}) for kind, name, _ in find_references(draft.spec) if kind == "ConfigMap"]
     aliases = [name for alias in draft.spec.get("hostAliases", ()) for name in alias.get("hostnames", ())]
-    return [host for host in find_hosts(draft.containers, used) if host not in aliases]
+    return [host for host in find_hosts(draft.containers, used) if host not in (*aliases, *draft.hosts)]
 
 
 NEEDS = (
@@ -62,13 +62,20 @@ NEEDS = (
     ),
     Substitution(
         name="Services and DNS",
-        reason="the lab has neither, so the pod cannot reach these hosts",
+        reason="no Service and pod in the input provide these hosts, so the pod cannot reach them",
         decides=decisions.HOSTS,
         edit=_list_hosts,
         real_images=True,
     ),
 )
 """What a program may fail without."""
+
+NO_SERVICES = Substitution(
+    name="Services and DNS",
+    reason="the node could not run kube-proxy and CoreDNS, so the Services of the input do not work",
+    decides=decisions.HOSTS,
+)
+"""Applies to every pod if the node turns out to lack them."""
 
 REAL_ROWS = (
     Substitution(

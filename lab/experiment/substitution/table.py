@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import posixpath
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 from lab.core.model import JSON, UsageError
@@ -361,7 +361,12 @@ def substitute_object(obj: JSON) -> JSON:
 
 
 def substitute(
-    case: Case, command: list[str], objects: dict[tuple[str, str], JSON], has_driver: bool, real_images: bool = False
+    case: Case,
+    command: list[str],
+    objects: dict[tuple[str, str], JSON],
+    has_driver: bool,
+    real_images: bool = False,
+    hosts: Collection[str] = (),
 ) -> Substituted:
     """Apply the table to the manifest of a case. ``has_driver`` keeps devices, which a node program may provide."""
     # The round trip separates values that share a YAML anchor, and turns dates back into strings.
@@ -373,6 +378,7 @@ def substitute(
         objects=objects,
         has_driver=has_driver,
         real_images=real_images,
+        hosts=hosts,
         metadata=metadata,
         spec=spec,
     )

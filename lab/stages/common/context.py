@@ -7,18 +7,20 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
 import yaml
 
 from lab.core.model import JSON, CommandError, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
+from lab.experiment.substitution.real_rows import NO_SERVICES
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response
 from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
+from lab.observe.engine import Engine
 from lab.stages.common import admission
 from lab.stages.common.startup import StartWatch
 
@@ -182,7 +184,11 @@ class StageContext:
             for name, pod in pods.items()
             if name not in stuck
         }
-        return running, failures | stuck
+        engine = Engine.from_raw(self.cluster.texts)
+        for name, reason in stuck.items():
+            causes = engine.explain(pods.get(name, {}).get("spec", {}), [reason])
+            failures[name] = "; ".join([reason, *causes])
+        return running, failures
 
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
@@ -196,6 +202,8 @@ class StageContext:
         pod = self.experiment.substitute(name, **changes)
         if pod is None:
             return None
+        if self.experiment.uses_services and not self.cluster.has_services:
+            pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
         file = f"{admission.PREFIX}{next(self.dry_runs):03}.json"
         response = admission.check(self.kubectl, pod, self.experiment.cases[name], lambda text: self.save(file, text))
         for warning in admission.list_warnings(response.stderr):

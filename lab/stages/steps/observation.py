@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.experiment.schema import ACTIONS
-from lab.kubernetes.node_facts import parse_kubelet_version, parse_node_facts
+from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
+from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
@@ -154,6 +155,7 @@ class StepResults:
     steps: Mapping[str, StepResult]
     has_slow_images: bool = False
     """Whether real images ran under User-Mode Linux."""
+    engine: Engine = field(default_factory=Engine)
 
 
 def parse(raw: Raw) -> StepResults:
@@ -181,8 +183,8 @@ def parse(raw: Raw) -> StepResults:
             files=frozenset(file for file, text in step_files.items() if text),
         )
     has_real_images = any(name.endswith(container_logs.FILE) for name in raw)
-    has_slow_images = has_real_images and parse_node_facts(raw["node-facts.txt"]).cpu_model == "UML"
-    return StepResults(steps=steps, has_slow_images=has_slow_images)
+    engine = Engine.from_raw(raw)
+    return StepResults(steps=steps, has_slow_images=has_real_images and engine.is_user_mode, engine=engine)
 
 
 def _parse_command(answer: JSON) -> CommandResult:

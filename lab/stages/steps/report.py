@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from lab.observe.engine import Engine
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, format_range, label_pods
@@ -127,8 +128,29 @@ def notes(results: StepResults, labels: Labels) -> list[str]:
             if event.kind in WITH_MESSAGE and not (event.container and text in reported):
                 reported.add(text)
                 texts.append(text)
+        for pod, cause in _iter_node_causes(step, results.engine):
+            text = f"{labels.get(pod, pod)}: {cause}"
+            if text not in reported:
+                reported.add(text)
+                texts.append(text)
         lines += [f"{name}: {text}" for text in texts if text]
     return lines
+
+
+def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, str]]:
+    """Yield the pods in trouble that the engine may have caused, each with the explanation."""
+    if step.snapshot is None:
+        return
+    for name, pod in step.snapshot.pods.items():
+        messages = [event.message for event in step.snapshot.events if event.pod == name]
+        if not pod.listed.status.is_ready:
+            messages += [step.problem, step.hangs]
+        log: list[str] = []
+        if pod.listed.status.restarts or not pod.listed.status.is_ready:
+            for instances in pod.ending.logs.values():
+                log += [line for instance in instances for line in instance.log.tail]
+        for cause in engine.explain(pod.listed.spec, messages, log):
+            yield name, cause
 
 
 def _iter_answer(step: StepResult) -> Iterator[str]:

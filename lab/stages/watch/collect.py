@@ -63,6 +63,7 @@ def collect(ctx: StageContext) -> None:
         "neighbour": settings.neighbour,
         "duration_s": settings.duration_s,
         "engine": ctx.cluster.node.facts["engine"],
+        "services": ctx.cluster.has_services,
     }
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.apply_objects("watch")

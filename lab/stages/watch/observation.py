@@ -11,6 +11,7 @@ from lab.core.formatting import MIB
 from lab.core.model import Raw
 from lab.kubernetes.status import StateDetails
 from lab.observe.container_logs import ContainerLog
+from lab.observe.engine import Engine
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
@@ -84,6 +85,14 @@ class WatchedPod:
     warnings: Sequence[str] = ()
     events: Sequence[Event] = ()
     invalid: Sequence[str] = ()
+    has_services: bool = False
+    node_causes: Sequence[str] = ()
+    """How the node may have made it fail."""
+
+    @property
+    def has_trouble(self) -> bool:
+        """Whether a container has failed, or is neither ready nor completed."""
+        return any(item.has_failed or not (item.ready or item.exit_code == 0) for item in self.containers.values())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,11 +103,13 @@ class Watched:
     duration_s: float
     is_user_mode: bool
     loads: Sequence[MachineLoad]
+    has_services: bool = False
 
 
 def parse(raw: Raw) -> Watched:
     """Parse every window. A pod that was not measured has containers without values."""
     plan, loads = json.loads(raw["plan.json"]), []
+    has_services = plan.get("services", False)
     runs: dict[int, dict[str, WatchedPod]] = {}
     for number, entry in enumerate(plan["windows"], start=1):
         run = runs.setdefault(entry["repetition"], {})
@@ -107,9 +118,15 @@ def parse(raw: Raw) -> Watched:
         for name in entry["pods"]:
             problem = window.not_created.get(name, "was deleted or preempted") if window else "not measured"
             absent = WatchedPod(containers=dict.fromkeys(plan["containers"][name], WatchedContainer()), problem=problem)
-            run[name] = window.read_pod(name) if window and name in window.pods else absent
+            run[name] = window.read_pod(name, has_services) if window and name in window.pods else absent
     is_user_mode = plan["engine"] == "user-mode"
-    return Watched(runs=list(runs.values()), duration_s=plan["duration_s"], is_user_mode=is_user_mode, loads=loads)
+    return Watched(
+        runs=list(runs.values()),
+        duration_s=plan["duration_s"],
+        is_user_mode=is_user_mode,
+        loads=loads,
+        has_services=has_services,
+    )
 
 
 class _Window:
@@ -123,6 +140,7 @@ class _Window:
         controller = json.loads(raw[f"controller-{number}.json"])
         self.not_created, snapshots = controller["not_created"], controller["snapshots"]
         self.load = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"]) if neighbour else None
+        self._engine = Engine.from_raw(raw)
         self._invalid = []
         if neighbour:
             self._invalid = find_load_problems(self.load)
@@ -131,7 +149,7 @@ class _Window:
             if not pod or pod.status.restarts or not all(status.is_running for status in statuses):
                 self._invalid.append("the neighbour did not run throughout")
 
-    def read_pod(self, name: str) -> WatchedPod:
+    def read_pod(self, name: str, has_services: bool) -> WatchedPod:
         pod = self.pods[name]
         ordered = sorted(pod.containers, key=lambda container: container.kind == CONTAINER)
         containers = {container.name: self._read_container(pod, container) for container in ordered}
@@ -143,7 +161,7 @@ class _Window:
             for event in self._warnings
             if event["involvedObject"].get("uid") == pod.uid and event["reason"] not in _ROUTINE_EVENTS
         }
-        return WatchedPod(
+        watched = WatchedPod(
             containers=containers,
             qos=pod.status.qos_class,
             qos_source=pod.source("status", "qosClass"),
@@ -153,7 +171,22 @@ class _Window:
             warnings=list(warnings.values()),
             events=[event for event in self._events if event.uid == pod.uid],
             invalid=self._invalid,
+            has_services=has_services,
         )
+        if not watched.has_trouble:
+            return watched
+        return replace(watched, node_causes=self._find_node_causes(pod, watched))
+
+    def _find_node_causes(self, pod: ListedPod, watched: WatchedPod) -> list[str]:
+        messages = [watched.problem]
+        for event in self._warnings:
+            if event["involvedObject"].get("uid") == pod.uid:
+                messages.append(event.get("message", ""))
+        log: list[str] = []
+        for container in watched.containers.values():
+            messages.append(container.message)
+            log += container.tail or ()
+        return self._engine.explain(pod.spec, messages, log)
 
     def _select(self, kind: str, **fields: str) -> list[Record]:
         return [record for record in filter_by_kind(self._records, kind) if fields.items() <= record.items()]

@@ -18,6 +18,7 @@ from lab.stages.watch.observation import Usage, Watched, WatchedContainer, Watch
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
 WINDOW_OVERHEAD_S = 10.0
+ONLY_OWN_NAMES = "only the Services of the input resolve, and a headless one only once its pod is ready"
 _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
     r"(not|n't) (resolve|translate) host|lookup \S+ on |host not found"
@@ -123,11 +124,11 @@ def list_remarks(pod: WatchedPod) -> list[str]:
         if container.usage.oom_kills and container.reason != "OOMKilled":
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
         if any(map(_DNS_ERROR.search, container.tail or ())):
-            remarks.append(f"{name} logged a failed name lookup: lab nodes have no Services or DNS")
-    if not pod.problem and any(
-        item.has_failed or not (item.ready or item.exit_code == 0) for item in pod.containers.values()
-    ):
+            cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
+            remarks.append(f"{name} logged a failed name lookup: {cause}")
+    if pod.has_trouble and not pod.problem:
         remarks += pod.warnings
+    remarks += pod.node_causes
     remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
     return list(map(printable, remarks))
 
@@ -184,7 +185,7 @@ STAGE: Stage = Stage(
     name="watch",
     title="Containers with their own images",
     version=1,
-    scripts=("labnode.py", SCRIPT, "oci_image.py", "node_facts.sh"),
+    scripts=("labnode.py", SCRIPT, "oci_image.py", "pause.py", "node_facts.sh"),
     pods=select_pods,
     manifests=manifests,
     # Its manifests include its settings.

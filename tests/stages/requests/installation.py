@@ -75,6 +75,8 @@ def install(host: RecordingHost, cell: Cell, experiment: Experiment, folder: Pat
     installer = distro(cell.distro)(releases, scripts, lambda: "amd64")
     isolated = experiment.node.real_images
     cluster = installer.install(node, cell, experiment.kubelet, user_access=user_access, isolated=isolated)
+    if experiment.uses_services:
+        cluster = cluster.extend(cluster, with_services=True, disk_thresholds=False)
     return _record_calls(cluster, host)
 
 

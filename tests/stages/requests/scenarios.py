@@ -23,6 +23,7 @@ spec:
   containers:
     - {name: app, image: example.com/app:1, resources: {requests: {cpu: 100m, memory: 64Mi}}}
 """
+SERVICE = "{apiVersion: v1, kind: Service, metadata: {name: db}, spec: {ports: [{port: 80}]}}"
 POLICY = """
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
@@ -71,6 +72,9 @@ SCENARIOS = {
     "install-upstream-gates": Scenario(cell=add_gates(UPSTREAM, *GATES, *COMPONENT_GATES)),
     "install-upstream-kept": Scenario(user_access=True),
     "install-upstream-real-images": Scenario(cases="node.real_images = true"),
+    "install-upstream-services": Scenario(
+        cases="node.real_images = true", manifests={"web.yaml": WEB, "db.yaml": SERVICE}
+    ),
     "install-k3s": Scenario(cell=K3S),
     "install-k3s-gates": Scenario(cell=add_gates(K3S, *GATES), cases="kubelet.maxPods = 20"),
     "class": Scenario(stage="class", cases="cases.plain = {}"),

@@ -1,0 +1,43 @@
+"""Failures that User-Mode Linux can cause."""
+
+import pytest
+
+from lab.observe.engine import Engine
+from lab.stages.watch import stage
+from tests.raw_helper import edit_pod, read_raw
+
+TIMEOUT = 'Liveness probe failed: command timed out: "true" timed out after 1s'
+NO_IPV6 = "httpd: socket: Address family not supported by protocol"
+USER_MODE = Engine(is_user_mode=True)
+
+
+def build_spec(limit=None, pod_limit=None):
+    return {"resources": {"limits": {"cpu": pod_limit}}, "containers": [{"resources": {"limits": {"cpu": limit}}}]}
+
+
+@pytest.mark.parametrize(
+    ("engine", "spec", "message", "log", "cause"),
+    [
+        (USER_MODE, build_spec("20m"), TIMEOUT, "", "CPU limit of 20m"),
+        (USER_MODE, build_spec("1", "1m"), "context deadline exceeded", "", "CPU limit of 1m"),
+        (USER_MODE, build_spec("1"), TIMEOUT, "", None),
+        (USER_MODE, build_spec(), TIMEOUT, "", None),
+        (USER_MODE, build_spec("20m"), "", "the request timed out", None),
+        (USER_MODE, build_spec(), "", "OSError: [Errno 38] Function not implemented", "lacks rseq"),
+        (USER_MODE, build_spec(), "", NO_IPV6, None),
+        (Engine(is_user_mode=True, kernel_lacks="IPv6, kcmp"), build_spec(), "", NO_IPV6, "lacks IPv6"),
+        (Engine(), build_spec("20m"), TIMEOUT, "Function not implemented", None),
+    ],
+)
+def test_the_engine_is_named_only_where_it_can_be_the_cause(engine, spec, message, log, cause):
+    causes = engine.explain(spec, [message], [log])
+    assert [cause in text for text in causes] == ([True] if cause else [])
+
+
+def test_the_watch_stage_names_it_next_to_the_failure():
+    raw = dict(read_raw("tests/captures_watch/raw"))
+    message = {"status.containerStatuses.0.lastState.terminated.message": "perf: Function not implemented"}
+    edit_pod(raw, "pods-1.json", "restarted-2", message)
+    pods = stage.parse(raw).runs[0]
+    named = [name for name, pod in pods.items() if any("lacks rseq" in text for text in stage.list_remarks(pod))]
+    assert named == ["restarted-2"]
