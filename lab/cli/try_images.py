@@ -18,6 +18,7 @@ from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import format_substitutions, read_admissions
+from lab.stages.common.context import REJECTED_OBJECTS
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
@@ -65,6 +66,10 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Map
             "yellow",
         )
     console.show("")
+    rejections = []
+    for run in readings:
+        rejections += [(run.cell.version, line) for line in run.raw().get(REJECTED_OBJECTS, "").splitlines()]
+    _show_grouped(rejections, len(readings), "yellow")
     for name in (make_pod_name(workload) for workload in workloads):
         pods = {version: observation.runs[0][name] for version, observation in watched.items()}
         _show_outcome(titles[name], pods)

@@ -101,11 +101,11 @@ def try_pod(
     failed. With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
     """
     cluster_flags = {"--context": context, "--kubeconfig": kubeconfig}
-    image_flags = {"--duration": duration, "--image-archive": image_archive}
     node_flags: JSON = {
         "--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results, "--keep": keep,
         "--node-cpus": node_cpus, "--node-memory": node_memory, "--real-images": real_images,
-        "--kernel-parameter": kernel_parameter, **image_flags, **nodes.list_flags(),
+        "--kernel-parameter": kernel_parameter, "--duration": duration, "--image-archive": image_archive,
+        **nodes.list_flags(),
         "--artifacts": artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", "")),
     }  # fmt: skip
     if live:
@@ -123,8 +123,9 @@ def try_pod(
         preflight.require([preflight.check_system(is_local=True)])
         warn_about_real_images(artifacts)
     else:
-        unused = {"--duration": duration} if keep else image_flags
-        _reject("only --real-images runs your images: add it, or remove", unused)
+        _reject("only --real-images runs your images: add it, or remove", {"--duration": duration})
+    if image_archive and not (real_images or keep):
+        raise UsageError("only --real-images and --keep use your images: add one of them, or remove --image-archive")
     archives = _parse_archives(image_archive or ())
     # With --live, -n only selects where the dry run takes place.
     walker = Walker(paths, "try", None if live else namespace, PROGRAM_KINDS if real_images else ())

@@ -37,6 +37,8 @@ class Case(TemplateCase, frozen=True):
     """The kind, name and location of its manifest."""
     home: str = ""
     """The namespace in which the API server judges the original, if the pod runs in another."""
+    is_optional: bool = False
+    """Whether the pods are measured even if the API server rejects these ``objects``."""
     replicas: int = 0
     """How many copies of the original count against the quotas of ``home``."""
 

@@ -50,8 +50,8 @@ DISK_THRESHOLDS: Mapping[str, str] = {
 class Extend(Protocol):
     """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
 
-    def __call__(self, cluster: Cluster, *, with_services: bool, disk_thresholds: bool) -> Cluster:
-        """Return the updated cluster. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node."""
+    def __call__(self, *, with_services: bool, disk_thresholds: bool) -> None:
+        """Return once it works. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,6 +68,7 @@ class Cluster:
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
         extend: Adds what a stock cluster has and most measurements do not need. None if the lab cannot add it.
+        read_again: Returns the cluster as it is after ``extend``, once pods can be created.
         has_services: Whether kube-proxy and CoreDNS run.
         read_clock_s: Returns the node's monotonic clock.
         has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
@@ -87,6 +88,7 @@ class Cluster:
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
     extend: Extend | None = None
+    read_again: Callable[[], Cluster] | None = None
     has_services: bool = False
     read_clock_s: Callable[[], float | None] = lambda: None
     has_stopped_process: Callable[[], bool] = lambda: False

@@ -106,7 +106,7 @@ def wait_ready(host: Host, check_processes: Callable[[], None]) -> None:
 
     def probe() -> tuple[bool, str]:
         check_processes()
-        result = host.run(Command(argv=("timeout", "1", *lookup), check=False, repeatable=True))
+        result = host.run(Command(argv=("timeout", "2", *lookup), check=False, repeatable=True))
         return result.exit_status == 0, result.stdout.strip()
 
     try:

@@ -34,7 +34,7 @@ from lab.kubernetes.kubectl import Kubectl
 from lab.kubernetes.kubelet_fields import explain_unknown_fields, find_logged_fields
 from lab.kubernetes.node_check import NodeCheck, read_log, start_units
 from lab.kubernetes.pki import Pki
-from lab.kubernetes.readback import collect_facts, read_back
+from lab.kubernetes.readback import collect_facts, query_kubelet, read_back
 from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, Binaries, Product, Releases
 from lab.kubernetes.settings import build_kubelet_config
 from lab.nodes.contract import Node
@@ -278,7 +278,7 @@ class Installation:
             controllers.append("clusterrole-aggregation-controller")
         return [f"--controllers={','.join(controllers)}"]
 
-    def extend(self, cluster: Cluster, *, with_services: bool, disk_thresholds: bool) -> Cluster:
+    def extend(self, *, with_services: bool, disk_thresholds: bool) -> None:
         """See :class:`lab.kubernetes.contract.Extend`."""
         config = self._build_config()
         if not self._is_extended:
@@ -289,11 +289,25 @@ class Installation:
         if with_services and not self._has_services:
             self._start_services()
         self._has_disk_thresholds |= disk_thresholds
-        is_unchanged = self._build_config() == config and cluster.has_services == self._has_services
-        if is_unchanged or cluster.is_kubelet_stopped:
-            return cluster
-        self.start_kubelet()
-        return self.cluster()
+        if self._build_config() != config and KUBELET_UNIT not in self._stopped_units:
+            self.start_kubelet()
+            self._wait_for_kubelet()
+        if with_services:
+            services.wait_ready(self.node.host, self._build_check(self._build_kubectl()).check_processes)
+
+    def _wait_for_kubelet(self) -> None:
+        """Wait until the kubelet responds. The node need not become healthy: a pod may keep it under pressure."""
+        check = self._build_check(self._build_kubectl())
+
+        def probe() -> tuple[bool, str]:
+            check.check_processes()
+            try:
+                query_kubelet(self.node.host, CREDENTIALS, "healthz")
+            except CommandError as error:
+                return False, str(error)
+            return True, ""
+
+        wait_until("the kubelet", probe, Deadline.after(START_S), interval_s=0.5)
 
     def _start_services(self) -> None:
         self._has_services = True
@@ -408,21 +422,22 @@ class Installation:
             api=Api(f"https://127.0.0.1:{self._port}", self._folder),
         )
 
+    def _build_check(self, kubectl: Kubectl) -> NodeCheck:
+        units = [KUBELET_UNIT, "containerd"]
+        if self._has_services:
+            units += services.UNITS
+        return NodeCheck(self.node.host, kubectl, units, self.check_alive, self._stopped_units)
+
     def cluster(self) -> Cluster:
         """Wait until pods can be created and return the cluster."""
         binaries = self._binaries
         kubectl = self._build_kubectl()
-        units = [KUBELET_UNIT, "containerd"]
-        if self._has_services:
-            units += services.UNITS
-        check = NodeCheck(self.node.host, kubectl, units, self.check_alive, self._stopped_units)
+        check = self._build_check(kubectl)
         with ThreadPoolExecutor() as pool:
             # Collecting facts takes two seconds, so overlap it with the wait.
             future = pool.submit(collect_facts, self.node, "node_facts.sh")
             check.wait_ready(self._since, Deadline.after(START_S))
             facts = future.result()
-        if self._has_services:
-            services.wait_ready(self.node.host, check.check_processes)
         kubelet = self._releases.get(KUBERNETES, self.cells["kubelet"].version)
         environment, texts = read_back(
             self.node,
@@ -449,6 +464,7 @@ class Installation:
             restart_kubelet=lambda flags: self.restart_kubelet(check, flags),
             restore_kubelet=lambda: self.restart_kubelet(check, ()) if self._kubelet_flags else None,
             extend=self.extend,
+            read_again=self.cluster,
             has_services=self._has_services,
             read_clock_s=check.read_clock_s,
             has_stopped_process=lambda: processes.is_any_stopped(self.node.folder),

@@ -14,7 +14,7 @@ from lab.experiment.cases import Case
 from lab.experiment.images import BUILT_IN, list_sources
 from lab.images.reference import Reference
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
-from lab.manifest.scope import select_security_labels
+from lab.manifest.scope import cite, select_security_labels
 from lab.manifest.workloads import SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_memory_bytes
@@ -41,6 +41,7 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
     homes: dict[object, str] = {}
     for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
         cases.setdefault(f"{namespace.name}.objects", _build_namespace(namespace.name, namespace.objects))
+        cases |= _build_services(namespace)
         home = ""
         if admitting := workload.get_context(*ADMITTING):
             key = workload.namespace or get_namespace(admitting[0]), *map(id, admitting)
@@ -78,11 +79,27 @@ def _build_namespace(name: str, context: Sequence[Object]) -> Case:
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels or None}}
     ]
     for number, obj in enumerate(context):
-        if obj["kind"] == "Namespace":
-            continue
-        fields = namespaces.prepare_service(obj) if obj["kind"] == SERVICE else obj
-        objects.append({**fields, "metadata": {"name": get_name(obj) or f"unnamed-{number}"}, "status": None})
+        if obj["kind"] not in ("Namespace", SERVICE):
+            objects.append(_strip_object(obj, number))
     return Case(template="", namespace=name, objects=tuple(map(drop_nulls, objects)))
+
+
+def _build_services(namespace: namespaces.Namespace) -> dict[str, Case]:
+    """Return a case for each Service. As with kubectl, an invalid one does not keep the pods from running."""
+    cases = {}
+    for number, obj in enumerate(namespace.objects):
+        if obj["kind"] == SERVICE:
+            service = drop_nulls(_strip_object(namespaces.prepare_service(obj), number))
+            name = f"{namespace.name}.service.{service['metadata']['name']}"
+            cases[name] = Case(
+                template="", namespace=namespace.name, objects=(service,), origin=cite(obj), is_optional=True
+            )
+    return cases
+
+
+def _strip_object(obj: Object, number: int) -> JSON:
+    """Return an object without its status, and with only a name as its metadata."""
+    return {**obj, "metadata": {"name": get_name(obj) or f"unnamed-{number}"}, "status": None}
 
 
 def add_archives(

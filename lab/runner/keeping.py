@@ -35,7 +35,7 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
     if cluster.extend is None:
         return f"This cluster lacks DNS, {ALWAYS_LACKING}."
     with_services = is_for_work and not missing_services
-    cluster.extend(cluster, with_services=with_services, disk_thresholds=is_for_work)
+    cluster.extend(with_services=with_services, disk_thresholds=is_for_work)
     lacking = []
     if not with_services and not cluster.has_services:
         lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")

@@ -145,11 +145,13 @@ def _start_services(progress: CellRun, lab: Lab) -> None:
     cluster = progress.cluster
     assert cluster is not None
     assert cluster.extend is not None
+    assert cluster.read_again is not None
     if reason := _explain_missing_services(cluster.node, progress, lab):
         lab.log(f"{progress.cell.label}: warning: the pods have no Services or DNS: {reason}")
         return
     progress.report("install", "starting kube-proxy and CoreDNS")
-    progress.cluster = cluster.extend(cluster, with_services=True, disk_thresholds=False)
+    cluster.extend(with_services=True, disk_thresholds=False)
+    progress.cluster = cluster.read_again()
 
 
 def _explain_missing_services(node: Node, progress: CellRun, lab: Lab) -> str:

@@ -1,6 +1,7 @@
 """`lab try --real-images --keep` with Services: pods meet an ordinary Linux, find each other, and stay isolated."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -46,6 +47,7 @@ def test_every_pod_works_as_on_an_ordinary_node(cluster):
     ):
         assert text in cluster.output
     assert "with the Services of the input" in cluster.output
+    assert re.search(r"Service without-ports \(.*\) was not created: .*spec.ports: Required value", cluster.output)
     assert "cannot reach" not in cluster.output
 
 

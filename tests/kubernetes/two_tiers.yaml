@@ -61,3 +61,8 @@ spec:
   restartPolicy: Never
   containers:
     - {name: app, image: lab.local/busybox:1, command: [grep, -w, "65536", /proc/self/uid_map]}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: without-ports, namespace: default}
+spec: {selector: {app: web}}

@@ -1,8 +1,11 @@
 """Failures that User-Mode Linux can cause."""
 
+import json
+
 import pytest
 
 from lab.observe.engine import Engine
+from lab.stages.steps.stage import STAGE as STEPS
 from lab.stages.watch import stage
 from tests.raw_helper import edit_pod, read_raw
 
@@ -41,3 +44,13 @@ def test_the_watch_stage_names_it_next_to_the_failure():
     pods = stage.parse(raw).runs[0]
     named = [name for name, pod in pods.items() if any("lacks rseq" in text for text in stage.list_remarks(pod))]
     assert named == ["restarted-2"]
+
+
+@pytest.mark.parametrize(("limit", "is_named"), [("20m", True), ("2", False)])
+def test_the_steps_stage_names_it_next_to_a_failed_probe(limit, is_named):
+    raw = dict(read_raw("experiments/startup-probe/results/upstream-v1.37.1/steps/0001/raw"))
+    for file in [name for name in raw if name.endswith("-pods.json")]:
+        for pod in json.loads(raw[file])["items"]:
+            edit_pod(raw, file, pod["metadata"]["name"], {"spec.containers.0.resources": {"limits": {"cpu": limit}}})
+    notes = STEPS.notes(STEPS.parse(raw), {})
+    assert any("the node may be the cause" in note for note in notes) == is_named

@@ -4,7 +4,7 @@ import os
 import signal
 from dataclasses import replace
 from decimal import Decimal
-from unittest.mock import ANY, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -110,7 +110,7 @@ def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_
 
     lifecycle.measure(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab)
 
-    extend.assert_called_once_with(ANY, with_services=not reason, disk_thresholds=keep == "always")
+    extend.assert_called_once_with(with_services=not reason, disk_thresholds=keep == "always")
     assert ("lacks Services, DNS" in lab.kept[0]) == bool(reason)
     assert reason in lab.kept[0]
 
@@ -123,7 +123,7 @@ def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):
     with pytest.raises(NodeFault, match="the kubelet exited"):
         lifecycle.measure(NEW, plan(replaying("class", raising(NodeFault("the kubelet exited"))), keep="always"), lab)
 
-    extend.assert_called_once_with(ANY, with_services=False, disk_thresholds=False)
+    extend.assert_called_once_with(with_services=False, disk_thresholds=False)
     assert "could not be prepared" in lab.kept[0]
 
 

@@ -60,7 +60,8 @@ def test_pods_of_several_files_share_their_own_namespace_and_all_its_objects(loa
     assert experiment.uses_services
     assert list_namespaces(experiment) == ["default", "default"]
     kinds = sorted(obj["kind"] for obj in experiment.cases["default.objects"].objects)
-    assert kinds == ["ConfigMap", "LimitRange", "Namespace", "Service"]
+    assert kinds == ["ConfigMap", "LimitRange", "Namespace"]
+    assert experiment.cases["default.service.db"].is_optional
     assert "LimitRange small" in workloads[0].warnings[0]
     assert workloads[1].warnings == ()
 
@@ -92,7 +93,7 @@ def test_a_service_loses_what_another_cluster_allocated(load):
     services = [build_service("a", clusterIP="172.20.0.9", clusterIPs=["172.20.0.9"], ports=ports)]
     services.append(build_service("b", clusterIP="None"))
     experiment, _ = load({"all.yaml": [build_pod("a"), *services]})
-    specs = [obj["spec"] for obj in experiment.cases["default.objects"].objects[1:]]
+    specs = [experiment.cases[f"default.service.{name}"].objects[0]["spec"] for name in "ab"]
     assert specs == [
         {"selector": {"app": "a"}, "ports": [{"port": 80}]},
         {"selector": {"app": "b"}, "clusterIP": "None"},

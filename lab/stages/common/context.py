@@ -34,6 +34,8 @@ USUAL_S = 10.0
 POLICY_S = 3.0
 """``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
 REJECTED = "rejected: "
+REJECTED_OBJECTS = "rejected-objects.txt"
+"""The raw file with a line for each optional object that could not be created. Usually absent."""
 
 MEASURE = """\
 out=$1 limit=$2
@@ -250,11 +252,23 @@ class StageContext:
                 objects = [obj for obj in yaml.safe_load_all(manifest) if obj and obj["kind"] != "Namespace"]
                 self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
             del self.applied[name]
+        rejections = []
         for name in names:
             manifest = self.experiment.render(name, **changes)
-            self.kubectl.apply(manifest)
+            case = self.experiment.cases[name]
+            if not case.is_optional:
+                self.kubectl.apply(manifest)
+            elif rejection := self._create_optional(manifest):
+                rejections.append(f"{case.origin} was not created: {rejection}")
             self.applied.setdefault(name, set()).add(manifest)
+        if rejections:
+            self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
         self.wait_for_policies([*stale, *names])
+
+    def _create_optional(self, manifest: str) -> str:
+        """Create an object. Return the reason if the API server rejects it."""
+        response = require_response(self.kubectl.create(manifest, check=False))
+        return admission.format_rejection(response.stderr) if response.exit_status else ""
 
     def wait_for_policies(self, names: Sequence[str]) -> None:
         """Sleep after a change to an admission policy, because the API does not report when it takes effect."""

@@ -10,6 +10,7 @@ from lab.experiment.cases import Case
 from lab.nodes.host import Completed
 from lab.stages.common import context
 from lab.stages.common.context import StageContext
+from tests.captures_helper import load
 from tests.conftest import ROOT
 
 
@@ -71,3 +72,34 @@ def test_a_pod_that_only_server_side_apply_rejects_is_created(tmp_path, error, i
 
     assert ctx.create_pods(["b"]) == ({} if is_created else {"b": error})
     assert cluster.kubectl.create.called == is_created
+
+
+@pytest.mark.parametrize("has_services", [True, False])
+def test_a_pod_records_that_the_node_could_not_run_its_services(tmp_path, has_services):
+    cases = {
+        "web": Case(name="web", spec={"containers": [{"name": "a"}]}),
+        "db": Case(template="", objects=({"kind": "Service", "metadata": {"name": "db"}},)),
+    }
+    experiment = Experiment.from_cases(tmp_path, {"node": {"real_images": True}}, cases)
+    cluster = make_cluster()
+    cluster.has_services = has_services
+    cluster.kubectl.call.return_value = Completed(exit_status=1, stdout="", stderr="The Pod is invalid", seconds=0)
+    raw = {}
+    ctx = StageContext(cluster=cluster, experiment=experiment, save=raw.__setitem__, params={}, seed=0, progress=print)
+
+    ctx.create_pods(["web"])
+
+    assert ("Services and DNS: the node could not run kube-proxy" in raw["admission-001.json"]) != has_services
+
+
+def test_a_pod_that_does_not_start_under_a_small_cpu_limit_names_the_engine(tmp_path, monkeypatch):
+    spec = {"containers": [{"name": "a", "resources": {"limits": {"cpu": "1m"}}}]}
+    outcome = {"web": {"spec": spec}}, {"web": "does not start: context deadline exceeded"}
+    monkeypatch.setattr(StageContext, "create_pods", lambda self, cases: {})
+    monkeypatch.setattr(StageContext, "_wait_started", lambda self, cases: outcome)
+    cluster = Mock(texts=load("v1.37.1", "class"))
+    ctx = StageContext(cluster=cluster, experiment=Mock(), save=Mock(), params={}, seed=0, progress=print)
+
+    _, failures = ctx.start_pods(["web"])
+
+    assert failures["web"].startswith("does not start: context deadline exceeded; the node may be the cause")

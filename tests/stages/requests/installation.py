@@ -53,6 +53,7 @@ def redirect_to(host: RecordingHost) -> Iterator[None]:
         # These only read and verify; tests/kubernetes/ covers them.
         "lab.kubernetes.upstream.read_known_gates": lambda binary: EveryGate(),
         "lab.kubernetes.upstream.read_log": lambda host, unit: "",
+        "lab.kubernetes.upstream.query_kubelet": Mock(),
         "lab.kubernetes.upstream.collect_facts": Mock(),
         "lab.kubernetes.upstream.read_back": _read_back,
         "lab.kubernetes.upstream.Installation.cpu_s": lambda self: {},
@@ -76,7 +77,8 @@ def install(host: RecordingHost, cell: Cell, experiment: Experiment, folder: Pat
     isolated = experiment.node.real_images
     cluster = installer.install(node, cell, experiment.kubelet, user_access=user_access, isolated=isolated)
     if experiment.uses_services:
-        cluster = cluster.extend(cluster, with_services=True, disk_thresholds=False)
+        cluster.extend(with_services=True, disk_thresholds=False)
+        cluster = cluster.read_again()
     return _record_calls(cluster, host)
 
 

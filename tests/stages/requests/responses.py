@@ -226,7 +226,7 @@ def read_inside(cluster, stdin, request):
 @responds_to(r"sh -c .*(?:cgroup\.kill|drop_caches|nft -f|br_netfilter|systemctl stop lab-watch).*")
 @responds_to(r"sh \S+/(?:k3s_start|k3s_busybox)\.sh.*")
 @responds_to(r"python3 (?:-B )?\S+/(?:pod_cgroups|pod_logs|pod_signal|oci_image)\.py.*")
-@responds_to(r"nft -f -|timeout 1 busybox nslookup .*")
+@responds_to(r"nft -f -|timeout 2 busybox nslookup .*")
 @responds_to(r"systemd-run .*/pod_watch\.py")
 def succeed(cluster, stdin):
     """These requests change nothing that the lab waits for, and it decides nothing by their output."""
