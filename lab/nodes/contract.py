@@ -129,6 +129,10 @@ class Provider(ABC):
         """Download or build the image and kernel, so that :meth:`node` only has to boot."""
         return
 
+    def list_missing_features(self) -> tuple[str, ...]:
+        """Return what :attr:`Node.kernel_lacks` will be for the next node."""
+        return ()
+
     def engine(self) -> str | None:
         """Return the virtualization engine of the next node, or None if it is unknown before boot."""
         return None

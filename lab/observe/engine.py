@@ -16,7 +16,7 @@ from lab.rules.quantities import parse_quantity
 UNSUPPORTED = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
 """What the architecture lacks. docs/nodes.md has the full list."""
 SMALL_CPU_LIMIT = Fraction(1, 2)
-"""Below this many CPUs, an exec probe can take longer than its default timeout of one second."""
+"""Below this many CPUs, `kubectl exec POD -- true` takes more than a second."""
 _MISSING_CALL = re.compile(r"function not implemented|ENOSYS|\b(rseq|perf_event_open|[gs]et_mempolicy|mbind)\b", re.I)
 _MISSING_IPV6 = re.compile(r"address family not supported|EAFNOSUPPORT|net\.ipv6\.", re.I)
 _SLOW = re.compile(r"deadline ?exceeded|timed out|probe failed|did not start in time| after \d+ s\b", re.I)

@@ -17,6 +17,7 @@ from lab.images.cache import Image
 from lab.images.reference import Reference
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
+from lab.nodes.local import kernel
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Turns
@@ -87,9 +88,13 @@ class Lab:
         return self.kubernetes.images.fetch({**list_sources(self.experiment), **plan.kept_images})
 
     def needs_addons(self, plan: Plan) -> bool:
-        """Return whether the nodes of a plan get kube-proxy and CoreDNS."""
+        """Return whether the nodes of a plan should have kube-proxy and CoreDNS."""
         is_upstream = all(cell.distro == "upstream" for cell in plan.cells)
         return is_upstream and (plan.keep == "always" or self.experiment.uses_services)
+
+    def should_fetch_addons(self, plan: Plan) -> bool:
+        """Return whether the nodes need them and can run them. A build for an outdated kernel would be wasted."""
+        return self.needs_addons(plan) and kernel.KUBE_PROXY not in self.provider.list_missing_features()
 
     def mask(self, text: str) -> str:
         """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""

@@ -80,7 +80,7 @@ def measure(cell: Cell, plan: Plan, lab: Lab) -> None:
     if lab.experiment.program:
         files |= lab.kubernetes.prepare_program(lab.experiment.program)
     files |= list_files(lab.fetch_all_images(plan))
-    if lab.needs_addons(plan):
+    if lab.should_fetch_addons(plan):
         files |= lab.kubernetes.prepare_addons(cell).files
     expected_s = max(sum(phases.values()), sum(stage.seconds(lab.experiment, plan.options) for stage in stages))
     expires_s = time.time() + max(SPARE_S + 3 * expected_s, 0 if plan.keep == "never" else expected_s + KEPT_S)
@@ -299,7 +299,7 @@ def run(plan: Plan, lab: Lab) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
     prepare_images(plan, lab)
     with lab.display.live(fork=lab.provider.is_local):
-        with_addons = lab.needs_addons(plan)
+        with_addons = lab.should_fetch_addons(plan)
         build_missing(plan.cells, lab.kubernetes, lab.provider, lab.log, lab.display, with_addons=with_addons)
         if lab.experiment.program:
             # Built here, so that a compile error is reported once and not by every cell.

@@ -141,6 +141,9 @@ class FakeBackend:
     def prepare(self, cell, provider):
         return {}
 
+    def list_missing_features(self):
+        return ()
+
     def prepare_addons(self, cell):
         return Addons()
 

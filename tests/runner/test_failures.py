@@ -105,7 +105,7 @@ def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_
     install = lab.kubernetes.install
     extend = Mock()
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
-    lab.kubernetes.prepare_addons = lambda cell: Addons(problem=problem)
+    lab.kubernetes.prepare_addons = Mock(return_value=Addons(problem=problem))
     lab.provider.node_changes = {"kernel_lacks": kernel_lacks}
 
     lifecycle.measure(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab)
@@ -113,6 +113,7 @@ def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_
     extend.assert_called_once_with(with_services=not reason, disk_thresholds=keep == "always")
     assert ("lacks Services, DNS" in lab.kept[0]) == bool(reason)
     assert reason in lab.kept[0]
+    assert lab.kubernetes.prepare_addons.called == (keep == "always" and not kernel_lacks)
 
 
 def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):

@@ -88,6 +88,9 @@ class Provider:
     def builds(self):
         return []
 
+    def list_missing_features(self):
+        return self.node_changes.get("kernel_lacks", ())
+
     def engine(self):
         return self.engine_name
 

@@ -91,7 +91,13 @@ class LocalProvider(folders.FolderProvider):
         """See :class:`lab.nodes.contract.Provider`. Also print the warnings."""
         checks = self.run_preflight()
         require(checks)
-        self._warn(checks)
+        self._warn([*checks, *self._check_kernel(self.list_missing_features())])
+
+    def list_missing_features(self) -> tuple[str, ...]:
+        """See :class:`lab.nodes.contract.Provider`. A kernel that the lab builds itself lacks nothing."""
+        if not self._uses_user_mode() or kernel.find(self._cache, self._artifacts)[1] is None:
+            return ()
+        return kernel.list_missing_features(self._ensure_kernel())
 
     def _warn(self, checks: Sequence[Check]) -> None:
         for check in checks:
@@ -120,12 +126,11 @@ class LocalProvider(folders.FolderProvider):
         image.ensure(self._cache, self._progress, self._artifacts)
         self._warn([self._check_engine()])
         if self._uses_user_mode():
-            self._warn(self._check_kernel(self._ensure_kernel()))
+            self._ensure_kernel()
         self._warn(self._check_versions())
 
-    def _check_kernel(self, binary: Path) -> list[Check]:
+    def _check_kernel(self, missing: Sequence[str]) -> list[Check]:
         """Return a warning if a kernel from the artifacts is older than this version's recipe."""
-        missing = kernel.list_missing_features(binary)
         if not missing:
             return []
         state = (
@@ -168,9 +173,7 @@ class LocalProvider(folders.FolderProvider):
         disk = image.ensure(self._cache, self._progress, self._artifacts)
         # Check again: KVM can only be probed once the image exists.
         require(self._find_problems())
-        self._warn([self._check_engine(), *self._check_versions()])
-        if self.engine() == USER_MODE:
-            self._warn(self._check_kernel(self._ensure_kernel()))
+        self._warn([self._check_engine(), *self._check_versions(), *self._check_kernel(self.list_missing_features())])
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None
             try:
@@ -192,14 +195,11 @@ class LocalProvider(folders.FolderProvider):
         write_seed(folder, host_key, login, files)
         size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
-        kernel_lacks: tuple[str, ...] = ()
         if engine == KVM:
             running = [start_qemu(folder, disk, port, options)]
         else:
             vde_plug = network.ensure(self._cache, self._artifacts, self._progress)
-            linux = self._ensure_kernel()
-            running = start_user_mode(folder, disk, port, options, linux, vde_plug)
-            kernel_lacks = kernel.list_missing_features(linux)
+            running = start_user_mode(folder, disk, port, options, self._ensure_kernel(), vde_plug)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -222,7 +222,7 @@ class LocalProvider(folders.FolderProvider):
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             set_up=partial(_add_swap, host, options.swap_mib),
             explain_exit=partial(_explain_exit, folder, running),
-            kernel_lacks=kernel_lacks,
+            kernel_lacks=self.list_missing_features(),
         )
 
     def _has_stopped(self, folder: Path) -> bool:
@@ -249,7 +249,7 @@ class LocalProvider(folders.FolderProvider):
             return [Check("kernel", f"will be built {kernel.describe_build_time()}")]
         binary = kernel.find(self._cache, self._artifacts)[0]
         # One that is not unpacked yet is checked before the first boot.
-        warnings = self._check_kernel(binary) if binary.exists() else []
+        warnings = self._check_kernel(self.list_missing_features()) if binary.exists() else []
         return warnings or [Check("kernel", "available")]
 
     def _check_engine(self) -> Check:
