@@ -39,12 +39,6 @@ egressSelections:
 """
 
 
-class Server(socketserver.ThreadingUnixStreamServer):
-    """A server with a long queue: the API server calls webhooks in parallel, and fails at once if the queue is full."""
-
-    request_queue_size = socket.SOMAXCONN
-
-
 def serve(host: SshHost) -> None:
     """Forward connections to the node, pods and Services, and refuse those to other addresses."""
 
@@ -66,6 +60,11 @@ def serve(host: SshHost) -> None:
             with closing(channel):
                 threading.Thread(target=_copy, args=(channel, self.connection)).start()
                 _copy(self.connection, channel)
+
+    # Defined here, because Windows imports this module and lacks the base class.
+    class Server(socketserver.ThreadingUnixStreamServer):
+        # The API server calls webhooks in parallel, and fails at once if the queue is full.
+        request_queue_size = socket.SOMAXCONN
 
     Server(SOCKET, Handler).serve_forever()
 

@@ -91,7 +91,7 @@ class LocalProvider(folders.FolderProvider):
         """See :class:`lab.nodes.contract.Provider`. Also print the warnings."""
         checks = self.run_preflight()
         require(checks)
-        self._warn([*checks, *self._check_kernel(self.list_missing_features())])
+        self._warn(checks)
 
     def list_missing_features(self) -> tuple[str, ...]:
         """See :class:`lab.nodes.contract.Provider`. A kernel that the lab builds itself lacks nothing."""
@@ -127,7 +127,7 @@ class LocalProvider(folders.FolderProvider):
         self._warn([self._check_engine()])
         if self._uses_user_mode():
             self._ensure_kernel()
-        self._warn(self._check_versions())
+        self._warn([*self._check_versions(), *self._check_kernel(self.list_missing_features())])
 
     def _check_kernel(self, missing: Sequence[str]) -> list[Check]:
         """Return a warning if a kernel from the artifacts is older than this version's recipe."""
