@@ -1,4 +1,4 @@
-"""Services and cluster DNS on a local node: kube-proxy and CoreDNS, configured as kubeadm configures them.
+"""Services and cluster DNS on a local node: kube-proxy in iptables mode, and CoreDNS without a cache.
 
 They run as systemd units and not as pods, so they need no images and request none of the node's resources.
 """
