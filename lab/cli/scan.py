@@ -24,6 +24,9 @@ STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
 KubeconfigOption = Annotated[str | None, typer.Option("--kubeconfig", help="Path to the kubeconfig file.")]
 VersionOption = Annotated[str | None, typer.Option("--cluster-version", help="Your Kubernetes version, such as 1.36.")]
+RenderOption = Annotated[
+    bool, typer.Option("--render", help="Render charts and kustomizations with your helm and kubectl.")
+]
 Format = Literal["json", "yaml", "markdown", "sarif", "codequality"]
 
 
@@ -41,6 +44,7 @@ def scan(
     as_json: JsonOption = False,
     details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and non-fixes.")] = False,
     cluster_version: VersionOption = None,
+    render: RenderOption = False,
     helm: Annotated[str | None, typer.Option("--helm", help="Render this chart with helm and scan the result.")] = None,
     values: Annotated[list[Path] | None, typer.Option("--values", "-f", help="Values file for --helm.")] = None,
     templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
@@ -71,7 +75,7 @@ def scan(
         raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
     # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
     gc.disable()
-    scanner = Scan(None if all_namespaces else namespace, templates, cluster_version, paths or ())
+    scanner = Scan(None if all_namespaces else namespace, templates, cluster_version, paths or (), render=render)
     if helm:
         scanner.add_chart(helm, values or ())
     if live:

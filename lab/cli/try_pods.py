@@ -16,6 +16,7 @@ import typer
 from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags, with_provider_options
+from lab.cli.scan import RenderOption
 from lab.cli.setup import get_cache_folder, make_lab, open_releases, parse_node_memory, warn_about_real_images
 from lab.core.model import (
     EXIT_NODE,
@@ -63,6 +64,7 @@ def try_pod(
     namespace: Annotated[
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
     ] = None,
+    render: RenderOption = False,
     gate: Annotated[
         list[str] | None, typer.Option("--gate", help="NAME=false for all components; NAME=false@kubelet for one.")
     ] = None,
@@ -128,7 +130,7 @@ def try_pod(
         raise UsageError("only --real-images and --keep use your images: add one of them, or remove --image-archive")
     archives = _parse_archives(image_archive or ())
     # With --live, -n only selects where the dry run takes place.
-    walker = Walker(paths, "try", None if live else namespace, PROGRAM_KINDS if real_images else ())
+    walker = Walker(paths, "try", None if live else namespace, PROGRAM_KINDS if real_images else (), render=render)
     workloads = collect_workloads(walker, walker.stream(), "<stdin>" if paths == ["-"] else ", ".join(paths))
     show_problems(walker.problems)
     skipped = [entry for entry in walker.unevaluated if not (live and entry.reason is Reason.ADMISSION)]

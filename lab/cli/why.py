@@ -11,7 +11,7 @@ import typer
 
 from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
-from lab.cli.scan import ContextOption, KubeconfigOption
+from lab.cli.scan import ContextOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
 from lab.cli.why_tree import show_explanation
 from lab.cluster.client import ClusterReader
@@ -43,6 +43,7 @@ def why(
         str | None, typer.Option("--node-memory", help="For oom_score_adj (default: 4Gi, or more to fit the pod).")
     ] = None,
     details: Annotated[bool, typer.Option("--details", help="Show every cgroup tree and how it is computed.")] = False,
+    render: RenderOption = False,
     live: Annotated[bool, typer.Option("--live", help="Read the pods of a cluster through kubectl.")] = False,
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
     all_namespaces: Annotated[bool, typer.Option("--all-namespaces", "-A", help="All namespaces (default).")] = False,
@@ -62,6 +63,8 @@ def why(
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
     if live:
+        if render:
+            raise UsageError("--render reads files and --live reads a cluster: remove one of them")
         if len(paths) + bool(name) > 1 or "-" in paths:
             raise UsageError("--live takes no files and at most one name; select several pods with -l or -n")
         flags = [f"--as={user}"] if user else []
@@ -72,7 +75,7 @@ def why(
     elif not paths:
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
-        selection = select_from_files(paths, namespace, name)
+        selection = select_from_files(paths, namespace, name, render=render)
     minors, memory = minors or selection.minors or rules.list_known_minors(), memory or selection.node_memory
     explainer, walker = Explainer(minors, memory), selection.walker
     has_errors, extra = False, {}

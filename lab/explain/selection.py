@@ -24,9 +24,11 @@ class Selection:
     node_memory: int | None = None
 
 
-def select_from_files(paths: Sequence[str], namespace: str | None, name: str | None) -> Selection:
+def select_from_files(
+    paths: Sequence[str], namespace: str | None, name: str | None, *, render: bool = False
+) -> Selection:
     """Read manifests. Workloads without a namespace are placed in ``namespace``."""
-    walker = Walker(paths, "why", namespace)
+    walker = Walker(paths, "why", namespace, render=render)
     records = _place(
         walker, [record for record in map(make_record, walker.stream()) if not name or record.has_name(name)]
     )

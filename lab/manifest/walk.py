@@ -55,7 +55,7 @@ class Walker:
 
     def __init__(
         self, paths: Sequence[str] = (), subcommand: str = "why", namespace: str | None = None,
-        extra_kinds: Iterable[str] = (),
+        extra_kinds: Iterable[str] = (), *, render: bool = False, minor: int | None = None,
     ) -> None:  # fmt: skip
         self.problems: list[Problem] = []
         self.unevaluated: dict[Unevaluated, None] = {}

@@ -36,10 +36,18 @@ from lab.scan.terraform import find_runner_version, split_heredocs
 class Scan:
     """Accumulates the diagnoses of several inputs, starting with files, directories and standard input."""
 
-    def __init__(self, namespace: str | None, templates: bool, version: str | None, paths: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        namespace: str | None,
+        templates: bool,
+        version: str | None,
+        paths: Sequence[str] = (),
+        *,
+        render: bool = False,
+    ) -> None:
         self.namespace = namespace
         minor = None if version is None else parse_minor(version)
-        self._walker = Walker(paths, "scan", namespace)
+        self._walker = Walker(paths, "scan", namespace, render=render, minor=minor)
         self.report = Report(minor=minor, namespace=namespace, problems=self._walker.problems)
         self._templates = templates
         self._gitlab = RunnerContext()
