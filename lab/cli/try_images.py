@@ -15,11 +15,14 @@ from lab.experiment.substitution.real_rows import NEEDS
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
-from lab.stages.common.admission import format_substitutions, read_admissions
+from lab.stages.common.admission import Admission, format_substitutions, read_admissions
 from lab.stages.common.context import REJECTED_OBJECTS
 from lab.stages.common.real_images import UNREPRESENTATIVE
+from lab.stages.limits.rounds import Round, parse_round
+from lab.stages.limits.trials import is_out_of_heap
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 
@@ -29,51 +32,73 @@ STORED_LINES = 50
 _NEEDS = tuple(row.name for row in NEEDS)
 
 
-def show(workloads: Sequence[Workload], titles: Mapping[str, str], by_stage: Mapping[str, Sequence[Reading]]) -> int:
+def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print every pod with a column per version, then the limits of the answer. Return an exit code."""
-    readings = by_stage["watch"]
-    watched = {run.cell.version: run.observation for run in readings if isinstance(run.observation, Watched)}
-    admissions = {run.cell.version: read_admissions(run.raw()) for run in readings}
-    first, codes, substitutions = next(iter(watched.values())), list[int](), {}
+    runs = readings["watch"]
+    rounds = {run.cell.version: parse_round(run.raw()) for run in runs}
+    admissions = {run.cell.version: read_admissions(run.raw()) for run in runs}
+    first = _get_watched(runs[0])
+    codes: list[int] = []
     for workload in workloads:
         name = make_pod_name(workload)
-        pods = {version: observation.runs[0][name] for version, observation in watched.items()}
-        remarks = {version: stage.list_remarks(pod) for version, pod in pods.items()}
-        for version, by_pod in admissions.items():
-            if (admission := by_pod.get(name)) and admission.qos:
-                remarks[version] += admission.remarks
-                remarks[version] += [line for line in admission.substitutions if line.startswith(_NEEDS)]
-                substitutions[titles[name]] = [line for line in admission.substitutions if not line.startswith(_NEEDS)]
+        pods = {version: watch.pods[name] for version, watch in rounds.items()}
+        remarks = []
+        for version, pod in pods.items():
+            texts = [*stage.list_remarks(pod), *list_remarks(admissions[version].get(name))]
+            remarks += [(version, text) for text in texts]
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
-        _show_grouped(((version, text) for version in pods for text in remarks[version]), len(pods), "yellow")
+        _show_grouped(remarks, len(pods), "yellow")
         _show_pod({version: pod for version, pod in pods.items() if pod.qos}, first.is_user_mode)
         codes += map(choose_exit_code, pods.values())
-    console.show("")
-    for line in format_substitutions(substitutions):
-        console.show(printable(line), "dim")
-    facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
-    node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
-    network = "with the Services of the input" if first.has_services else "without Services or DNS"
-    console.show(f"Watched for up to {first.duration_s:g} s on a node with {node}, {network}.", "dim")
-    if first.is_user_mode:
-        console.show(f"* {UNREPRESENTATIVE}", "dim")
-    all_pods = [pod for observation in watched.values() for pod in observation.runs[0].values()]
-    if any(container.state == "Running" for pod in all_pods for container in pod.containers.values()):
+    show_conditions(titles, runs, first.duration_s)
+    if any(watch.list_running(name) for watch in rounds.values() for name in watch.pods):
         console.show(
             f"Containers that still ran after {first.duration_s:g} s may fail later. "
             "A busy machine or a slow program needs a longer --duration.",
             "yellow",
         )
     console.show("")
+    names = [make_pod_name(workload) for workload in workloads]
+    # With many workloads, the last lines are those that stay on the screen.
+    names.sort(key=lambda name: any(watch.find_growth(name) for watch in rounds.values()))
+    for name in names:
+        _show_outcome(titles[name], name, rounds)
+    return combine_exit_codes(codes)
+
+
+def list_remarks(admission: Admission | None) -> list[str]:
+    """Return what the API server said about an accepted pod, and what the pod needs but does not get."""
+    if admission is None or not admission.qos:
+        return []
+    return [*admission.remarks, *(line for line in admission.substitutions if line.startswith(_NEEDS))]
+
+
+def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], duration_s: float) -> None:
+    """Print the substitutions, the node, and the objects that could not be created."""
+    substitutions = {}
     rejections = []
     for run in readings:
+        for name, admission in read_admissions(run.raw()).items():
+            if admission.qos and name in titles:
+                substitutions[titles[name]] = [line for line in admission.substitutions if not line.startswith(_NEEDS)]
         rejections += [(run.cell.version, line) for line in run.raw().get(REJECTED_OBJECTS, "").splitlines()]
+    console.show("")
+    for line in format_substitutions(substitutions):
+        console.show(printable(line), "dim")
+    first = _get_watched(readings[0])
+    facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
+    node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
+    network = "with the Services of the input" if first.has_services else "without Services or DNS"
+    console.show(f"Watched for up to {duration_s:g} s on a node with {node}, {network}.", "dim")
+    if first.is_user_mode:
+        console.show(f"* {UNREPRESENTATIVE}", "dim")
     _show_grouped(rejections, len(readings), "yellow")
-    for name in (make_pod_name(workload) for workload in workloads):
-        pods = {version: observation.runs[0][name] for version, observation in watched.items()}
-        _show_outcome(titles[name], pods)
-    return combine_exit_codes(codes)
+
+
+def _get_watched(reading: Reading) -> Watched:
+    assert isinstance(reading.observation, Watched)
+    return reading.observation
 
 
 def choose_exit_code(pod: WatchedPod) -> int:
@@ -85,11 +110,44 @@ def choose_exit_code(pod: WatchedPod) -> int:
     return EXIT_OK if is_healthy and not pod.problem else EXIT_UNKNOWN
 
 
-def _show_outcome(title: str, pods: Mapping[str, WatchedPod]) -> None:
-    versions = group_pairs((stage.describe_outcome(pod).rstrip(". "), version) for version, pod in pods.items())
-    texts = [text if len(versions) == 1 else f"on {' and '.join(names)}, {text}" for text, names in versions.items()]
-    is_healthy = all(choose_exit_code(pod) == EXIT_OK for pod in pods.values())
-    console.show(printable(f"{title}: {'; '.join(texts)}."), "green" if is_healthy else "bold red")
+def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
+    versions = group_pairs((_describe_outcome(watch, name), version) for version, watch in rounds.items())
+    if len(versions) == 1:
+        sentence = next(iter(versions))
+    else:
+        sentence = "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items())
+    line = f"{title}: {sentence}."
+    pods = [watch.pods[name] for watch in rounds.values()]
+    is_rising = any(watch.find_growth(name) for watch in rounds.values())
+    if any(map(_is_out_of_memory, pods)):
+        line += " Add --find-limit to test higher limits."
+    elif is_rising:
+        line += " Use a longer --duration, or --find-limit."
+    style = "yellow" if is_rising else "green"
+    if any(choose_exit_code(pod) != EXIT_OK for pod in pods):
+        style = "bold red"
+    console.show(printable(line), style)
+
+
+def _describe_outcome(watch: Round, name: str) -> str:
+    pod = watch.pods[name]
+    outcome = stage.describe_outcome(pod).rstrip(". ")
+    doubts = []
+    for key, container in pod.containers.items():
+        if is_out_of_heap(container):
+            doubts.append(f"container {key} ran out of heap")
+    for key, growth in watch.find_growth(name).items():
+        doubts.append(f"the memory of container {key} is still rising: {growth.describe()}")
+    if outcome == "ready" and watch.list_undersampled(name):
+        doubts.append("the watch was too short to tell whether its memory is still rising")
+    if not doubts:
+        return outcome
+    joint = "but" if choose_exit_code(pod) == EXIT_OK else "and"
+    return f"{outcome}, {joint} {'; '.join(doubts)}"
+
+
+def _is_out_of_memory(pod: WatchedPod) -> bool:
+    return any(item.find(Kind.OOM_KILL) or is_out_of_heap(item) for item in pod.containers.values())
 
 
 def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> None:
@@ -109,7 +167,7 @@ def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
         keys = [key for key in columns[0] if any(column[key] for column in columns)]
         title = f"init container {name}" if container.kind == INIT else f"{container.kind} {name}"
         console.show_table([title, *pods], [[f"  {key}", *(column[key] or "-" for column in columns)] for key in keys])
-        _show_logs({version: pod.containers[name] for version, pod in pods.items()})
+        show_logs({version: pod.containers[name] for version, pod in pods.items()})
 
 
 def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
@@ -130,7 +188,8 @@ def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> d
     }
 
 
-def _show_logs(containers: Mapping[str, WatchedContainer]) -> None:
+def show_logs(containers: Mapping[str, WatchedContainer]) -> None:
+    """Print each distinct log of a container once, under the keys that have it."""
     logs: dict[tuple[str, ...], list[str]] = {}
     for version, container in containers.items():
         if container.was_created:

@@ -51,6 +51,7 @@ class Request(NamedTuple):
     artifacts: Path | None
     cpu: bool
     keep: bool
+    find_limit: bool
     archives: Mapping[str, str]
     """The paths of image archives by reference."""
 
@@ -59,7 +60,10 @@ class Request(NamedTuple):
 def try_pod(
     paths: Annotated[list[str], typer.Argument(help="Manifests, directories, or - for standard input.")],
     versions: Annotated[
-        str, typer.Option("--versions", help="v1.36.5,v1.37.1 (default: 1.36,1.37; the newest with --keep).")
+        str,
+        typer.Option(
+            "--versions", help="v1.36.5,v1.37.1 (default: 1.36,1.37; the newest with --keep or --find-limit)."
+        ),
     ] = "",
     namespace: Annotated[
         str | None, typer.Option("--namespace", "-n", help="Only this namespace, and pods without one.")
@@ -79,6 +83,9 @@ def try_pod(
         int | None,
         typer.Option("--duration", min=1, max=86400, metavar="SECONDS", help="For --real-images (default: 30)."),
     ] = None,
+    find_limit: Annotated[
+        bool, typer.Option("--find-limit", help="For --real-images: raise memory limits until the pods survive.")
+    ] = False,
     image_archive: Annotated[
         list[str] | None,
         typer.Option("--image-archive", help="REFERENCE=ARCHIVE: load an image, for --real-images or --keep."),
@@ -101,12 +108,14 @@ def try_pod(
     LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses in the input are applied. Values that
     differ from `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node
     failed. With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
+    With --find-limit: 0 every container has a tested limit, 3 one has none.
     """
     cluster_flags = {"--context": context, "--kubeconfig": kubeconfig}
     node_flags: JSON = {
         "--versions": versions, "--gate": gate, "--cpu": cpu, "--results": results, "--keep": keep,
         "--node-cpus": node_cpus, "--node-memory": node_memory, "--real-images": real_images,
         "--kernel-parameter": kernel_parameter, "--duration": duration, "--image-archive": image_archive,
+        "--find-limit": find_limit,
         **nodes.list_flags(),
         "--artifacts": artifacts is not None and artifacts != Path(os.environ.get("LAB_ARTIFACTS", "")),
     }  # fmt: skip
@@ -125,7 +134,10 @@ def try_pod(
         preflight.require([preflight.check_system(is_local=True)])
         warn_about_real_images(artifacts)
     else:
-        _reject("only --real-images runs your images: add it, or remove", {"--duration": duration})
+        _reject(
+            "only --real-images runs your images: add it, or remove",
+            {"--duration": duration, "--find-limit": find_limit},
+        )
     if image_archive and not (real_images or keep):
         raise UsageError("only --real-images and --keep use your images: add one of them, or remove --image-archive")
     archives = _parse_archives(image_archive or ())
@@ -146,10 +158,12 @@ def try_pod(
         with ExitStack() as stack:
             if valid:
                 folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-try-")))
-                request = Request(versions, gate or (), size, results or folder, artifacts, cpu, keep, archives)
+                request = Request(
+                    versions, gate or (), size, results or folder, artifacts, cpu, keep, find_limit, archives
+                )
                 plan, lab = _make_plan(valid, folder, tables, request, nodes)
                 stack.enter_context(console.closing_lines(lab.kept))
-                code = combine_exit_codes([code, _measure(valid, plan, lab, request.gates)])
+                code = combine_exit_codes([code, _measure(valid, plan, lab, request)])
             show_unevaluated(skipped)
     show_last_line(skipped)
     return code
@@ -188,9 +202,10 @@ def _make_plan(
     from lab.runner import adhoc
     from lab.runner.cells import make_cells
     from lab.runner.plan import choose_distro
-    from lab.runner.sizing import Size
+    from lab.runner.sizing import Size, add_room_to_grow
+    from lab.stages.limits.stage import SAMPLING_STAGE, SEARCH_STAGE
 
-    versions, gates, size, results, artifacts, cpu, keep, archives = request
+    versions, gates, size, results, artifacts, cpu, keep, find_limit, archives = request
     # A token in the environment must not make a quick question cost money.
     provider, chosen = nodes.choose(default="local"), Size(*size)
     if any(chosen) and not provider.is_local:
@@ -199,17 +214,24 @@ def _make_plan(
         raise UsageError(f"--image-archive needs a local node: remove it, or provider {provider.name}")
     preflight.require([preflight.check_system(provider.is_local)])
     distro = choose_distro(provider)
-    cells = make_cells(open_releases(), distro, versions or choose_default_versions(distro, keep=keep), gates, ())
+    versions = versions or choose_default_versions(distro, keep=keep or find_limit)
+    cells = make_cells(open_releases(), distro, versions, gates, ())
+    if find_limit and len(cells) > 1:
+        raise UsageError(f"--find-limit searches on one node: name one version instead of {versions}")
     is_user_mode = provider.is_local and choose_engine(get_cache_folder(), artifacts) == USER_MODE
-    kubelet = adhoc.DEFAULT_EVICTION if keep or chosen.memory_mib else {}
+    kubelet = adhoc.DEFAULT_EVICTION if keep or find_limit or chosen.memory_mib else {}
     experiment = adhoc.build_experiment(workloads, folder, kubelet=kubelet, **tables)
     experiment, kept_images = adhoc.add_archives(experiment, archives, keep=keep)
     experiment = adhoc.fit_node(
         experiment, workloads, chosen, kernel.read_max_cpus() if is_user_mode else None, cpu=cpu
     )
+    if find_limit and not chosen.memory_mib:
+        experiment = add_room_to_grow(experiment, workloads)
     options = nodes.options(provider, vcpus=experiment.node.cpus, memory_mib=experiment.node.memory_mib)
     lab = make_lab(experiment, provider.name, options, results, artifacts)
     plan = adhoc.build_plan(lab, workloads, cells, cpu=cpu, keep=keep)
+    if experiment.node.real_images:
+        plan = replace(plan, stages=(SEARCH_STAGE if find_limit else SAMPLING_STAGE,))
     return replace(plan, kept_images=kept_images), lab
 
 
@@ -224,9 +246,9 @@ def choose_default_versions(distro: str, *, keep: bool) -> str:
     return f"1.{fixed_minor - 1},1.{fixed_minor}"
 
 
-def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, gates: Sequence[str]) -> int:
+def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, request: Request) -> int:
     """Run the pods on each version, even if a node fails, and print the answer. Return an exit code."""
-    from lab.cli import try_cgroups, try_images
+    from lab.cli import try_cgroups, try_images, try_limit
     from lab.runner import adhoc, execute
     from lab.runner.plan import validate
 
@@ -243,9 +265,14 @@ def _measure(workloads: Sequence[Workload], plan: Plan, lab: Lab, gates: Sequenc
         raise error("the measurement failed on every version; see the errors above")
     if any(len(readings) < len(plan.cells) for readings in by_stage.values()):
         code = combine_exit_codes([code, EXIT_NODE])
-    if gates:
-        console.show(f"With {', '.join(gates)}:")
-    show = try_images.show if lab.experiment.node.real_images else try_cgroups.show
+    if request.gates:
+        console.show(f"With {', '.join(request.gates)}:")
+    if request.find_limit:
+        show = try_limit.show
+    elif lab.experiment.node.real_images:
+        show = try_images.show
+    else:
+        show = try_cgroups.show
     workloads = adhoc.add_namespace_warnings(workloads)
     return combine_exit_codes([code, show(workloads, _choose_titles(workloads), by_stage)])
 

@@ -7,11 +7,15 @@ import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from fractions import Fraction
 from typing import NamedTuple
 
+from msgspec import structs
+
 from lab.core.formatting import MIB
 from lab.core.model import LabError, UsageError
+from lab.experiment import Experiment
 from lab.manifest.workloads import Workload
 from lab.rules.defaults import PodResources, aggregate, apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
@@ -60,6 +64,16 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
     if errors:
         raise UsageError("\n".join(errors))
     return Size(vcpus, memory_mib)
+
+
+def add_room_to_grow(experiment: Experiment, workloads: Sequence[Workload]) -> Experiment:
+    """Return the experiment with a node on which the memory limits can be doubled twice, if this machine allows.
+
+    A leak fills the node, so it gets at most half of this machine's memory.
+    """
+    wanted_mib = min(4 * measure_limits(workloads).memory_mib + SYSTEM_MIB, _read_host_mib() // 2)
+    memory_mib = max(wanted_mib, experiment.node.memory_mib or 0)
+    return replace(experiment, node=structs.replace(experiment.node, memory_mib=memory_mib))
 
 
 def measure_limits(workloads: Sequence[Workload]) -> Size:

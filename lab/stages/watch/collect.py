@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Mapping, Sequence
 
 from lab.core.model import JSON, CommandError, ParseError, UsageError
 from lab.experiment import Experiment
@@ -25,6 +25,8 @@ START = (
     "python3", f"{PROJECT_FOLDER}/node-scripts/{SCRIPT}",
 )  # fmt: skip
 STOP = ("sh", "-c", f"systemctl stop lab-watch; cat {OUTPUT}")
+ShouldStop = Callable[[Mapping[str, Status]], bool]
+"""Decides from the status of each pod whether to end a window early."""
 
 
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
@@ -48,7 +50,7 @@ def validate(setup: Setup) -> None:
     validate_pods(experiment, names)
 
 
-def collect(ctx: StageContext) -> None:
+def collect(ctx: StageContext, should_stop: ShouldStop | None = None) -> None:
     """Start the neighbour, then run every window."""
     settings, masker = ctx.experiment.get_settings("watch"), build_masker(ctx.experiment)
     names = [name for name in select_pods(ctx.experiment) if name != settings.neighbour]
@@ -73,17 +75,20 @@ def collect(ctx: StageContext) -> None:
         raise CommandError(describe_failures(failures))
     for number, window in enumerate(windows, start=1):
         ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
-        _run_window(ctx, number, window["pods"], masker)
+        run_window(ctx, number, window["pods"], masker, should_stop)
         if number < len(windows):
             ctx.delete_pods(window["pods"])
             ctx.wait_healthy()
 
 
-def _run_window(ctx: StageContext, number: int, names: Sequence[str], masker: Masker) -> None:
+def run_window(
+    ctx: StageContext, number: int, names: Sequence[str], masker: Masker, should_stop: ShouldStop | None = None
+) -> None:
+    """Create pods, watch them and save what happened."""
     ctx.host.run(Command(argv=START, timeout_s=120))
     failures = ctx.create_pods(names)
     with sample_load(ctx.cluster) as snapshots:
-        _wait(ctx, [name for name in names if name not in failures])
+        _wait(ctx, [name for name in names if name not in failures], should_stop)
     pods = json.dumps(ctx.kubectl.get("pods", "-A"))
     output = ctx.host.run(Command(argv=STOP, timeout_s=150)).stdout
     events = ctx.kubectl.raw("/api/v1/events?fieldSelector=involvedObject.kind%3DPod")
@@ -96,7 +101,7 @@ def _run_window(ctx: StageContext, number: int, names: Sequence[str], masker: Ma
         raise ParseError(f"the output of {SCRIPT} cannot be masked, so it is not stored", str(error)) from None
 
 
-def _wait(ctx: StageContext, names: Sequence[str]) -> None:
+def _wait(ctx: StageContext, names: Sequence[str], should_stop: ShouldStop | None = None) -> None:
     """Wait for the duration after the last container's first start, or until no pod can run any more."""
     duration_s = ctx.experiment.get_settings("watch").duration_s
     startup, end = Deadline.after(POD_START_S), Deadline.after(0)
@@ -105,7 +110,10 @@ def _wait(ctx: StageContext, names: Sequence[str]) -> None:
     def probe() -> tuple[bool, str]:
         nonlocal end
         pods = ctx.find_pods(names)
-        active = {name: status for name, pod in pods.items() if not (status := read_status(pod)).is_finished}
+        statuses = {name: read_status(pod) for name, pod in pods.items()}
+        active = {name: status for name, status in statuses.items() if not status.is_finished}
+        if active and should_stop and should_stop(statuses):
+            return True, ""
         started = {(name, key) for name in active for key, status in active[name].containers.items() if status.id}
         if started - known:
             known.update(started)

@@ -60,7 +60,7 @@ def test_no_stored_file_has_the_value_of_a_secret(monkeypatch):
     context.host.run.return_value.stdout = json.dumps({"kind": "log", "text": "got hunter2"})
     masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"key": "hunter2"}}])
 
-    collect._run_window(context, 1, ["web"], masker)
+    collect.run_window(context, 1, ["web"], masker)
 
     assert "hunter2" not in str(saved)
     assert {name for name, text in saved.items() if "got ***" in text} == {

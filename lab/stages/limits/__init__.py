@@ -1,0 +1,1 @@
+"""The watch of `lab try --real-images`: memory over time, and the search for a limit."""

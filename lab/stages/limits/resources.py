@@ -1,0 +1,68 @@
+"""Turn the limits of a search into the ``resources`` of a pod spec."""
+
+from __future__ import annotations
+
+import copy
+import math
+from collections.abc import Mapping
+
+from lab.core.model import JSON
+from lab.stages.limits.choice import NO_LIMIT
+from lab.stages.limits.rounds import POD_LEVEL, Round
+from lab.stages.limits.search import Search
+from lab.stages.limits.trials import Target, read_mib
+
+
+def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
+    """Return the new memory ``requests`` and ``limits`` of a pod by container, for those that change."""
+    first = search.rounds[0]
+    changes = {}
+    for target, candidate in search.candidates.items():
+        is_container = target.pod == pod and target.container != POD_LEVEL
+        if is_container and candidate.limit_mib != (read_mib(first, target, "limits") or NO_LIMIT):
+            changes[target.container] = _build_change(first, target, candidate.limit_mib)
+    whole = Target(pod, POD_LEVEL)
+    if whole not in search.candidates:
+        return changes
+    # The pod's limit must leave the containers the room that they had.
+    written_mib = read_mib(first, whole, "limits") or NO_LIMIT
+    added_mib = 0.0
+    for name in changes:
+        target = Target(pod, name)
+        added_mib += max(0, search.candidates[target].limit_mib - (read_mib(first, target, "limits") or 0))
+    limit_mib = max(search.candidates[whole].limit_mib, written_mib + added_mib)
+    if limit_mib != written_mib:
+        changes[POD_LEVEL] = _build_change(first, whole, limit_mib)
+    return changes
+
+
+def _build_change(first: Round, target: Target, limit_mib: float) -> dict[str, str]:
+    """Keep the QoS class: a request that equalled the limit follows it, and any other request stays.
+
+    The request is always written, because it would otherwise default to the new limit instead of a LimitRange's value.
+    """
+    limit = f"{math.ceil(limit_mib)}Mi"
+    request_mib = read_mib(first, target, "requests")
+    if request_mib is None or request_mib == read_mib(first, target, "limits"):
+        return {"requests": limit, "limits": limit}
+    return {"requests": first.get_resources(*target)["requests"]["memory"], "limits": limit}
+
+
+def apply_changes(spec: JSON, changes: Mapping[str, Mapping[str, str]]) -> JSON:
+    """Return a copy of a pod spec with the changes of :func:`list_changes`."""
+    changed = dict(copy.deepcopy(spec))
+    owners = {POD_LEVEL: changed}
+    for key in ("initContainers", "containers"):
+        for container in changed.get(key) or ():
+            owners[container["name"]] = container
+    for name, change in changes.items():
+        owners[name]["resources"] = merge_memory(owners[name].get("resources"), change)
+    return changed
+
+
+def merge_memory(resources: JSON | None, change: Mapping[str, str]) -> JSON:
+    """Return a copy of ``resources`` with another memory request and limit."""
+    merged = dict(resources or {})
+    for kind, quantity in change.items():
+        merged[kind] = {**(merged.get(kind) or {}), "memory": quantity}
+    return merged

@@ -1,0 +1,131 @@
+"""A round: one watch of all pods, with the memory of each container over time."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from lab.core.model import JSON, Raw
+from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.nodes.host import Command
+from lab.observe import memory
+from lab.observe.memory import Growth, Sample
+from lab.observe.pods import ListedPod, parse_pod_list
+from lab.stages.common.context import StageContext
+from lab.stages.watch.observation import WatchedPod, parse
+
+SCRIPT = "pod_memory.py"
+SAMPLES_FILE = "memory-1.jsonl"
+ROUND_FILE = "round.json"
+"""The duration of a round of a search, and whether a failure ended it early."""
+POD_LEVEL = ""
+"""The container name that stands for the pod itself."""
+
+_OUTPUT = "/run/lab-memory.jsonl"
+_MOST_SAMPLES = 240
+_LATER_ROUND = re.compile(r"round-(\d+)-(.+)")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Round:
+    """The pods of one round by name. ``stored`` lacks those that the API server rejected."""
+
+    pods: Mapping[str, WatchedPod]
+    stored: Mapping[str, ListedPod]
+    samples: Mapping[tuple[str, str], Sequence[Sample]]
+    duration_s: float
+    was_cut: bool
+
+    def list_samples(self, pod: str, container: str) -> Sequence[Sample]:
+        """Return the samples of all instances of a container, or of the pod."""
+        if pod not in self.stored:
+            return ()
+        return self.samples.get((self.stored[pod].uid, container), ())
+
+    def list_running(self, pod: str) -> dict[str, list[Sample]]:
+        """Return the samples of the current instance of each running container."""
+        running = {}
+        for name, container in self.pods[pod].containers.items():
+            if container.state == "Running":
+                running[name] = memory.select_last_instance(self.list_samples(pod, name))
+        return running
+
+    def find_growth(self, pod: str) -> dict[str, Growth]:
+        """Return the running containers of a pod whose memory is still rising."""
+        rising = {}
+        for name, samples in self.list_running(pod).items():
+            if self.pods[pod].containers[name].has_failed:
+                # Every container grows after a restart.
+                continue
+            if len(samples) >= memory.LEAST_SAMPLES and (growth := memory.find_growth(samples)):
+                rising[name] = growth
+        return rising
+
+    def list_undersampled(self, pod: str) -> list[str]:
+        """Return the running containers with too few samples to tell whether their memory is rising."""
+        return [name for name, samples in self.list_running(pod).items() if len(samples) < memory.LEAST_SAMPLES]
+
+    def get_resources(self, pod: str, container: str) -> JSON:
+        """Return the resources of a container or pod as the API server stored them, with all defaults."""
+        if pod not in self.stored:
+            return {}
+        specs = {item.name: item.spec for item in self.stored[pod].containers}
+        specs[POD_LEVEL] = self.stored[pod].spec
+        return dict(specs[container].get("resources", {}))
+
+
+@contextmanager
+def sample_memory(ctx: StageContext) -> Iterator[None]:
+    """Sample the memory of all pods during a block, and save the samples."""
+    interval_s = max(0.5, ctx.experiment.get_settings("watch").duration_s / _MOST_SAMPLES)
+    start = (
+        "systemd-run",
+        "--quiet",
+        "--collect",
+        "--unit=lab-memory",
+        "--slice=lab.slice",
+        "--service-type=notify",
+        f"--property=StandardOutput=truncate:{_OUTPUT}",
+        "--property=StandardError=journal",
+        "python3",
+        f"{PROJECT_FOLDER}/node-scripts/{SCRIPT}",
+        str(interval_s),
+    )
+    ctx.host.run(Command(argv=start, timeout_s=120))
+    yield
+    stop = ("sh", "-c", f"systemctl stop lab-memory; cat {_OUTPUT}")
+    ctx.save(SAMPLES_FILE, ctx.host.run(Command(argv=stop, timeout_s=150)).stdout)
+
+
+def name_file(number: int, name: str) -> str:
+    """Return the name of a round's raw file. The first round has the files of an ordinary watch."""
+    return name if number == 1 else f"round-{number}-{name}"
+
+
+def split_raw(raw: Raw) -> list[Raw]:
+    """Return the raw output of each round, under the names of an ordinary watch."""
+    first: dict[str, str] = {}
+    later: dict[int, dict[str, str]] = {}
+    for name, text in raw.items():
+        if match := _LATER_ROUND.fullmatch(name):
+            later.setdefault(int(match[1]), {})[match[2]] = text
+        else:
+            first[name] = text
+    return [first, *(first | later[number] for number in sorted(later))]
+
+
+def parse_round(raw: Raw) -> Round:
+    """Parse one item of :func:`split_raw`."""
+    watched = parse(raw)
+    record = json.loads(raw.get(ROUND_FILE, "{}"))
+    stored = parse_pod_list(raw["pods-1.json"], "pods-1.json")
+    return Round(
+        pods=watched.runs[0],
+        stored={pod.name: pod for pod in stored if pod.is_measured},
+        samples=memory.parse_samples(raw[SAMPLES_FILE]),
+        duration_s=record.get("duration_s", watched.duration_s),
+        was_cut=record.get("was_cut", False),
+    )
