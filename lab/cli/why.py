@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Mapping, Sequence
-from typing import Annotated, Any
+from collections.abc import Sequence
+from dataclasses import asdict
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -19,11 +20,15 @@ from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.explain import table
 from lab.explain import why as rules
-from lab.explain.inventory import Case, Explainer, Record, merge_replicas
+from lab.explain.diagnosis import diagnose
+from lab.explain.inventory import Case, Explainer, Record, is_named, merge_replicas, rank_by_incidents
 from lab.explain.selection import Selection, select_from_cluster, select_from_files
 from lab.manifest.load import NO_PODS
-from lab.manifest.unevaluated import Reason
+from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.rules.formulas import format_legend
+
+if TYPE_CHECKING:
+    from lab.explain.live import LiveReport
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""
@@ -55,6 +60,7 @@ def why(
 ) -> int:
     """Explain the QoS class of your pods and compute their cgroup settings, without a node.
 
+    OOM kills, evictions and restarts in a pod's status come first.
     LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 unreadable input or no pod.
     """
     minors = rules.parse_minors(versions)
@@ -78,22 +84,22 @@ def why(
         selection = select_from_files(paths, namespace, name, render=render)
     minors, memory = minors or selection.minors or rules.list_known_minors(), memory or selection.node_memory
     explainer, walker = Explainer(minors, memory), selection.walker
-    has_errors, extra = False, {}
-    if not as_json:
+    report = None
+    if selection.pod:
+        from lab.cli.why_live import inspect_named_pod
+
+        report = inspect_named_pod(selection, selection.pod, cluster.flags)
+    if as_json:
+        has_errors = _show_json(selection, explainer, report, name)
+    else:
         records = merge_replicas(selection.records)
         if details or name or len(records) <= MAX_TREES:
-            has_errors = _show_trees(records, explainer, minors[-1], details=details)
+            has_errors = _show_trees(selection, records, explainer, report, details=details)
         else:
             has_errors = _show_table(records, explainer, live=live)
         # For one workload, the last line counts what concerns the others.
-        listed = [entry for entry in walker.unevaluated if details or not (name and records) or entry.reason in OF_PODS]
+        listed = [entry for entry in walker.unevaluated if details or not records or _concerns(entry, name)]
         show_unevaluated(listed, details=details)
-    if selection.pod:
-        from lab.cli.why_live import explain_live_pod
-
-        extra["live"] = explain_live_pod(selection.pod, cluster.flags, as_json)
-    if as_json:
-        has_errors = _show_json(selection, explainer, extra)
     show_problems(walker.problems, details=details)
     has_errors |= not all(problem.harmless for problem in walker.problems)
     if not as_json and (selection.records or walker.unevaluated):
@@ -110,54 +116,77 @@ def why(
     return EXIT_USAGE if has_errors else EXIT_OK
 
 
-def _show_trees(records: Sequence[Record], explainer: Explainer, minor: int, *, details: bool) -> bool:
-    """Print each full answer as soon as it is computed. Return whether a pod is unreadable."""
+def _concerns(entry: Unevaluated, name: str | None) -> bool:
+    """Return whether input that was not evaluated is about the named workload, or applies to its pods."""
+    return not name or entry.reason in OF_PODS or is_named(entry.title.partition(": ")[0], name)
+
+
+def _show_trees(
+    selection: Selection, records: Sequence[Record], explainer: Explainer, report: LiveReport | None, *, details: bool
+) -> bool:
+    """Print each full answer as soon as it is computed, problems first. Return whether a pod is unreadable."""
     has_errors = False
     gc.enable()
-    for number, record in enumerate(records):
+    for number, record in enumerate(sorted(records, key=rank_by_incidents)):
         if number:
             console.show("")
         result = explainer.explain(record)
-        show_explanation(record, result, details=details)
+        has_actual = report is not None and bool(report.cgroups) and selection.is_named_pod(record)
+        show_explanation(record, result, diagnose(record, explainer), details=details, has_actual=has_actual)
         has_errors |= bool(result.error)
     if details and records:
-        console.show(f"\n{format_legend(rules.assume_node(minor, rules.DEFAULT_NODE_MEMORY))}", "dim")
+        node = rules.assume_node(explainer.minors[-1], rules.DEFAULT_NODE_MEMORY)
+        console.show(f"\n{format_legend(node)}", "dim")
+    if report and selection.pod:
+        from lab.cli.why_live import show_report
+
+        show_report(report, selection.pod)
     return has_errors
 
 
 def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) -> bool:
     """Print the table and its totals. Return whether a pod is unreadable."""
     rows = table.summarize_all(records, explainer)
+    if problems := table.format_problems(rows):
+        console.show(f"{problems}\n", "bold")
     # In a pipe, a row stays on one line for grep.
     width = console.output().width if sys.stdout.isatty() else sys.maxsize
     for line in table.format_table(rows, width, has_files=not live):
         print(mask_secrets(line))
     console.show("\n".join(["", *table.format_totals(rows)]), "bold")
-    console.show("For cgroup settings and advice, add --name NAME or --details.", "dim")
+    topics = "causes, cgroup settings" if problems else "cgroup settings"
+    console.show(f"For {topics} and advice, add --name NAME or --details.", "dim")
     return any(summary.qos == table.ERROR for _, summary in rows)
 
 
-def _show_json(selection: Selection, explainer: Explainer, extra: Mapping[str, Any]) -> bool:
+def _show_json(selection: Selection, explainer: Explainer, report: LiveReport | None, name: str | None) -> bool:
     """Print one pod per line. Return whether a pod is unreadable."""
-    records = {record.case: record for record in selection.records}
-    documents, sizes = dict[Case, str](), dict[Case, int]()
-    for case, record in records.items():
+    documents: dict[Case, str] = {}
+    sizes = set()
+    has_errors = False
+    for case, record in {record.case: record for record in selection.records}.items():
         result = explainer.explain(record)
-        documents[case] = encode_json({**result.as_json(), **extra})
-        sizes |= {} if result.error else {case: result.node_memory}
-    if len(set(sizes.values())) > 1:
-        # The document has one `node_memory`, and all values must be those of such a node.
-        default = Explainer(explainer.minors, rules.DEFAULT_NODE_MEMORY)
-        for case in [case for case, size in sizes.items() if size != rules.DEFAULT_NODE_MEMORY]:
-            documents[case] = encode_json({**default.explain(records[case]).as_json(), **extra})
-            sizes[case] = rules.DEFAULT_NODE_MEMORY
+        documents[case] = encode_json(result.as_json())
+        if result.error:
+            has_errors = True
+        else:
+            sizes.add(result.node_memory)
+
+    def encode_pod(record: Record) -> str:
+        own = record.as_json()
+        own["problems"] = [entry.as_json() for entry in diagnose(record, explainer)] if record.incidents else []
+        if report and selection.is_named_pod(record):
+            own["live"] = asdict(report)
+        return merge_encoded(encode_json(own), documents[record.case])
+
+    # An entry without a title, such as a chart, may contain the named workload.
+    unexplained = [entry for entry in selection.walker.unevaluated if not entry.title or _concerns(entry, name)]
+    default_size = explainer.node_memory or rules.DEFAULT_NODE_MEMORY
     console.show_json_lines(
         {
-            "node_memory": next(iter(sizes.values()), explainer.node_memory or rules.DEFAULT_NODE_MEMORY),
-            "pods": (
-                merge_encoded(encode_json(record.as_json()), documents[record.case]) for record in selection.records
-            ),
-            "unexplained": (encode_json(entry.as_json()) for entry in selection.walker.unevaluated),
+            "node_memory": sizes.pop() if len(sizes) == 1 else default_size,
+            "pods": map(encode_pod, selection.records),
+            "unexplained": (encode_json(entry.as_json()) for entry in unexplained),
         }
     )
-    return len(sizes) < len(documents)
+    return has_errors

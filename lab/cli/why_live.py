@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from dataclasses import asdict
-from typing import Any
 
 from lab.cli import console
 from lab.cluster.client import ClusterReader
 from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
-from lab.explain.live import Candidate, Comparison, LiveReport, inspect_pod
+from lab.explain.live import Candidate, Comparison, LiveReport, add_node_evidence, inspect_pod
+from lab.explain.selection import Selection
 from lab.explain.tree import format_value
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
@@ -18,25 +17,20 @@ from lab.rules.cgroups import LINEAR
 SHOWN_CANDIDATES = 10
 
 
-def explain_live_pod(workload: Workload, kubectl_flags: Sequence[str], as_json: bool) -> dict[str, Any]:
-    """Return the report on a stored pod as JSON data, and print it unless ``as_json``."""
-    report = inspect_pod(workload.owner, ClusterReader(None, None, flags=kubectl_flags))
-    if not as_json:
-        _show(report, workload)
-    return asdict(report)
+def inspect_named_pod(selection: Selection, pod: Workload, kubectl_flags: Sequence[str]) -> LiveReport:
+    """Read the node of a stored pod, and add what it reports to the pod's incidents."""
+    report = inspect_pod(pod.owner, ClusterReader(None, None, flags=kubectl_flags))
+    selection.update_incidents(lambda incidents: add_node_evidence(incidents, report, pod.name))
+    return report
 
 
-def _show(report: LiveReport, workload: Workload) -> None:
+def show_report(report: LiveReport, workload: Workload) -> None:
+    """Print the report. The pod's incidents have been printed before it."""
     console.show("")
     if node := report.node:
         size = f"{count(node.cpus, 'CPU')}, {format_gib(node.memory_bytes)}"
         console.show(printable(f"Node {node.name}: {size}, kubelet {node.version}, {node.runtime}"), "bold")
-    if kill := report.last_oom_kill:
-        when = kill.time or "an unknown time"
-        console.show(
-            printable(f"Last OOM kill: container {kill.container} at {when} (restarts: {kill.restarts})."), "red"
-        )
-    else:
+    if not report.last_oom_kill:
         console.show("No OOM kill in the pod's status, which keeps only each container's last termination.")
     if report.cgroups:
         console.show_table(

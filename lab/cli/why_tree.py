@@ -1,4 +1,4 @@
-"""Print the reason, advice and cgroup tree of one pod."""
+"""Print the problems, reason, advice and cgroup tree of one pod."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ from rich.table import Table
 from rich.text import Text
 
 from lab.cli import console
+from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain import why as rules
+from lab.explain.diagnosis import Diagnosis
+from lab.explain.incidents import CAUSED_BY_RESOURCES
 from lab.explain.inventory import Record
 from lab.explain.tree import build_rows, format_value
 from lab.explain.why import Answer, Explanation
@@ -21,19 +24,23 @@ from lab.manifest.fragments import find_doubt
 from lab.manifest.scope import cite
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.rules.advice import Change, describe_limits
-from lab.rules.cgroups import BURSTABLE
-from lab.rules.expected import Key, PodTree
+from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
+from lab.rules.expected import CONTAINER, Key, PodTree
 from lab.rules.mistakes import find_blank_quantities
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
 
 
-def show_explanation(record: Record, result: Explanation, *, details: bool) -> None:
-    """Print the full answer for a workload."""
+def show_explanation(
+    record: Record, result: Explanation, diagnoses: Sequence[Diagnosis], *, details: bool, has_actual: bool = False
+) -> None:
+    """Print the full answer for a workload. With ``has_actual``, the values from its node follow."""
     is_group = record.is_owned and record.replicas != 1
     console.show(printable(f"{record.workload}, {record.replicas} pods" if is_group else record.title), "bold")
     console.show_line(printable(f"namespace {record.namespace}, " * bool(record.namespace) + record.location))
+    for diagnosis in diagnoses:
+        _show_diagnosis(diagnosis)
     if record.doubt:
         console.show(f"Cannot tell the class: {record.doubt}.", "yellow")
     if result.error:
@@ -64,17 +71,49 @@ def show_explanation(record: Record, result: Explanation, *, details: bool) -> N
         budget = [answer.reason.budget] if answer.reason.budget and details else []
         if not record.doubt and (consequence := describe_limits([*answer.reason.changes, *budget])):
             console.show(consequence, "yellow")
+    if record.lacks_resources and not diagnoses:
+        console.show("No advice: another pod of this workload was killed, evicted or throttled.", "dim")
     if result.defaults:
         console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
     if result.has_placeholders or (record.doubt and not details):
         return
     admitted = [answer for answer in answers if not answer.refused]
-    if admitted:
+    is_brief = len(admitted) == 1 and not details
+    if is_brief and has_actual:
+        # The kubelet does not report this value.
+        scores = [f"{branch.name} {branch.files[OOM]}" for branch in admitted[0].tree.branches]
+        console.show(printable(f"Computed oom_score_adj: {', '.join(scores)}."))
+    elif is_brief and diagnoses:
+        _show_settings(admitted[0].tree)
+    elif admitted:
         formulas = (lambda key: _join_formulas(admitted, key)) if details else None
         show_tree([answer.versions for answer in admitted], [answer.tree for answer in admitted], note=formulas)
     if any(answer.reason.qos == BURSTABLE for answer in admitted):
         size = rules.format_memory(result.node_memory)
         console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
+
+
+def _show_diagnosis(diagnosis: Diagnosis) -> None:
+    style = "red" if diagnosis.incident.kind in CAUSED_BY_RESOURCES else "yellow"
+    width = console.output().width
+    console.show("\n".join(wrap(printable(diagnosis.summary), width, hang=2)), style)
+    for line in wrap(printable(f"{diagnosis.cause} {diagnosis.purpose}"), width, "  "):
+        console.show_line(line)
+    if diagnosis.command:
+        console.show_line(f"    {printable(diagnosis.command)}")
+
+
+def _show_settings(tree: PodTree) -> None:
+    """Print a line for each cgroup instead of the tree."""
+    files = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM)
+    levels = [("pod", tree.files)]
+    for branch in tree.branches:
+        suffix = "" if branch.kind == CONTAINER else f" ({branch.kind})"
+        levels.append((f"  {printable(branch.name)}{suffix}", branch.files))
+    rows = []
+    for title, values in levels:
+        rows.append([title, *(format_value(("", file), values.get(file)) for file in files)])
+    console.show_table(["", *files], rows)
 
 
 def _join(parts: Sequence[str]) -> str:

@@ -82,10 +82,13 @@ class ClusterReader:
         namespace = self._namespace or self.get_default_namespace()
         return self._get(f"api/v1/namespaces/{quote(namespace, safe='')}/pods/{quote(name, safe='')}")
 
-    def list_pods(self, selector: str = "", node: str = "") -> Iterator[dict[str, Any]]:
-        """Yield the unfinished pods that match a label selector and a node name, or raise KubectlError."""
+    def list_pods(self, selector: str = "", node: str = "", *, finished: bool = False) -> Iterator[dict[str, Any]]:
+        """Yield the pods that match a label selector and a node name, or raise KubectlError.
+
+        Pods that have succeeded or failed are included only with ``finished``.
+        """
         for pod in self._list("api/v1", "pods", labelSelector=selector, fieldSelector=node and f"spec.nodeName={node}"):
-            if get_mapping(pod, "status").get("phase") not in ("Succeeded", "Failed"):
+            if finished or get_mapping(pod, "status").get("phase") not in ("Succeeded", "Failed"):
                 yield {"apiVersion": "v1", "kind": "Pod", **pod}
 
     def get_node(self, name: str) -> NodeInfo:
@@ -106,6 +109,12 @@ class ClusterReader:
         if name not in self._nodes:
             raise KubectlError(f"node {name} does not report its capacity and version")
         return self._nodes[name]
+
+    def list_system_ooms(self, node: str) -> list[str]:
+        """Return the times of a node's SystemOOM events, or raise KubectlError. Events expire, by default in 1 hour."""
+        selector = f"reason=SystemOOM,involvedObject.kind=Node,involvedObject.name={node}"
+        events = self._list("api/v1", "events", fieldSelector=selector)
+        return [str(event[key]) for event in events for key in ("firstTimestamp", "lastTimestamp") if event.get(key)]
 
     def query_kubelet(self, node: str, path: str) -> str:
         """Get a kubelet endpoint, which requires ``get nodes/proxy``. Raise KubectlError on failure."""

@@ -8,12 +8,14 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from lab.core.formatting import encode_json
+from lab.explain.incidents import Incident, read_incidents
 from lab.explain.running import STATUSES, read_resize_state
-from lab.explain.why import FINISHED, Explanation, explain_workload
+from lab.explain.why import FINISHED, Explanation, explain_workload, remove_advice
 from lab.manifest.fragments import find_doubt
 from lab.manifest.read import Item
 from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings
 from lab.rules.validation import find_validation_errors
+from lab.rules.volumes import list_sized_volumes
 
 _FIELDS = ("name", "resources", "restartPolicy", "overhead", "runtimeClassName", "priorityClassName", "os")
 _SHORT_NAMES = {
@@ -23,7 +25,7 @@ _SHORT_NAMES = {
     "rc": "replicationcontroller",
     "cj": "cronjob",
 }
-Case = tuple[str, tuple[int, ...], tuple[str, ...]]
+Case = tuple[str, tuple[int, ...], tuple[str, ...], bool]
 
 
 class Record(NamedTuple):
@@ -42,11 +44,14 @@ class Record(NamedTuple):
     context: tuple[Object, ...] = ()
     warnings: tuple[str, ...] = ()
     """What its placement assumes."""
+    incidents: tuple[Incident, ...] = ()
+    lacks_resources: bool = False
+    """Whether a pod of its workload had an incident that too low requests or limits can cause."""
 
     @property
     def case(self) -> Case:
         """A key that is equal for records with the same explanation."""
-        return self.shape, tuple(map(id, self.context)), self.warnings
+        return self.shape, tuple(map(id, self.context)), self.warnings, self.lacks_resources
 
     @property
     def location(self) -> str:
@@ -64,6 +69,12 @@ class Record(NamedTuple):
             "partial": self.doubt or None,
         }
 
+    def build_workload(self) -> Workload:
+        """Return a workload with the fields that affect resources."""
+        obj = json.loads(self.shape)
+        item = Item(value=obj, file=self.file)
+        return Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], self.context)
+
     def has_name(self, name: str) -> bool:
         """Return whether ``web`` or ``deployment/web`` names this pod or its controller."""
         return is_named(self.title, name) or is_named(self.workload, name)
@@ -77,12 +88,13 @@ class Explainer(NamedTuple):
 
     def explain(self, record: Record, *, brief: bool = False) -> Explanation:
         """Compute the explanation of a record."""
-        obj = json.loads(record.shape)
-        item = Item(value=obj, file=record.file)
-        workload = Workload(item, ("spec",), obj["spec"], obj["metadata"], obj, obj["kind"], record.context)
+        workload = record.build_workload()
+        errors = workload.owner["errors"]
         result = explain_workload(workload, self.minors, self.node_memory, brief=brief)
-        if obj["errors"] and result.answers:
-            answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(obj["errors"]))
+        if record.lacks_resources:
+            result = remove_advice(result)
+        if errors and result.answers:
+            answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(errors))
             result = replace(result, answers=[answer])
         return replace(result, warnings=[*record.warnings, *result.warnings]) if record.warnings else result
 
@@ -98,20 +110,30 @@ def is_named(title: str, name: str) -> bool:
 def make_record(workload: Workload) -> Record:
     """Return a record that holds no reference to the parsed object."""
     item, title, doubt = workload.item, workload.title, find_doubt(workload)
-    controller = _format_controller(workload) if workload.is_pod else ""
+    is_pod = workload.is_pod
+    status = workload.status
+    controller = _format_controller(workload) if is_pod else ""
     # An object can have several templates. Only then is it parsed again for their lines.
     line = workload.location[1] if doubt or workload.owner is not item.value else item.first_line
     shape = {
-        "kind": "Pod" if workload.is_pod else None,
+        "kind": "Pod" if is_pod else None,
         "metadata": {"uid": workload.is_stored},
         "errors": workload.errors,
         "spec": _reduce_spec(workload.spec),
-        "status": _reduce_status(workload.status, workload.spec),
+        "status": _reduce_status(status, workload.spec),
     }
     return Record(
-        title, sys.intern(controller or title), workload.namespace, item.file, line,
-        workload.replicas, bool(controller), doubt, sys.intern(encode_json(shape)),
-    )  # fmt: skip
+        title=title,
+        workload=sys.intern(controller or title),
+        namespace=workload.namespace,
+        file=item.file,
+        line=line,
+        replicas=workload.replicas,
+        is_owned=bool(controller),
+        doubt=doubt,
+        shape=sys.intern(encode_json(shape)),
+        incidents=read_incidents(workload.owner, status) if status else (),
+    )
 
 
 def merge_replicas(records: Iterable[Record]) -> list[Record]:
@@ -120,7 +142,19 @@ def merge_replicas(records: Iterable[Record]) -> list[Record]:
     for index, record in enumerate(records):
         key = (record.file, record.namespace, record.workload, record.case) if record.is_owned else index
         groups.setdefault(key, []).append(record)
-    return [group[0]._replace(replicas=len(group)) if len(group) > 1 else group[0] for group in groups.values()]
+    return list(map(_merge_group, groups.values()))
+
+
+def rank_by_incidents(record: Record) -> int:
+    """Return a sort key that puts the records with the most serious incidents first."""
+    return min((incident.kind.rank for incident in record.incidents), default=sys.maxsize)
+
+
+def _merge_group(group: Sequence[Record]) -> Record:
+    if len(group) == 1:
+        return group[0]
+    incidents = tuple(incident for record in group for incident in record.incidents)
+    return group[0]._replace(replicas=len(group), incidents=incidents)
 
 
 def _format_controller(pod: Workload) -> str:
@@ -147,7 +181,19 @@ def _reduce_spec(spec: Object) -> Object:
     reduced = _reduce(spec) | {key: list(map(_reduce, spec[key])) for key in STATUSES if spec.get(key)}
     if claims := list_mappings(spec, "resourceClaims"):
         reduced["resourceClaims"] = [{"name": claim.get("name")} for claim in claims]
+    if volumes := list_sized_volumes(spec):
+        _add_volumes(reduced, spec, volumes)
     return reduced
+
+
+def _add_volumes(reduced: dict[str, Any], spec: Object, volumes: Sequence[Object]) -> None:
+    """Add some volumes and their mounts. Others, such as that of the API token, have another name in each replica."""
+    reduced["volumes"] = volumes
+    names = [volume.get("name") for volume in volumes]
+    for key in STATUSES:
+        for original, container in zip(spec.get(key) or (), reduced.get(key) or (), strict=True):
+            mounts = list_mappings(original, "volumeMounts")
+            container["volumeMounts"] = [mount for mount in mounts if mount.get("name") in names]
 
 
 def _reduce_status(status: Object, spec: Object) -> Object:

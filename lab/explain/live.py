@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import TypeVar
 
 from lab.cluster.client import ClusterReader, KubectlError, NodeInfo
 from lab.cluster.kubelet_stats import Cgroup, Throttling, find_cgroup, parse_cgroups, parse_working_sets
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
+from lab.explain.incidents import Incident, Kind, read_incidents
 from lab.explain.running import STATUSES, apply_status
+from lab.explain.tree import format_value
 from lab.manifest.workloads import Object, get_mapping
-from lab.rules.cgroups import LINEAR, LOG_QUADRATIC, OOM, WEIGHT, Files, WeightFormula
+from lab.rules.cgroups import CPU_MAX, LINEAR, LOG_QUADRATIC, OOM, WEIGHT, Files, WeightFormula
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.pods import CRITICAL_PRIORITY, compute_eviction_request
@@ -22,6 +25,11 @@ T = TypeVar("T")
 PROXY = "get nodes/proxy"
 KUBELET_PARTS = "actual weights and limits, CPU throttling, working set and eviction order"
 MIRROR = "kubernetes.io/config.mirror"
+HEAVY_THROTTLING = 0.25
+"""The share of throttled periods at which the CPUThrottlingHigh alert of kubernetes-mixin fires."""
+MIN_PERIODS = 50
+"""Five seconds of activity. Almost every container is throttled while it starts."""
+SAME_TIME_S = 30
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +67,8 @@ class LiveReport:
 
     node: NodeInfo | None = None
     last_oom_kill: OomKill | None
+    system_ooms: list[str] | None = None
+    """When the node ran out of memory. Read only for a pod with an OOM kill."""
     cgroups: list[Comparison] = field(default_factory=list)
     weight_formula: str | None = None
     is_critical: bool
@@ -81,6 +91,10 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     node = pod["spec"].get("nodeName")
     if node:
         report.node = fetch("the node's size and version", "get nodes", lambda: reader.get_node(node))
+    incidents = read_incidents(pod, pod["status"])
+    if node and any(incident.kind is Kind.OOM_KILL for incident in incidents):
+        what = "whether the node ran out of memory"
+        report.system_ooms = fetch(what, "list events in all namespaces", lambda: reader.list_system_ooms(node))
     if not node or pod["status"].get("phase") in ("Succeeded", "Failed"):
         report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated" if node else "the pod is not scheduled"))
         return report
@@ -114,6 +128,46 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     positions = {(entry.namespace, entry.name): entry.position for entry in report.eviction_order or ()}
     report.eviction_position = positions.get((pod["metadata"]["namespace"], pod["metadata"]["name"]))
     return report
+
+
+def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: str) -> list[Incident]:
+    """Return a pod's incidents with what its node reports: shortages of memory and heavy throttling."""
+    result = []
+    for incident in incidents:
+        times = [time for time in report.system_ooms or () if _is_same_time(time, incident.time)]
+        if times:
+            result.append(incident._replace(node_shortage=f"it has a SystemOOM event at {times[0]}"))
+        else:
+            result.append(incident)
+    throttled = list(filter(None, (_read_throttling(entry, pod) for entry in report.cgroups)))
+    # The pod's cgroup matters if its containers share a limit, or if the throttled one is not running now.
+    of_containers = [incident for incident in throttled if incident.container]
+    return [*result, *(of_containers or throttled)]
+
+
+def _read_throttling(entry: Comparison, pod: str) -> Incident | None:
+    throttling = entry.throttling
+    if throttling is None or throttling.periods < MIN_PERIODS:
+        return None
+    share = throttling.throttled_periods / throttling.periods
+    if share < HEAVY_THROTTLING:
+        return None
+    limit = format_value(("", CPU_MAX), entry.actual[CPU_MAX] or entry.computed[CPU_MAX])
+    return Incident(
+        kind=Kind.THROTTLING,
+        pod=pod,
+        container=entry.container,
+        reason=f"{share:.1%} of {throttling.periods} periods",
+        message=f"It waits at its limit of {limit}. Raise or remove the CPU limit if that makes it too slow.",
+    )
+
+
+def _is_same_time(first: str, second: str | None) -> bool:
+    try:
+        difference = datetime.fromisoformat(first) - datetime.fromisoformat(second or "")
+    except (ValueError, TypeError):
+        return False
+    return abs(difference.total_seconds()) <= SAME_TIME_S
 
 
 def find_last_oom_kill(pod: Object) -> OomKill | None:

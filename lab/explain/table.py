@@ -2,18 +2,21 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from itertools import compress
 from typing import NamedTuple
 
 from rich.cells import cell_len
 
 from lab.core.formatting import wrap
 from lab.core.texts import printable
-from lab.explain.inventory import Case, Explainer, Record
+from lab.explain.diagnosis import LABELS, diagnose, format_mark
+from lab.explain.incidents import CAUSED_BY_RESOURCES, Kind
+from lab.explain.inventory import Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
 from lab.explain.why import Explanation, format_versions, strip_quantities
 
 ERROR = "error"
-_HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "REASON", "LOCATION")
+_HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "PROBLEM", "REASON", "LOCATION")
 _ABBREVIATIONS = {
     "every container has CPU and memory limits and equal requests": "requests equal limits",
     "CPU or memory requests or limits": "requests or limits",
@@ -34,21 +37,49 @@ WorkloadRow = tuple[Record, Summary]
 
 
 def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[WorkloadRow]:
-    """Return a row for each record, sorted by namespace."""
+    """Return a row for each record, those with incidents first, then by namespace."""
     summaries: dict[Case, Summary] = {}
     rows = []
-    for record in sorted(records, key=lambda record: record.namespace or ""):
+    for record in sorted(records, key=lambda record: (rank_by_incidents(record), record.namespace or "")):
         if (case := record.case) not in summaries:
             summaries[case] = _summarize(explainer.explain(record, brief=True))
         summary = summaries[case]
-        rows.append((record, Summary("unknown", record.doubt) if record.doubt and summary.qos != ERROR else summary))
+        if record.doubt and summary.qos != ERROR:
+            summary = Summary("unknown", record.doubt)
+        if record.incidents:
+            summary = summary._replace(notes=[*_describe_incidents(record, explainer), *summary.notes])
+        rows.append((record, summary))
     return rows
+
+
+def format_problems(rows: Sequence[WorkloadRow]) -> str:
+    """Count the pods by their most serious incident. Return an empty string if there is none."""
+    worst: dict[object, Kind] = {}
+    for record, _ in rows:
+        for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
+            worst.setdefault((record.file, record.namespace, incident.pod), incident.kind)
+    counts = Counter(worst.values())
+    parts = [f"{counts[kind]} {label}" for kind, label in LABELS.items() if counts[kind]]
+    return f"Pods with problems: {len(worst)} ({', '.join(parts)})" if worst else ""
+
+
+def _describe_incidents(record: Record, explainer: Explainer) -> Iterator[str]:
+    """Yield a line for each incident that resources can cause. The others are only marked."""
+    for diagnosis in diagnose(record, explainer):
+        if diagnosis.incident.kind not in CAUSED_BY_RESOURCES:
+            continue
+        limits = [f"{limit.scope.capitalize()} memory limit: {limit.text}." for limit in diagnosis.limits]
+        yield " ".join([diagnosis.summary, *(limits or [diagnosis.incident.message])]).strip()
 
 
 def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) -> Iterator[str]:
     """Yield the lines of the table. Cells that do not fit continue below their row; nothing is truncated."""
     first = 0 if any(record.namespace for record, _ in rows) else 1
-    table = [cells[first : 5 + has_files] for cells in (_HEADER, *map(_format_cells, rows))]
+    is_shown = dict.fromkeys(_HEADER, True)
+    is_shown["NAMESPACE"] = first == 0
+    is_shown["PROBLEM"] = any(record.incidents for record, _ in rows)
+    is_shown["LOCATION"] = has_files
+    table = [list(compress(cells, is_shown.values())) for cells in (_HEADER, *map(_format_cells, rows))]
     # In a long table, a few long names shift their own rows instead of widening all.
     sizes = [sorted(map(cell_len, column)) for column in zip(*table, strict=True)]
     widths = [max(column[len(table) * 9 // 10], len(name)) for column, name in zip(sizes, table[0], strict=True)]
@@ -90,7 +121,8 @@ def _wrap(text: str, width: int) -> list[str]:
 def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     record, summary = row
     replicas = "-" if record.replicas is None else str(record.replicas)
-    cells = record.namespace or "-", record.workload, replicas, summary.qos, summary.reason, record.location
+    problem = format_mark(record) if record.incidents else "-"
+    cells = record.namespace or "-", record.workload, replicas, summary.qos, problem, summary.reason, record.location
     return tuple(map(printable, cells))
 
 

@@ -46,6 +46,7 @@ from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
 from lab.rules.reasons import CLASSES, Reason, explain_class
 from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
+from lab.rules.volumes import find_oversized_volumes
 
 RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
 DEFAULT_NODE_MEMORY = 4 << 30
@@ -171,12 +172,14 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
     pod = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
     memory, too_large = _size_node(spec, pod, node_memory)
     answers = explain_versions(workload, minors, memory, brief=brief)
-    mistakes = list(find_unit_mistakes(spec, pod, Notation(spec, limit_ranges)))
+    notation = Notation(spec, limit_ranges)
+    mistakes = list(find_unit_mistakes(spec, pod, notation))
     return Explanation(
         # Advice would copy the wrong unit from a request to a limit.
         answers=list(map(_drop_advice, answers)) if mistakes else answers,
         warnings=[
             *mistakes,
+            *find_oversized_volumes(spec, pod, notation, minors[-1]),
             *too_large,
             *find_conflicting_defaults(spec, limit_ranges),
             *_find_omissions(workload, minors),
@@ -204,11 +207,13 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
         answers = [Answer(minors=tuple(minors), reason=reason)]
     else:
         answers = _merge_versions(minors, memory, spec, partial(_build_answer, spec, pod, reason))
-    warnings = list(find_unit_mistakes(spec, pod, Notation(spec, ())))
+    notation = Notation(spec, ())
+    warnings = list(find_unit_mistakes(spec, pod, notation))
     if changes:
         warnings.append(f"a resize is pending ({read_resize_state(status) or 'Proposed'}): {', '.join(changes)}")
     if warnings or is_outdated:
         answers = list(map(_drop_advice, answers))
+    warnings += find_oversized_volumes(spec, pod, notation, minors[-1])
     may_differ = computed is None or pod.block or changes or limit_ranges
     recreated = classify_recreated(workload, minors) if may_differ else {}
     warnings += [f"a recreated pod would be {new} on {format_versions(group)}" for new, group in recreated.items()]
@@ -219,6 +224,11 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     return Explanation(
         answers=answers, warnings=[*warnings, *too_large], node_memory=memory, is_stored=True, recreated=recreated
     )
+
+
+def remove_advice(result: Explanation) -> Explanation:
+    """Return the explanation without the changes that raise the class."""
+    return replace(result, answers=list(map(_drop_advice, result.answers)))
 
 
 def _drop_advice(answer: Answer) -> Answer:

@@ -122,8 +122,8 @@ def test_versions_before_pod_level_resources(run):
     assert re.search(r"1\.32 to 1\.33 .*drops", pod_level["warnings"][0])
 
 
-@pytest.mark.parametrize(("requests", "gib", "adjustments"), [(["6Gi"], 8, [250]), (["6Gi", "1Gi"], 4, [3, 750])])
-def test_json_values_are_those_of_its_node_memory(tmp_path, capsys, requests, gib, adjustments):
+@pytest.mark.parametrize(("requests", "gib", "adjustments"), [(["6Gi"], 8, [250]), (["6Gi", "1Gi"], 4, [250, 750])])
+def test_json_and_text_assume_the_same_node(tmp_path, capsys, requests, gib, adjustments):
     pods = [
         {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": f"p{index}"}, "spec": {"containers": [container]}}
         for index, request in enumerate(requests)
@@ -133,5 +133,67 @@ def test_json_values_are_those_of_its_node_memory(tmp_path, capsys, requests, gi
     assert main(["why", str(tmp_path / "pods.yaml"), "--versions", "1.37", "--json"]) == 0
     output = capsys.readouterr().out
     document = json.loads(output)
-    assert {document["node_memory"], *(pod["node_memory"] for pod in document["pods"])} == {gib << 30}
+    assert document["node_memory"] == gib << 30
+    assert [pod["node_memory"] >> 30 for pod in document["pods"]] == [8, 4][: len(requests)]
     assert [int(number) for number in re.findall(r'"oom_score_adj": (\d+)', output)] == adjustments
+    assert main(["why", str(tmp_path / "pods.yaml"), "--versions", "1.37"]) == 0
+    assert [int(number) for number in re.findall(r"oom_score_adj +(\d+)", capsys.readouterr().out)] == adjustments
+
+
+def test_a_name_filters_the_unexplained_input(tmp_path, capsys):
+    release = {**make("HelmRelease", "cache", spec={"chart": {}}), "apiVersion": "helm.toolkit.fluxcd.io/v2"}
+    (tmp_path / "all.yaml").write_text(yaml.safe_dump_all([pod({}), release]))
+
+    def list_unexplained(*flags):
+        main(["why", str(tmp_path), "--json", *flags])
+        return [entry["title"] or entry["file"] for entry in json.loads(capsys.readouterr().out)["unexplained"]]
+
+    assert list_unexplained("--name", "web") == []
+    assert list_unexplained() == list_unexplained("--name", "cache") == ["HelmRelease cache"]
+    (tmp_path / "chart" / "templates").mkdir(parents=True)
+    (tmp_path / "chart" / "Chart.yaml").write_text("name: chart")
+    (tmp_path / "chart" / "templates" / "a.yaml").write_text("containers: {{ .a }}")
+    assert list_unexplained("--name", "web") == [str(tmp_path / "chart")]
+
+
+def pod_with_volume(source, *limits, writers=(0,), **fields):
+    web = pod(*({"limits": entry} for entry in limits), volumes=[{"name": "v", "emptyDir": source}], **fields)
+    for index, container in enumerate(web["spec"]["containers"]):
+        container["volumeMounts"] = [{"name": "v", "mountPath": "/v", "readOnly": index not in writers}]
+    return web
+
+
+DISK = {"sizeLimit": "2Gi"}
+TMPFS = {"sizeLimit": "2Gi", "medium": "Memory"}
+STORAGE = {"ephemeral-storage": "1Gi"}
+MEMORY = {"memory": "1Gi"}
+
+
+@pytest.mark.parametrize(
+    ("web", "expected"),
+    [
+        (pod_with_volume(DISK, STORAGE), "evicted above 1Gi"),
+        (pod_with_volume(DISK, {}, STORAGE), "evicted above 1Gi"),
+        (pod_with_volume(DISK, STORAGE, STORAGE), None),
+        (pod_with_volume(DISK, MEMORY), None),
+        (pod_with_volume({}, STORAGE), None),
+        (pod_with_volume(TMPFS, STORAGE), None),
+        (pod_with_volume(TMPFS, MEMORY), "memory limit of `c0` (1Gi)"),
+        (pod_with_volume(TMPFS, MEMORY, {"memory": "4Gi"}), "memory limit of `c0` (1Gi)"),
+        (pod_with_volume(TMPFS, MEMORY, MEMORY, writers=(0, 1)), None),
+        (pod_with_volume(TMPFS, {}, MEMORY), None),
+        (pod_with_volume(TMPFS, {}, resources={"limits": MEMORY}), "the pod's memory limit (1Gi)"),
+        (pod_with_volume({"sizeLimit": "2GB"}, {}), "not a Kubernetes quantity"),
+    ],
+)
+@pytest.mark.parametrize("is_stored", [False, True])
+def test_a_volume_above_its_bound_is_named(run, web, expected, is_stored):
+    status = {"qosClass": "Burstable", "containerStatuses": [{"name": "c0"}]} if is_stored else {}
+    [result] = run({**web, "status": status})
+    warnings = [warning for warning in result["warnings"] if "emptyDir `v`" in warning]
+    assert [expected in warning for warning in warnings] == ([True] if expected else [])
+
+
+def test_a_default_limit_bounds_a_volume(run):
+    output = run(pod_with_volume(DISK, {}), limit_range("Container", default=STORAGE), command="why")
+    assert output.index("evicted above 1Gi") < output.index("BestEffort")

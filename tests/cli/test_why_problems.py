@@ -1,0 +1,283 @@
+"""`lab why` opens with what went wrong in a pod's status, and does not advise the limit that caused it."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from lab.cli.main import main
+from lab.cluster.client import ClusterReader, KubectlError
+from tests.conftest import ROOT
+
+TIME = "2026-12-01T10:00:00Z"
+OOM = {"terminated": {"reason": "OOMKilled", "exitCode": 137, "finishedAt": TIME}}
+LIMITED = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m", "memory": "128Mi"}}
+UNLIMITED = {"requests": {"memory": "64Mi"}}
+LOW_ON_MEMORY = "The node was low on resource: memory. Threshold quantity: 100Mi, available: 90Mi."
+FIND_LIMIT = "lab try pods.json --real-images --find-limit"
+
+
+def make_pod(name="web-5d-a", resources=LIMITED, **spec):
+    return {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "metadata": {
+            "name": name,
+            "namespace": "shop",
+            "uid": name,
+            "labels": {"pod-template-hash": "5d"},
+            "ownerReferences": [{"kind": "ReplicaSet", "name": name.rpartition("-")[0]}],
+        },
+        "spec": {"nodeName": "n", "containers": [{"name": "app", "image": "a", "resources": resources}], **spec},
+        "status": {
+            "phase": "Running",
+            "qosClass": "Burstable",
+            "containerStatuses": [{"name": "app", "containerID": "containerd://abc", "state": {"running": {}}}],
+        },
+    }
+
+
+def make_killed(name="web-5d-a", resources=LIMITED, **spec):
+    pod = make_pod(name, resources, **spec)
+    pod["status"]["containerStatuses"][0].update(lastState=OOM, restartCount=9)
+    return pod
+
+
+def make_evicted(name):
+    pod = make_pod(name)
+    pod["status"].update(phase="Failed", reason="Evicted", message=LOW_ON_MEMORY)
+    return pod
+
+
+@pytest.fixture
+def why(tmp_path, monkeypatch, capsys):
+    """Run `lab why` on a list of objects. Return its words, or the pods of ``--json``."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(*objects, flags="", code=0):
+        Path("pods.json").write_text(json.dumps({"kind": "List", "items": objects}))
+        assert main(["why", *(["pods.json"] if objects else []), *flags.split()]) == code
+        output = capsys.readouterr().out
+        return json.loads(output)["pods"] if "--json" in flags else " ".join(output.split())
+
+    return run
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    """The responses of a cluster by path, without the query. Other requests are forbidden."""
+    node = {"capacity": {"cpu": "2", "memory": "8Gi"}, "nodeInfo": {"kubeletVersion": "v1.37.1"}}
+    responses = {
+        "version": {"gitVersion": "v1.37.1"},
+        "api/v1/nodes/n": {"status": node},
+        "api/v1/nodes/n/proxy/stats/summary": {"pods": []},
+    }
+
+    def request(reader, path):
+        response = responses.get(path.partition("?")[0])
+        if response is None:
+            raise KubectlError("Error from server (Forbidden): no")
+        return (response if isinstance(response, str) else json.dumps(response)).encode()
+
+    monkeypatch.setattr(ClusterReader, "_require_cluster", lambda reader: None)
+    monkeypatch.setattr(ClusterReader, "_request", request)
+    return responses
+
+
+def get_advice(entry):
+    return entry["answers"][-1]["higher"]["write"]
+
+
+@pytest.mark.parametrize("state", ["state", "lastState"])
+@pytest.mark.parametrize("flags", ["", "--details"])
+def test_an_oom_kill_comes_first_and_replaces_the_advice(why, state, flags):
+    pod = make_pod()
+    assert "To be Guaranteed" in why(pod, flags=flags)
+    pod["status"]["containerStatuses"][0][state] = OOM
+    output = why(pod, flags=flags)
+    assert output.startswith(f"Pod web-5d-a namespace shop, pods.json:1 OOM-killed: container `app` at {TIME}.")
+    assert output.index("limit is 128Mi") < output.index(FIND_LIMIT) < output.index("Burstable")
+    assert "Guaranteed," not in output
+    assert ("kubepods" in output) == bool(flags)
+
+
+def test_json_has_the_kill_and_no_advice_for_its_whole_workload(why):
+    template = {"spec": make_pod()["spec"]}
+    controllers = [
+        {"apiVersion": "apps/v1", "kind": kind, "metadata": {"name": name}, "spec": {"template": template}}
+        for kind, name in (("Deployment", "web"), ("ReplicaSet", "web-5d"))
+    ]
+    killed, *related, other = why(
+        make_killed(), make_pod("web-5d-b"), *controllers, make_pod("db-5d-a"), flags="--json"
+    )
+    [problem] = killed["problems"]
+    assert (problem["kind"], problem["container"], problem["restarts"]) == ("oom_kill", "app", 9)
+    assert problem["memory_limits"] == {"container": 128 << 20}
+    assert problem["command"] == "kubectl get pod web-5d-a -n shop -o yaml | lab try - --real-images --find-limit"
+    assert [entry["problems"] for entry in related] == [[], [], []]
+    assert [get_advice(entry) for entry in (killed, *related)] == [[], [], [], []]
+    assert get_advice(other)
+
+
+def test_one_killed_replica_marks_the_shared_row(why):
+    replicas = make_pod("web-5d-a"), make_killed("web-5d-b"), make_pod("web-5d-c")
+    assert "OOM-killed: container `app` in 1 of 3 pods, web-5d-b" in why(*replicas)
+    others = [make_pod(f"{name}-5d-a") for name in "abc"]
+    output = why(*others, *replicas)
+    assert output.startswith("Pods with problems: 1 (1 OOM-killed)")
+    assert "LOCATION shop Deployment web 3 Burstable OOM-killed (1 of 3)" in output
+    assert "PROBLEM" not in why(*others, replicas[0])
+
+
+@pytest.mark.parametrize(
+    ("key", "fields", "expected", "limits"),
+    [
+        ("initContainer", {"resources": {"limits": {"memory": "32Mi"}}}, "init container `x`", {"container": 32 << 20}),
+        ("initContainer", {"restartPolicy": "Always"}, "sidecar `x`", None),
+        ("ephemeralContainer", {}, "ephemeral container `x`", {"pod": 128 << 20}),
+    ],
+)
+def test_every_kind_of_container_is_read(why, key, fields, expected, limits):
+    pod = make_pod(**{f"{key}s": [{"name": "x", **fields}]})
+    pod["status"][f"{key}Statuses"] = [{"name": "x", "state": OOM}]
+    [problem] = why(pod, flags="--json")[0]["problems"]
+    assert problem["summary"].startswith(f"OOM-killed: {expected}")
+    assert problem["memory_limits"] == limits
+
+
+def test_a_pod_level_limit_is_not_called_the_containers(why):
+    pod = make_killed(resources=UNLIMITED)
+    pod["spec"]["resources"] = {"limits": {"memory": "256Mi"}}
+    # The kubelet reports the inherited limit for the container.
+    pod["status"]["containerStatuses"][0]["resources"] = {"limits": {"memory": "256Mi"}}
+    assert why(pod, flags="--json")[0]["problems"][0]["memory_limits"] == {"pod": 256 << 20}
+    pod = make_killed()
+    pod["spec"]["resources"] = {"limits": {"memory": "256Mi"}}
+    pod["spec"]["containers"].append({"name": "other"})
+    assert "is 128Mi. The pod's containers share a memory limit of 256Mi. It reached one of" in why(pod)
+
+
+@pytest.mark.parametrize(
+    ("annotation", "is_default"),
+    [
+        ("cpu, memory request for container app; cpu, memory limit for container app", True),
+        ("memory request for container app; cpu limit for container app", False),
+        ("memory limit for container app-2", False),
+    ],
+)
+def test_a_limit_from_a_limit_range_is_attributed_to_it(why, annotation, is_default):
+    pod = make_killed()
+    pod["metadata"]["annotations"] = {"kubernetes.io/limit-ranger": f"LimitRanger plugin set: {annotation}"}
+    assert ("128Mi, set by a LimitRange" in why(pod)) == is_default
+
+
+def test_a_raised_limit_is_not_blamed(why):
+    pod = make_killed(resources={"limits": {"memory": "512Mi"}})
+    pod["metadata"]["generation"] = 2
+    output = why(pod)
+    assert "may have been lower" in output
+    assert "It reached" not in output
+    pod["status"]["containerStatuses"][0]["resources"] = {"limits": {"memory": "128Mi"}}
+    assert "limit is 128Mi (the resize to 512Mi has not taken effect). It reached" in why(pod)
+
+
+def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
+    evicted = make_evicted("web-5d-a")
+    evicted["status"]["containerStatuses"][0]["state"] = OOM
+    newer = {"limits": [{"type": "Container", "default": {"memory": "1Gi"}}]}
+    limit_range = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "a"}, "spec": newer}
+    outputs = {
+        "no memory limit, so the node ran out": why(make_killed(resources=UNLIMITED), limit_range),
+        "The node has only 100Mi": why(make_killed(), flags="--node-memory 100Mi"),
+        "The node was short of memory": why(evicted),
+    }
+    for expected, output in outputs.items():
+        assert expected in output
+        assert "It reached" not in output
+        assert "--find-limit" not in output
+        assert "To be Guaranteed" not in output
+
+
+@pytest.mark.parametrize(
+    ("capture", "expected"),
+    [
+        (
+            "captures_watch/raw/pods-1.json",
+            {
+                "crash-loop-3": ["failure"],
+                "evicted-14": ["eviction"],
+                "init-fails-9": ["failure"],
+                "no-command-12": ["failure"],
+                "oom-4": ["oom_kill"],
+                "probe-5": ["sigkill"],
+                "restarted-2": ["restart"],
+            },
+        ),
+        ("captures_timeline/9-pods.json", {"filler": ["disruption"], "scratch": ["eviction"]}),
+    ],
+)
+def test_the_statuses_of_real_nodes(why, capture, expected):
+    """Exit code 137 of an evicted or preempted container, or of the sidecar of a finished pod, is no incident."""
+    pods = json.loads((ROOT / "tests" / capture).read_text())["items"]
+    kinds = {
+        entry["pod"].removeprefix("Pod "): [problem["kind"] for problem in entry["problems"]]
+        for entry in why(*pods, flags="--json")
+    }
+    assert {name: found for name, found in kinds.items() if found} == expected
+
+
+@pytest.mark.parametrize(("status", "kinds"), [("True", ["eviction"]), ("False", [])])
+def test_an_eviction_through_the_api(why, status, kinds):
+    pod = make_pod()
+    pod["status"]["conditions"] = [{"type": "DisruptionTarget", "status": status, "reason": "EvictionByEvictionAPI"}]
+    assert [problem["kind"] for problem in why(pod, flags="--json")[0]["problems"]] == kinds
+
+
+@pytest.mark.parametrize("value", [1, "a", [1], {"terminated": 1}, {"terminated": {"exitCode": [], "reason": {}}}])
+def test_a_malformed_status_does_not_hide_a_kill(why, value):
+    pods = [make_killed(f"p{number}-a") for number in range(5)]
+    pods[0]["status"]["containerStatuses"][0]["state"] = value
+    pods[1]["status"]["containerStatuses"][0]["restartCount"] = value
+    pods[2]["status"].update(reason=value, message=value, conditions=value, initContainerStatuses=value)
+    pods[3]["metadata"].update(annotations=value, generation=value)
+    pods[4]["spec"]["containers"][0]["resources"] = {"limits": {"memory": "lots"}}
+    assert why(*pods, flags="--details", code=2).count("OOM-killed: container") == 5
+
+
+def test_a_cluster_table_includes_evicted_pods(why, cluster):
+    done = make_pod("job-a")
+    done["status"]["phase"] = "Succeeded"
+    running = [make_pod(f"{name}-5d-a") for name in ("a", "b", "web")]
+    cluster["api/v1/pods"] = {"items": [done, *running, make_evicted("web-5d-b")]}
+    output = why(flags="--live")
+    assert "REASON shop Deployment web 1 Burstable Evicted" in output
+    assert LOW_ON_MEMORY in output
+    assert "job" not in output
+    entries = why(flags="--live -A web --json")
+    assert [(entry["pod"], "live" in entry) for entry in entries] == [("Pod web-5d-a", True), ("Pod web-5d-b", False)]
+
+
+@pytest.mark.parametrize(("periods", "throttled", "is_heavy"), [(1000, 990, True), (1000, 100, False), (9, 9, False)])
+def test_heavy_throttling_comes_first(why, cluster, periods, throttled, is_heavy):
+    cluster["api/v1/namespaces/shop/pods/web-5d-a"] = make_pod()
+    samples = {"cpu_cfs_periods_total": periods, "cpu_cfs_throttled_periods_total": throttled}
+    lines = [f'container_{name}{{id="/abc"}} {value}' for name, value in samples.items()]
+    cluster["api/v1/nodes/n/proxy/metrics/cadvisor"] = "\n".join(lines)
+    output = why(flags="--live -n shop web-5d-a")
+    assert ("cluster Throttled: container `app` (99.0% of 1000 periods)" in output) == is_heavy
+    assert ("To be Guaranteed" in output) != is_heavy
+    assert "computed actual" in output
+    assert "kubepods" not in output
+    assert "kubepods" in why(flags="--live -n shop web-5d-a --details")
+    assert bool(why(flags="--live -n shop web-5d-a --json")[0]["problems"]) == is_heavy
+
+
+@pytest.mark.parametrize(("time", "is_shortage"), [("2026-12-01T10:00:01Z", True), ("2026-12-01T09:00:00Z", False)])
+def test_a_system_oom_event_explains_a_kill_at_that_time(why, cluster, time, is_shortage):
+    cluster["api/v1/namespaces/shop/pods/web-5d-a"] = make_killed()
+    assert "Requires permission to list events" in why(flags="--live -n shop web-5d-a")
+    cluster["api/v1/events"] = {"items": [{"firstTimestamp": time, "lastTimestamp": time}]}
+    output = why(flags="--live -n shop web-5d-a --context c")
+    assert ("The node was short of memory" in output) == is_shortage
+    assert ("--find-limit" in output) != is_shortage
+    assert "kubectl --context=c get pod web-5d-a -n shop -o yaml | lab try - --real-images" in output
