@@ -201,17 +201,21 @@ def _reduce_status(status: Object, spec: Object) -> Object:
     if not status:
         return {}
     resize = read_resize_state(status)
-    reduced = {
-        "qosClass": status.get("qosClass"),
-        "phase": status["phase"] if status.get("phase") in FINISHED else None,
-        "resize": resize,
-        "resources": status.get("resources") if resize else None,
-    }
+    reduced = {"qosClass": status.get("qosClass")}
+    if status.get("phase") in FINISHED:
+        reduced["phase"] = status["phase"]
+    if resize:
+        reduced["resize"] = resize
+        reduced["resources"] = status.get("resources")
     for key, status_key in STATUSES.items():
+        if status_key not in status:
+            continue
         desired = {str(entry.get("name")): entry.get("resources") for entry in spec.get(key) or ()}
-        reduced[status_key] = [
+        differing = [
             {"name": entry.get("name"), "resources": entry["resources"]}
             for entry in list_mappings(status, status_key)
             if entry.get("resources") not in (None, desired.get(str(entry.get("name"))))
         ]
+        if differing:
+            reduced[status_key] = differing
     return reduced

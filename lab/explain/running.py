@@ -11,14 +11,16 @@ from lab.rules.validation import find_resource_errors
 
 STATUSES = {"containers": "containerStatuses", "initContainers": "initContainerStatuses"}
 REJECTED = "rejected"
+_RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
 
 
 def read_resize_state(status: Object) -> str:
     """Return the state of an unfinished resize, such as ``Deferred``. Before 1.33 it is in ``status.resize``."""
-    active = {str(entry.get("type")): entry for entry in list_mappings(status, "conditions")}
-    for name in ("Pending", "InProgress"):
-        if (condition := active.get(f"PodResize{name}")) and condition.get("status") != "False":
-            return str(condition.get("reason") or name)
+    conditions = [entry for entry in list_mappings(status, "conditions") if entry.get("type") in _RESIZE_CONDITIONS]
+    for name in _RESIZE_CONDITIONS:
+        for condition in conditions:
+            if condition["type"] == name and condition.get("status") != "False":
+                return str(condition.get("reason") or name.removeprefix("PodResize"))
     return str(status.get("resize") or "")
 
 

@@ -205,6 +205,9 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     reason = computed or Reason(qos=qos, because=("a pod keeps the class that it was created with",), higher="")
     if brief:
         answers = [Answer(minors=tuple(minors), reason=reason)]
+    elif _is_same_on_all_kubelets(pod):
+        answer = _build_answer(spec, pod, reason, minors[-1], assume_node(minors[-1], memory))
+        answers = [replace(answer, minors=tuple(minors))]
     else:
         answers = _merge_versions(minors, memory, spec, partial(_build_answer, spec, pod, reason))
     notation = Notation(spec, ())
@@ -224,6 +227,11 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     return Explanation(
         answers=answers, warnings=[*warnings, *too_large], node_memory=memory, is_stored=True, recreated=recreated
     )
+
+
+def _is_same_on_all_kubelets(pod: PodResources) -> bool:
+    """Return whether a pod has neither sidecars nor pod-level resources, in which the kubelet's versions differ."""
+    return pod.block is None and not pod.sidecars
 
 
 def remove_advice(result: Explanation) -> Explanation:
