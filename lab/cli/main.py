@@ -17,6 +17,7 @@ from typer.exceptions import TyperException
 
 from lab import __version__
 from lab.cli import console, legacy
+from lab.cli.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
 from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
@@ -78,7 +79,7 @@ def build_app(subcommand: str = "") -> typer.Typer:
             settings = {"allow_interspersed_args": name != "ssh"}
             module, _, function = target.partition(":")
             command = getattr(import_module(f"lab.cli.{module}"), function)
-            app.command(name, rich_help_panel=panel, context_settings=settings)(command)
+            app.command(name, cls=WarningCommand, rich_help_panel=panel, context_settings=settings)(command)
     return app
 
 

@@ -1,0 +1,39 @@
+"""Warn when a later flag overrides an earlier value. Scripts and the Makefile rely on that, so it is no error."""
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+from typer.core import TyperCommand, TyperOption
+
+from lab.cli import console
+
+
+class WarningCommand(TyperCommand):
+    """A subcommand that names the values that it ignores."""
+
+    def parse_args(self, ctx: Any, args: list[str]) -> list[str]:
+        """Parse the arguments as usual, then warn."""
+        rest = super().parse_args(ctx, list(args))
+        if ctx.resilient_parsing:
+            return rest
+        for flag, values in self._collect_values(ctx, args).items():
+            ignored = [value for value in dict.fromkeys(values) if value != values[-1]]
+            if ignored:
+                console.warn(f"{flag} takes one value: using {values[-1]}, ignoring {' and '.join(ignored)}")
+        if ctx.params.get("all_namespaces") and ctx.params.get("namespace"):
+            console.warn(f"--all-namespaces overrides --namespace: ignoring {ctx.params['namespace']}")
+        return rest
+
+    def _collect_values(self, ctx: Any, args: list[str]) -> dict[str, list[str]]:
+        """Return all values of the options that keep only their last, by parsing as if they kept all."""
+        command = copy.copy(self)
+        command.params = [copy.copy(parameter) for parameter in self.params]
+        flags = {}
+        for option in command.params:
+            if isinstance(option, TyperOption) and not (option.multiple or option.is_flag or option.count):
+                option.multiple = True
+                flags[option.name] = option.opts[0]
+        values, _, _ = command.make_parser(ctx).parse_args(list(args))
+        return {flag: values[name] for name, flag in flags.items() if name in values}
