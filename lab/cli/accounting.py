@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable
 from lab.cli import console
 from lab.cli.progress import sanitize, write_stderr
 from lab.manifest.read import Problem
-from lab.manifest.unevaluated import Unevaluated, format_count, format_groups, format_problems
+from lab.manifest.unevaluated import Unevaluated, format_count, format_groups, format_problems, suggest_rendering
 
 
 def show_unevaluated(entries: Iterable[Unevaluated], *, details: bool = False) -> None:
@@ -29,4 +29,4 @@ def show_problems(problems: Iterable[Problem], *, details: bool = False) -> None
 def show_last_line(entries: Collection[Unevaluated], problems: Iterable[Problem] = (), suffix: str = "") -> None:
     """Count what was not evaluated, if there is anything."""
     if text := format_count(entries, problems):
-        console.show_line(f"\n{text}{suffix}")
+        console.show_line(f"\n{text}{suffix}{suggest_rendering(entries)}")

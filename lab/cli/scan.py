@@ -45,8 +45,8 @@ def scan(
     details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and non-fixes.")] = False,
     cluster_version: VersionOption = None,
     render: RenderOption = False,
-    helm: Annotated[str | None, typer.Option("--helm", help="Render this chart with helm and scan the result.")] = None,
-    values: Annotated[list[Path] | None, typer.Option("--values", "-f", help="Values file for --helm.")] = None,
+    helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
+    values: Annotated[list[Path] | None, typer.Option("--values", "-f", help="Values for every --helm chart.")] = None,
     templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 if anything was not evaluated.")] = False,
     promql: Annotated[bool, typer.Option("--promql", help="Print Prometheus queries instead of scanning.")] = False,
@@ -64,7 +64,7 @@ def scan(
     reads_cluster = context is not None or kubeconfig is not None
     if promql:
         # The kubectl plugin always passes --live.
-        if paths or helm or values or namespace or reads_cluster or cluster_version or output or as_json:
+        if paths or render or helm or values or namespace or reads_cluster or cluster_version or output or as_json:
             raise UsageError("--promql only prints queries: use it alone")
         typer.echo(formats.PROMQL, nl=False)
         return
@@ -73,11 +73,13 @@ def scan(
         raise UsageError("-f requires --helm; to scan the file, pass it without -f")
     if not (paths or live or helm):
         raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
+    if render and not paths:
+        console.warn("--render has no effect without files or directories")
     # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
     gc.disable()
     scanner = Scan(None if all_namespaces else namespace, templates, cluster_version, paths or (), render=render)
-    if helm:
-        scanner.add_chart(helm, values or ())
+    for chart in dict.fromkeys(helm or ()):
+        scanner.add_chart(chart, values or ())
     if live:
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
@@ -86,7 +88,7 @@ def scan(
 
 
 def _print(report: Report, output: Format | None, *, details: bool) -> None:
-    from lab.manifest.unevaluated import format_count
+    from lab.manifest.unevaluated import format_count, suggest_rendering
     from lab.scan import formats
     from lab.scan.terminal import render_lines
 
@@ -113,4 +115,4 @@ def _print(report: Report, output: Format | None, *, details: bool) -> None:
         show_last_line(report.unevaluated, report.problems)
     elif output == "codequality" and report.unevaluated:
         # This format has no place for them.
-        typer.echo(format_count(report.unevaluated), err=True)
+        typer.echo(format_count(report.unevaluated) + suggest_rendering(report.unevaluated), err=True)

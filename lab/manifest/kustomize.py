@@ -1,6 +1,6 @@
 """Read kustomizations for what they include, the namespace that they set, and what they may patch.
 
-Nothing is built: wherever a build could change an answer, the answer names the command that builds it.
+Nothing is built here: wherever a build could change an answer, the answer names the command that builds it.
 """
 
 from __future__ import annotations
@@ -10,16 +10,20 @@ import os
 import re
 import shlex
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
 from lab.core.texts import UnreadableText, read_text
-from lab.manifest.read import Item, identify_file, is_special_file, read
+from lab.manifest.read import Item, format_argument, identify_file, is_special_file, read
 from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+REMOTE_BASE = re.compile(
+    r"\s*(?:git::|gh:|https?:|[a-z][\w+.-]*://|[\w-]+@[^:/\s]+[:/]|github\.com[:/])", re.IGNORECASE
+)
+"""Kustomize fetches a resource that starts like this, even if a directory has that name."""
 _DECIDING = {"resources", "overhead", "runtimeClassName", "limits", "hard", "$patch"}
 _CONTAINERS = {"containers", "initContainers"}
 _PARENTS = {"", "spec", "template", "jobTemplate", "namespace", *_CONTAINERS}
@@ -57,6 +61,7 @@ class Kustomization:
     flags: set[str] = field(default_factory=set)
     """The flags of ``kubectl kustomize`` without which the build fails."""
     has_generators: bool = False
+    is_component: bool = False
 
 
 class Kustomizations:
@@ -70,6 +75,8 @@ class Kustomizations:
         self._inclusions: dict[object, dict[Inclusion, None]] = defaultdict(dict)
         self._roots: dict[str, dict[str, None]] = defaultdict(dict)
         self._flags: dict[str, set[str]] = defaultdict(set)
+        self._outputs: dict[str, str] = {}
+        self.roots: list[str] = []
         self.incomplete: dict[str, None] = {}
         files = list(files)
         folders = [os.path.dirname(os.path.normpath(file)) or "." for file in files if os.path.basename(file) in NAMES]
@@ -86,6 +93,8 @@ class Kustomizations:
 
     def find_inclusions(self, file: str) -> list[Inclusion]:
         """Return every way in which a file is deployed."""
+        if file in self._outputs:
+            return [Inclusion(self._outputs[file])]
         inclusions = self._inclusions.get(identify_file(file)) if self._inclusions else None
         return list(inclusions) if inclusions else [Inclusion(file)]
 
@@ -97,7 +106,19 @@ class Kustomizations:
 
     def format_build(self, root: str) -> str:
         """Return the command that builds a root."""
-        return shlex.join(["kubectl", "kustomize", *sorted(self._flags[root]), root])
+        folder = f"./{root}" if REMOTE_BASE.match(root) else format_argument(root)
+        return shlex.join(["kubectl", "kustomize", *sorted(self._flags[root]), folder])
+
+    def is_component(self, folder: str) -> bool:
+        """Return whether a directory has a Component, which cannot be built alone."""
+        entry = self._load(os.path.realpath(folder))
+        return entry is not None and entry.is_component
+
+    def replace_roots(self, roots: Collection[str], outputs: Mapping[str, str]) -> None:
+        """Let rendered output stand for what some roots include. ``outputs`` has the root or chart of each file."""
+        self._outputs.update(outputs)
+        for key, inclusions in self._inclusions.items():
+            self._inclusions[key] = {inclusion: None for inclusion in inclusions if inclusion.root not in roots}
 
     def _find_owner(self, file: str) -> str | None:
         """Return the directory of the kustomization that a file is a part of, even if that is not in the input."""
@@ -114,6 +135,7 @@ class Kustomizations:
         return self._parts[folder]
 
     def _add_root(self, root: str) -> None:
+        self.roots.append(root)
         leaves: list[tuple[str, Inclusion]] = []
         pending, visited = [(os.path.realpath(root), Inclusion(root))], set()
         while pending:
@@ -141,9 +163,15 @@ class Kustomizations:
             self.incomplete[root] = None
         # A local file that was not read may be a LimitRange.
         unknown = {Patch()} if any(map(os.path.exists, outside)) else set()
+        is_component = self.is_component(root)
         for path, inclusion in leaves:
+            patches = inclusion.patches | unknown
+            if is_component and patches:
+                # There is no build that an answer could name, so the component is listed instead.
+                self.incomplete[root] = None
+                patches = frozenset()
             if (key := identify_file(path)) in self._files:
-                self._inclusions[key][inclusion._replace(patches=inclusion.patches | unknown)] = None
+                self._inclusions[key][inclusion._replace(patches=patches)] = None
 
     def _merge_components(self, folder: str) -> dict[str, Kustomization]:
         members, pending = {}, [folder]
@@ -161,6 +189,7 @@ def _load(folder: str) -> Kustomization | None:
     if file is None or value is None or "fluxcd.io" in str(value.get("apiVersion")):
         return None
     entry = Kustomization(str(value["namespace"]) if value.get("namespace") else None, parts={os.path.realpath(file)})
+    entry.is_component = value.get("kind") == "Component"
 
     def resolve(path: object) -> str:
         resolved = os.path.realpath(os.path.join(folder, str(path).replace("\0", "")))

@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from lab.core.model import UsageError
-from lab.manifest.unevaluated import format_groups, format_problems
+from lab.manifest.unevaluated import format_groups, format_problems, suggest_rendering
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Workload
 
@@ -28,6 +28,9 @@ def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str
     if workloads and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
     if not placed:
-        raise UsageError("\n".join([f"{source}: {NO_PODS}", *(line for line, _ in format_groups(walker.unevaluated))]))
+        lines = [f"{source}: {NO_PODS}", *(line for line, _ in format_groups(walker.unevaluated))]
+        if suggestion := suggest_rendering(walker.unevaluated):
+            lines += ["", suggestion.strip()]
+        raise UsageError("\n".join(lines))
     walker.skip_context()
     return placed

@@ -8,7 +8,7 @@ import os
 import re
 import unicodedata
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 import yaml
@@ -42,6 +42,12 @@ _BLANK = re.compile(r"(?:---)?\s*")
 _PREAMBLE = re.compile(r"(?:---|#.*|\s+)*")
 _LONG_JSON = 1 << 20
 """Line numbers are not looked up in a JSON object with more characters than this: it would take seconds."""
+
+
+class RenderedText(str):
+    """The output of helm or kubectl. Its lines are not those of the file that it is attributed to."""
+
+    __slots__ = ()
 
 
 @dataclass
@@ -137,6 +143,7 @@ def read(
 ) -> Iterator[Item | Problem]:
     """Yield the objects of a text, expanding lists. An invalid document yields a Problem and parsing continues."""
     whole = text if isinstance(text, Text) else Text(text)
+    has_lines = not isinstance(whole.text, RenderedText)
     line = 0
     starts = [match.start() + 1 for match in _DOCUMENT.finditer(whole.text)]
     if starts and re.search("(?m)^%(YAML|TAG) ", whole.text[: starts[0]]):
@@ -148,9 +155,11 @@ def read(
         is_suspect = not document.text.isascii() and _INVISIBLE.search(document.text)
         for entry in _parse_document(document, file):
             if isinstance(entry, Problem):
-                yield entry
+                yield entry if has_lines else replace(entry, line=None)
                 continue
             part, path, value, kind = entry
+            if not has_lines:
+                part = None
             if isinstance(value, dict):
                 item = Item(
                     value=value, file=file, text=part, path=path, kind=kind, parent=parent, parent_path=parent_path,
@@ -165,6 +174,11 @@ def read(
 def format_path(path: KeyPath) -> str:
     """Format a path as in ``spec.groups[0].template``."""
     return printable("".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix("."))
+
+
+def format_argument(path: str) -> str:
+    """Return a path in a form that no command takes for a flag."""
+    return f"./{path}" if path.startswith("-") and path != "-" else path
 
 
 def find_files(

@@ -21,6 +21,7 @@ class Reason(Enum):
 
     CHART = "Helm chart", "Helm charts must be rendered"
     KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
+    COMPONENT = "unused component", "No kustomization in the input includes these components"
     RELEASE = "Helm release", "Helm releases must be rendered"
     CUSTOM = "custom resource", "A controller creates or changes the pods"
     UNRENDERED = "template", "Values, patches, templates and code must be rendered, or their pods inspected"
@@ -36,7 +37,7 @@ class Reason(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Unevaluated:
-    """A directory, file or object, and the command that gives the answer for it."""
+    """A directory, file or object, and the command that gives the answer for it, if there is one."""
 
     reason: Reason
     command: str
@@ -44,20 +45,25 @@ class Unevaluated:
     line: int | None = None
     title: str = ""
     namespace: str | None = None
+    error: str = ""
+    """Why ``--render`` failed."""
+    is_renderable: bool = False
+    """Whether ``--render`` would try to render it, and was not passed."""
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
-        return printable(f"{location} ({self.title})" if self.title else location)
+        text = f"{location} ({self.title})" if self.title else location
+        return printable(f"{text}: {self.error}" if self.error else text)
 
     @property
     def advice(self) -> str:
         """The cause and the command."""
-        return printable(f"{self.reason.cause}: {self.command}")
+        return printable(f"{self.reason.cause}: {self.command}" if self.command else self.reason.cause)
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
         fields = {name: getattr(self, name) for name in ("file", "line", "title", "namespace", "command")}
-        return {"reason": self.advice, **fields}
+        return {"reason": self.advice, **fields, "error": printable(self.error) or None}
 
 
 def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> Iterator[tuple[str, bool]]:
@@ -72,14 +78,15 @@ def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> I
         yield f"{reason.cause} ({len(members)}):", True
         shown, is_shared = members if details else members[:SHOWN], len({entry.command for entry in members}) == 1
         for entry in shown:
-            if is_shared or entry.line or entry.file not in entry.command:
+            if is_shared or entry.line or entry.title or entry.error or entry.file not in entry.command:
                 yield f"  {entry}", False
-                yield from [(f"    {printable(entry.command)}", False)] * (not is_shared)
+                if not is_shared:
+                    yield f"    {printable(entry.command)}", False
             else:
                 yield f"  {printable(entry.command)}", False
         if len(shown) < len(members):
             yield f"  and {len(members) - len(shown)} more (--details)", False
-        if is_shared:
+        if is_shared and members[0].command:
             yield f"  Use: {printable(members[0].command)}", False
 
 
@@ -90,6 +97,11 @@ def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = (
     if files := {problem.file for problem in problems if not problem.harmless}:
         parts.append(f"{count(len(files), 'input')} with errors")
     return f"Not evaluated: {', '.join(parts)}." if parts else ""
+
+
+def suggest_rendering(entries: Iterable[Unevaluated]) -> str:
+    """Return a sentence to append to the count if ``--render`` could shorten the list; otherwise nothing."""
+    return " Try --render." if any(entry.is_renderable for entry in entries) else ""
 
 
 def format_problems(problems: Iterable[Problem], *, details: bool = False) -> Iterator[tuple[str, bool]]:

@@ -13,11 +13,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
-from lab.manifest import fragments
+from lab.manifest import charts, fragments
 from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import NAMES, Kustomizations
 from lab.manifest.podspecs import search
@@ -27,6 +27,7 @@ from lab.manifest.read import (
     Item,
     Problem,
     find_files,
+    format_argument,
     identify_file,
     is_special_file,
     read,
@@ -36,8 +37,10 @@ from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 
+if TYPE_CHECKING:
+    from lab.manifest.render import Rendering, Unit
+
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
-_CHART_PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 _VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
 _CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
 
@@ -51,7 +54,10 @@ class Source(NamedTuple):
 
 
 class Walker:
-    """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context."""
+    """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context.
+
+    With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for 1.``minor``.
+    """
 
     def __init__(
         self, paths: Sequence[str] = (), subcommand: str = "why", namespace: str | None = None,
@@ -60,13 +66,20 @@ class Walker:
         self.problems: list[Problem] = []
         self.unevaluated: dict[Unevaluated, None] = {}
         self._lab, self._live = f"lab {subcommand}", f"lab {'scan' if subcommand == 'scan' else 'why'} --live"
-        self._dry_run = shlex.join(["lab", "try", *paths, "--live"])
+        self._render_flag = " --render" if render else ""
+        self._dry_run = shlex.join(["lab", "try", *map(format_argument, paths), "--live"]) + self._render_flag
         self._roots = [Path(path).absolute() for path in paths if os.path.isdir(path)]
         self._unentered: list[str] = []
         self._files = self._list_files(paths)
         self._kustomizations = Kustomizations(path for path, _ in self._files.values())
+        self._rendering: Rendering | None = None
+        if render:
+            from lab.manifest import render as renderer
+
+            files = [path for path, _ in self._files.values()]
+            self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minor)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds)
-        self.find_chart = functools.cache(_find_chart)
+        self.find_chart = functools.cache(charts.find_chart)
         self._count = 0
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
@@ -88,8 +101,11 @@ class Walker:
         return files
 
     def open(self) -> Iterator[Source]:
-        """Yield the text files, and record the rest."""
+        """Yield the text files and the rendered output, and record the rest."""
+        yield from self._open_rendered()
         for path, named in self._files.values():
+            if self._is_replaced(path):
+                continue
             file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
             is_expected = named or file.lower().endswith(SUFFIXES)
             if not is_expected and file.lower().endswith(_ARCHIVES):
@@ -105,21 +121,42 @@ class Walker:
                 if path == "-" and (not text or text.isspace()):
                     self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
                     continue
-                if os.path.basename(file) == "Chart.yaml":
+                if os.path.basename(file) == charts.CHART_FILE:
                     self._skip_file(file, Reason.CHART, self._live)
                 yield Source(text, file, named)
         for folder in self._unentered:
-            if self._has_unread_pods(folder):
+            if not self._is_replaced(folder) and self._has_unread_pods(folder):
                 folder = format_file_name(os.path.normpath(folder))
-                self._add(Unevaluated(Reason.UNNAMED, f"{self._lab} {shlex.quote(folder)}", folder))
+                self._add(Unevaluated(Reason.UNNAMED, f"{self._lab} {_quote(folder)}{self._render_flag}", folder))
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
+
+    def _open_rendered(self) -> Iterator[Source]:
+        units = self._rendering.units if self._rendering else []
+        for unit in units:
+            if unit.error and unit.is_chart:
+                self._skip_chart(unit.root)
+            elif unit.error:
+                self._skip_kustomization(unit.root)
+            for file, text in unit.outputs.items():
+                yield Source(text, file)
+
+    def _is_replaced(self, path: str) -> bool:
+        return self._rendering is not None and self._rendering.is_replaced(path)
+
+    def _find_origin(self, file: str) -> Unit | None:
+        return self._rendering.find_origin(file) if self._rendering else None
+
+    def _find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
+        return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _has_unread_pods(self, folder: str) -> bool:
         if os.path.basename(folder) in _VERSION_CONTROL or any(Path(folder, name).exists() for name in _CACHE_MARKERS):
             return False
         for file in find_files(folder, lambda error: None, ("",)):
-            if identify_file(file) not in self._files and os.path.isfile(file) and not is_binary(file):
+            if identify_file(file) in self._files or self._is_replaced(file):
+                continue
+            if os.path.isfile(file) and not is_binary(file):
                 with suppress(UnreadableText):
                     if os.path.basename(file) in NAMES or fragments.CREATES_PODS.search(read_text(file)):
                         return True
@@ -130,9 +167,9 @@ class Walker:
         if not fragments.CREATES_PODS.search(text):
             return
         if file.endswith(".jsonnet"):
-            self._skip_file(file, Reason.UNRENDERED, self._pipe(f"jsonnet {shlex.quote(file)}"))
+            self._skip_file(file, Reason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
         elif not file.lower().endswith(SUFFIXES) and _is_plain_manifest(text):
-            self._skip_file(file, Reason.UNNAMED, f"{self._lab} {shlex.quote(file)}")
+            self._skip_file(file, Reason.UNNAMED, f"{self._lab} {_quote(file)}")
         else:
             self._skip_file(file, Reason.UNRENDERED, self._live)
 
@@ -153,7 +190,9 @@ class Walker:
             )
 
     def is_chart_template(self, file: str) -> bool:
-        """Return whether Helm renders a file."""
+        """Return whether a file is a template that Helm has yet to render."""
+        if self._find_origin(file):
+            return False
         chart = self.find_chart(os.path.dirname(file))
         return chart is not None and "templates" in Path(os.path.relpath(file, chart)).parts
 
@@ -199,7 +238,8 @@ class Walker:
         def mentions_pods() -> bool:
             return fragments.mentions_pods(obj, functools.partial(self._is_in_input, item.file))
 
-        if folder := self._kustomizations.find_owner(item.file):
+        is_rendered = self._find_origin(item.file) is not None
+        if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
             if matches or mentions_pods():
                 for root in self._kustomizations.list_roots(folder):
                     self._skip_kustomization(root)
@@ -221,7 +261,7 @@ class Walker:
         if kind in fragments.RELEASES:
             self._skip_object(item, Reason.RELEASE, self._pipe(_format_release_query(item)))
         elif not (is_context or unknown) and (len(whole) < len(matches) or (not matches and mentions_pods())):
-            if "apiVersion" not in obj and self.find_chart(os.path.dirname(item.file)):
+            if "apiVersion" not in obj and not is_rendered and self.find_chart(os.path.dirname(item.file)):
                 self.skip_template(item.file)
             elif not is_evaluated:
                 self._skip_object(item, Reason.UNRENDERED if is_built_in(obj) else Reason.CUSTOM, self._live)
@@ -234,6 +274,8 @@ class Walker:
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """See :meth:`lab.manifest.scope.Scopes.place`."""
         placements = self.scopes.place(file, namespace, kind, name)
+        if self._rendering:
+            placements = [self._rendering.restrict(file, placement) for placement in placements]
         for placement in placements:
             self._reached.update(map(id, placement.context))
             self._has_pod_without_namespace |= placement.namespace is None
@@ -244,7 +286,7 @@ class Walker:
         for obj in self.scopes.objects:
             if id(obj) in self._reached:
                 if obj["kind"] in unapplied:
-                    self._skip_located(obj, Reason.ADMISSION, command)
+                    self._skip_located(obj, Reason.ADMISSION, command + self._render_flag)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
                 inclusions = self._kustomizations.find_inclusions(obj.file)
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
@@ -253,7 +295,12 @@ class Walker:
 
     def skip_field(self, item: Item, line: int | None, message: str) -> None:
         """Record an unknown field."""
-        command = f"kubectl apply --dry-run=server -f {shlex.quote(item.file) if os.path.isfile(item.file) else '-'}"
+        dry_run = "kubectl apply --dry-run=server -f"
+        if unit := self._find_origin(item.file):
+            build = _format_helm(unit.root) if unit.is_chart else self._kustomizations.format_build(unit.root)
+            command = f"{build} | {dry_run} -"
+        else:
+            command = f"{dry_run} {_quote(item.file) if os.path.isfile(item.file) else '-'}"
         title = f"{_format_title(item)}: {message}"
         self._add(Unevaluated(Reason.FIELD, command, item.file, line, title, get_namespace(item.value)))
 
@@ -267,15 +314,38 @@ class Walker:
     def _skip_file(self, file: str, reason: Reason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
         chart = self.find_chart(os.path.dirname(file))
-        if chart is None or not (
-            _is_manifest(file) or _CHART_PART.search(Path(os.path.relpath(file, chart)).as_posix())
-        ):
+        if chart is None or not (_is_manifest(file) or charts.is_part(file, chart)):
             self._add(Unevaluated(reason, command, file))
-        elif (flags := _list_helm_flags(chart)) is not None:
-            self._add(Unevaluated(Reason.CHART, self._pipe(shlex.join(["helm", "template", *flags, chart])), chart))
+            return
+        unit = self._find_unit(chart, is_chart=True)
+        is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
+        if is_unrendered or charts.is_part(file, chart) or charts.list_helm_flags(chart) is None:
+            self._skip_chart(chart)
+        elif charts.is_values_file(file):
+            # Only the default values were rendered.
+            self._add(Unevaluated(reason, self._pipe(_format_helm(chart, f"--values={file}")), file))
+        else:
+            self._add(Unevaluated(reason, command, file))
+
+    def _skip_chart(self, chart: str) -> None:
+        flags = charts.list_helm_flags(chart)
+        if flags is not None:
+            entry = Unevaluated(Reason.CHART, self._pipe(_format_helm(chart, *flags)), chart)
+            self._skip_unit(entry, self._find_unit(chart, is_chart=True))
 
     def _skip_kustomization(self, root: str) -> None:
-        self._add(Unevaluated(Reason.KUSTOMIZE, self._pipe(self._kustomizations.format_build(root)), root))
+        if self._kustomizations.is_component(root):
+            self._add(Unevaluated(Reason.COMPONENT, "", root))
+        else:
+            entry = Unevaluated(Reason.KUSTOMIZE, self._pipe(self._kustomizations.format_build(root)), root)
+            self._skip_unit(entry, self._find_unit(root, is_chart=False))
+
+    def _skip_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
+        """Record a chart or kustomization, unless it was rendered."""
+        if unit is None:
+            self._add(replace(entry, is_renderable=self._rendering is None))
+        elif unit.error:
+            self._add(replace(entry, error=unit.error))
 
     def _add(self, entry: Unevaluated) -> None:
         self.unevaluated[entry] = None
@@ -289,32 +359,20 @@ class Walker:
         return any(os.path.isdir(folder) and folder.is_relative_to(root) for folder in folders for root in self._roots)
 
 
+def _quote(path: str) -> str:
+    return shlex.quote(format_argument(path))
+
+
+def _format_helm(chart: str, *flags: str) -> str:
+    return shlex.join(["helm", "template", *flags, format_argument(chart)])
+
+
 def _is_manifest(file: str) -> bool:
     return file.lower().endswith(MANIFEST_SUFFIXES) or os.path.basename(file) in NAMES
 
 
 def _is_plain_manifest(text: str) -> bool:
     return "apiVersion" in text and all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
-
-
-def _find_chart(folder: str) -> str | None:
-    """Return the chart that a directory is in. A subchart belongs to its parent."""
-    for path in (Path(folder), *Path(folder).parents, *Path(folder).absolute().parents):
-        if os.path.isfile(path / "Chart.yaml"):
-            is_subchart = path.parent.name == "charts" and os.path.isfile(path.parent.parent / "Chart.yaml")
-            return _find_chart(str(path.parent)) if is_subchart else str(path)
-    return None
-
-
-def _list_helm_flags(chart: str) -> list[str] | None:
-    """Return the flags that ``helm template`` needs; None for a library chart, which creates nothing."""
-    with suppress(UnreadableText):
-        for item in read(read_text(os.path.join(chart, "Chart.yaml")), chart):
-            if isinstance(item, Item) and item.value.get("type") == "library":
-                return None
-            if isinstance(item, Item) and item.value.get("dependencies"):
-                return ["--dependency-update"]
-    return []
 
 
 def _format_release_query(item: Item) -> str:
