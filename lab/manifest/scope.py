@@ -1,16 +1,24 @@
 """Decide which LimitRanges, quotas and other objects of an input reach a pod.
 
-A *unit* is what is applied together: an outermost kustomization, or else one file. An object with a namespace reaches
-the pods of that namespace; one without reaches only its own unit.
+A *unit* is what is applied together: an outermost kustomization, a rendered output, or else one file. An object with a
+namespace reaches the pods of that namespace; one without reaches only its own unit. If it is not in a kustomization
+either, it is *loose*, and ``-n`` gives it its namespace. Without ``-n``, a LimitRange near a pod is a *candidate*: it
+is named, but not applied.
 """
 
 from __future__ import annotations
 
+import os
+import shlex
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from itertools import islice
 from typing import Any, NamedTuple
 
+from lab.core.model import UsageError
 from lab.manifest.kustomize import Inclusion, Kustomizations
+from lab.manifest.origins import KUSTOMIZE, Group, Origins, is_rendered
+from lab.manifest.podspecs import search
 from lab.manifest.read import Item
 from lab.manifest.workloads import (
     CLUSTER_KINDS,
@@ -18,12 +26,15 @@ from lab.manifest.workloads import (
     PROGRAM_KINDS,
     SERVICE,
     Object,
+    Workload,
     get_group,
     get_mapping,
     get_namespace,
+    is_built_in,
 )
 
 POD_SECURITY = "pod-security.kubernetes.io/"
+_POD_FIELDS = frozenset(("containers", "template", "jobTemplate"))
 
 
 class Located(dict[str, Any]):
@@ -50,25 +61,70 @@ class Placement(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
+class Candidate(NamedTuple):
+    """A LimitRange that would reach a pod if both were applied to one namespace, and its own namespace."""
+
+    obj: Located
+    namespace: str | None
+
+
+Candidates = dict[int, Candidate]
+"""The candidates of one group of files, by the identity of their objects. All pods near them share it."""
+
+
 class _Member(NamedTuple):
     obj: Located
     unit: str
     namespace: str | None
 
 
-class Scopes:
-    """Collects objects, then places pods. Pods without a namespace go to ``default``."""
+class _Definitions:
+    """The loose objects of one kind and name. A namespace can hold only one of them."""
 
-    def __init__(self, kustomizations: Kustomizations, default: str | None, extra_kinds: Iterable[str] = ()) -> None:
+    def __init__(self, first: _Member) -> None:
+        self.have_conflict = False
+        self._last = first
+        self._by_folder: dict[str, _Member] = {}
+
+    def add(self, member: _Member) -> None:
+        self.have_conflict |= member.obj.get("spec") != self._last.obj.get("spec")
+        self._last = member
+        self._by_folder[os.path.dirname(member.unit)] = member
+
+    def select(self, folder: str) -> _Member:
+        """Return the last one in a directory, or else the last of all, which kubectl would leave in place."""
+        return self._by_folder.get(folder, self._last)
+
+
+class Scopes:
+    """Collects objects, then places pods. Pods and loose objects without a namespace go to ``default``.
+
+    ``paths`` are the arguments of the command.
+    """
+
+    def __init__(
+        self,
+        kustomizations: Kustomizations,
+        default: str | None,
+        extra_kinds: Iterable[str] = (),
+        paths: Sequence[str] = (),
+    ) -> None:
         self._kustomizations, self._default = kustomizations, default
         self._kinds = {*NAMESPACED_KINDS, *CLUSTER_KINDS, *extra_kinds}
+        self.origins = Origins(paths)
         self.objects: list[Located] = []
         self._by_unit: dict[str, list[_Member]] = defaultdict(list)
         self._by_namespace: dict[str | None, list[_Member]] = defaultdict(list)
         self._by_name: list[_Member] = []
         """The objects that pods refer to by name."""
+        self._loose: dict[tuple[object, bool], _Definitions] = {}
+        """The loose objects in the default namespace, by kind and name and by whether a chart has them."""
+        self._candidates: dict[tuple[Group, str], Candidates] = defaultdict(dict)
+        """By group, and by whether they are ``loose``, ``namespaced``, or namespaced and ``kustomized``."""
         self._namespaces: dict[str, set[str]] = defaultdict(set)
         """The namespaces that each unit names."""
+        self._pod_namespaces: dict[str, dict[str | None, None]] = defaultdict(dict)
+        """The namespaces of the pods of each unit, in input order."""
 
     def add(self, item: Item, kind: str | None) -> bool:
         """Record an object's namespace, and keep the object if it can reach pods. Return whether it was kept."""
@@ -76,17 +132,41 @@ class Scopes:
         is_kept = self._should_keep(item.value, kind)
         if is_kept:
             self.objects.append(Located(item, str(kind)))
+        has_pods = _has_pods(item)
         for inclusion in self._kustomizations.find_inclusions(item.file):
             if namespace := inclusion.namespace or own:
                 self._namespaces[inclusion.root].add(namespace)
+            if has_pods:
+                self._pod_namespaces[inclusion.root][namespace] = None
             if is_kept:
-                member = _Member(self.objects[-1], inclusion.root, namespace)
-                if kind in (*CLUSTER_KINDS, *PROGRAM_KINDS):
-                    self._by_name.append(member)
-                else:
-                    self._by_unit[member.unit].append(member)
-                    self._by_namespace[namespace].append(member)
+                self._add_member(_Member(self.objects[-1], inclusion.root, namespace or None))
         return is_kept
+
+    def _add_member(self, member: _Member) -> None:
+        obj = member.obj
+        if obj["kind"] in (*CLUSTER_KINDS, *PROGRAM_KINDS):
+            self._by_name.append(member)
+            return
+        self._by_unit[member.unit].append(member)
+        self._by_namespace[member.namespace].append(member)
+        if self._default is None:
+            self._add_candidate(member)
+        elif member.namespace is None and not _is_kustomized(member):
+            key = _identify(obj), is_rendered(member.unit)
+            self._loose.setdefault(key, _Definitions(member)).add(member)
+
+    def _add_candidate(self, member: _Member) -> None:
+        """Record a LimitRange that ``-n`` can bring together with pods of other units."""
+        group = self.origins.find_group(member.obj.file)
+        if group is None or member.obj["kind"] != "LimitRange":
+            return
+        if member.namespace:
+            sort = "kustomized" if _is_kustomized(member) else "namespaced"
+        elif not _is_kustomized(member):
+            sort = "loose"
+        else:
+            return
+        self._candidates[group, sort][id(member.obj)] = Candidate(member.obj, member.namespace)
 
     def _should_keep(self, obj: Object, kind: str | None) -> bool:
         if kind == "Namespace":
@@ -116,6 +196,8 @@ class Scopes:
                 continue
             rivals = {other.root for other in inclusions} - {inclusion.root}
             context, warnings = self._find_context(file, inclusion.root, actual, rivals)
+            warnings += self.describe_spread(file, actual, context)
+            warnings += self._describe_candidates(file, actual, context)
             targets = [(kind, name), *((obj["kind"], obj.name) for obj in context if obj["kind"] not in PROGRAM_KINDS)]
             if any(patch.matches(*target) for patch in inclusion.patches for target in targets):
                 warnings.append(f"`{self._kustomizations.format_build(inclusion.root)}` may change this answer")
@@ -134,14 +216,88 @@ class Scopes:
         warnings = []
         if namespace is None and any(member.namespace for member in own):
             warnings.append(f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)")
-        shared = self._by_namespace.get(namespace, ()) if namespace else ()
-        context = {id(member.obj): member.obj for member in own}
-        for member in shared:
-            if member.unit not in rivals and id(member.obj) not in context:
-                context[id(member.obj)] = member.obj
-                if member.obj["kind"] == "LimitRange" and (unit != file or member.unit != member.obj.file):
-                    warnings.append(f"{cite(member.obj)} is deployed separately; it is assumed to be in this cluster")
-        return (*context.values(), *self._select_named(unit, assumed, rivals)), warnings
+        context = {id(member.obj): member for member in own}
+        own_count = len(context)
+        for member in self._by_namespace.get(namespace, ()) if namespace else ():
+            if member.unit not in rivals and not self._is_alternative(member, unit):
+                context.setdefault(id(member.obj), member)
+        members = list(context.values())
+        if self._loose:
+            members += self._select_loose(file, unit, members, warnings)
+        is_kustomized = unit != file or unit.startswith(KUSTOMIZE)
+        for member in members[own_count:]:
+            if member.obj["kind"] == "LimitRange" and (is_kustomized or _is_kustomized(member)):
+                warnings.append(f"{cite(member.obj)} is deployed separately; it is assumed to be in this cluster")
+        objects = [member.obj for member in members]
+        return (*objects, *self._select_named(unit, assumed, rivals)), warnings
+
+    def _select_loose(self, file: str, unit: str, members: Sequence[_Member], warnings: list[str]) -> list[_Member]:
+        """Return one loose object of each kind and name that ``members`` lack. Warn if the choice matters."""
+        taken = {_identify(member.obj): member for member in members}
+        folder = os.path.dirname(file)
+        sees_charts = not is_rendered(unit)
+        selected = []
+        for (key, is_chart), definitions in self._loose.items():
+            if is_chart and not sees_charts:
+                continue
+            nearest = definitions.select(folder)
+            if key not in taken:
+                taken[key] = nearest
+                selected.append(nearest)
+            obj = taken[key].obj
+            if definitions.have_conflict or (obj is not nearest.obj and obj.get("spec") != nearest.obj.get("spec")):
+                warnings.append(f"{cite(obj)} is assumed; the input has a different one of the same name")
+        return selected
+
+    def _is_alternative(self, member: _Member, unit: str) -> bool:
+        """Return whether an object is of another rendered output that may be a variant of the pod's own.
+
+        An output without pods is no such variant, so its objects reach the namespace that they name.
+        """
+        if not (is_rendered(member.unit) and is_rendered(unit)):
+            return False
+        return member.namespace is None or member.unit in self._pod_namespaces
+
+    def describe_spread(self, file: str, namespace: str | None, context: Sequence[Object]) -> list[str]:
+        """Return a warning for each LimitRange without a namespace that reaches pods in several namespaces."""
+        if self._default is not None or not context:
+            return []
+        reached = set(map(id, context))
+        warnings = []
+        for inclusion in self._kustomizations.find_inclusions(file):
+            if (inclusion.namespace or namespace) != namespace:
+                continue
+            for member in self._by_unit.get(inclusion.root, ()):
+                if member.namespace is None and member.obj["kind"] == "LimitRange" and id(member.obj) in reached:
+                    warnings += _describe_spread(member.obj, self._pod_namespaces.get(inclusion.root, {}))
+        return warnings
+
+    def find_candidates(self, file: str, namespace: str | None) -> list[Candidates]:
+        """Return the candidates for a pod that is placed in ``namespace``. Some of them may reach it already."""
+        if not self._candidates:
+            return []
+        sorts = ["loose"]
+        if namespace is None:
+            sorts.append("namespaced")
+            # For a pod in a kustomization, they may be of another overlay.
+            if self._kustomizations.find_inclusions(file) == [Inclusion(file)]:
+                sorts.append("kustomized")
+        keys = [(group, sort) for group in self.origins.list_neighbours(file) for sort in sorts]
+        return [self._candidates[key] for key in keys if key in self._candidates]
+
+    def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[str]:
+        """Return one warning for all candidates that do not reach a pod."""
+        groups = self.find_candidates(file, namespace)
+        if not groups:
+            return []
+        reached = set(map(id, context))
+        total = sum(len(group) - sum(key in group for key in reached) for group in groups)
+        if not total:
+            return []
+        first = next(candidate for group in groups for key, candidate in group.items() if key not in reached)
+        subject = cite(first.obj) if total == 1 else f"{cite(first.obj)} and {total - 1} more"
+        flag = format_flag(namespace or first.namespace)
+        return [f"{subject} would apply if deployed with this pod; pass {flag} for that answer"]
 
     def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[Located]:
         """Return one object of each kind and name, preferably from the pod's unit."""
@@ -153,6 +309,41 @@ class Scopes:
             if is_visible and (other == unit or obj.title not in selected):
                 selected[obj.title] = obj
         return list(selected.values())
+
+
+def format_flag(namespace: str | None) -> str:
+    """Return the flag that places pods and loose objects in a namespace, which the user may have to choose."""
+    return f"`-n {shlex.quote(namespace or 'NAMESPACE')}`"
+
+
+def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> list[str]:
+    names = list(islice(filter(None, namespaces), 3))
+    if len(names) < 2:
+        return []
+    listed = f"{names[0]} and {names[1]}" if len(names) == 2 else f"{names[0]}, {names[1]} and others"
+    cause = f"{cite(limit_range)} has no namespace and is assumed in {listed}"
+    return [f"{cause}, but kubectl creates it in only one (choose it with -n)"]
+
+
+def _identify(obj: Located) -> object:
+    return obj.title if obj.name else id(obj)
+
+
+def _is_kustomized(member: _Member) -> bool:
+    return member.unit != member.obj.file or (member.unit.startswith(KUSTOMIZE) and is_rendered(member.unit))
+
+
+def _has_pods(item: Item) -> bool:
+    """Only custom resources are searched, because the walker has just searched every object."""
+    spec = get_mapping(item.value, "spec")
+    if not _POD_FIELDS.isdisjoint(spec):
+        return True
+    if not spec or is_built_in(item.value) or item.value.get("kind") == "CustomResourceDefinition":
+        return False
+    try:
+        return any(isinstance(match, Workload) for match in search(item))
+    except UsageError:
+        return False
 
 
 def select_security_labels(namespace: Object) -> dict[str, Any]:

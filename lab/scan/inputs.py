@@ -5,16 +5,20 @@ from __future__ import annotations
 import os
 import shutil
 import subprocess
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
 from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import ParseError, UsageError
+from lab.core.texts import printable
 from lab.core.version import parse_minor
 from lab.manifest.fragments import EMBEDDED
+from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
 from lab.manifest.read import PARTIAL_SUFFIXES, SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, format_path, read
@@ -24,13 +28,16 @@ from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace,
 from lab.rules.validation import find_field_errors
 from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
+from lab.scan.candidates import Trial, Trials, qualify
 from lab.scan.cure import POLICY
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
-from lab.scan.gitlab.context import RunnerContext
+from lab.scan.gitlab.context import Place, RunnerContext
 from lab.scan.templates import diagnose_template
 from lab.scan.terraform import find_runner_version, split_heredocs
+
+_CERTAINTY = {False: 0, None: 1, True: 2}
 
 
 class Scan:
@@ -51,6 +58,7 @@ class Scan:
         self.report = Report(minor=minor, namespace=namespace, problems=self._walker.problems)
         self._templates = templates
         self._gitlab = RunnerContext()
+        self._trials = Trials(self._walker.scopes)
         self._cluster_ranges: dict[str, list[Object]] = {}
         self._results: list[Diagnosis | Workload] = []
         """In input order. A workload waits for the LimitRanges that may come later in the input."""
@@ -110,7 +118,9 @@ class Scan:
         )
         if result.returncode != 0:
             raise UsageError(f"helm cannot render {chart}: {result.stderr.strip()[-500:]}")
-        self.add_text(result.stdout, f"helm:{chart}")
+        file = f"{HELM}{chart}"
+        self._walker.scopes.origins.add_named(file)
+        self.add_text(result.stdout, file)
         self._rendered.append(os.path.realpath(chart))
 
     def add_cluster(self, cluster: ClusterReader) -> None:
@@ -135,7 +145,7 @@ class Scan:
 
     def finish(self) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
-        for diagnosis in self._gitlab.diagnose(self._find_limit_ranges, self.namespace):
+        for diagnosis in self._diagnose_runners():
             self._add(diagnosis)
         self._resolve()
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
@@ -219,18 +229,51 @@ class Scan:
         entries, self._results = self._results[::-1], []
         while entries:
             entry = entries.pop()
-            if diagnosis := self._diagnose(self._place(entry)) if isinstance(entry, Workload) else entry:
+            if diagnosis := self._diagnose_placed(entry) if isinstance(entry, Workload) else entry:
                 self._results.append(diagnosis)
 
-    def _place(self, workload: Workload) -> Workload:
-        """Return the workload with its LimitRanges. Of several placements, choose one in which it is affected."""
+    def _diagnose_placed(self, workload: Workload) -> Diagnosis | None:
+        """Diagnose a workload with the LimitRanges that reach it, and then with those that might."""
         placements = self._walker.place(workload.item.file, workload.namespace)
-        candidates = [replace(workload, context=placement.context) for placement in placements] or [workload]
-        for candidate in candidates[:-1]:
-            with suppress(ParseError):
-                if (diagnosis := diagnose(candidate)) and diagnosis.affected:
-                    return candidate
-        return candidates[-1]
+        variants = [replace(workload, context=entry.context, placed_in=entry.namespace) for entry in placements]
+        chosen = _select_affected(variants or [workload])
+        diagnosis = self._diagnose(chosen)
+        if diagnosis is None:
+            return None
+        if diagnosis.affected and diagnosis.defaults:
+            warnings = self._walker.scopes.describe_spread(chosen.item.file, chosen.namespace, chosen.context)
+            return replace(diagnosis, warning=printable("; ".join(warnings)))
+        if diagnosis.affected is not False or diagnosis.after_upgrade:
+            return diagnosis
+        for variant in variants:
+            if possible := self._trials.diagnose(variant, self.report.minor):
+                return possible
+        return diagnosis
+
+    def _diagnose_runners(self) -> list[Diagnosis]:
+        """Diagnose the runners with the LimitRanges that reach their jobs, and then with those that might."""
+        diagnoses = list(self._gitlab.diagnose(self._find_limit_ranges, self.namespace))
+        places = [(runner.file, runner.job_namespace) for runner in self._gitlab.runners]
+        trials = {place: self._list_runner_trials(*place) for place in places}
+        decided: dict[int, Diagnosis] = {}
+        for row in zip_longest(*trials.values()):
+            current = dict(zip(trials, row, strict=True))
+            results = self._gitlab.diagnose(partial(self._extend_limit_ranges, current), self.namespace)
+            for index, result in enumerate(results):
+                trial = current[places[index]]
+                if trial and _CERTAINTY[result.affected] > _CERTAINTY[diagnoses[index].affected]:
+                    decided.setdefault(index, qualify(result, trial))
+        return [decided.get(index, diagnosis) for index, diagnosis in enumerate(diagnoses)]
+
+    def _list_runner_trials(self, file: str, namespace: str | None) -> list[Trial]:
+        placements = self._walker.place(file, namespace)
+        return self._trials.select(file, placements[0].namespace) if placements else []
+
+    def _extend_limit_ranges(
+        self, trials: Mapping[Place, Trial | None], file: str, namespace: str | None
+    ) -> list[Object]:
+        trial = trials[file, namespace]
+        return [*self._find_limit_ranges(file, namespace), *(trial.limit_ranges if trial else ())]
 
     def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
         context = [obj for placement in self._walker.place(file, namespace)[:1] for obj in placement.context]
@@ -280,6 +323,15 @@ class Scan:
     def _add(self, diagnosis: Diagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
         self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
+
+
+def _select_affected(variants: Sequence[Workload]) -> Workload:
+    """Of the placements of a workload, return one in which it is affected, or else the last."""
+    for variant in variants[:-1]:
+        with suppress(ParseError):
+            if (diagnosis := diagnose(variant)) and diagnosis.affected:
+                return variant
+    return variants[-1]
 
 
 def _is_written(workload: Workload) -> bool:

@@ -1,0 +1,63 @@
+"""Tell where the objects of an input come from: a directory, an argument, or the output of Helm or Kustomize."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+
+from lab.core.texts import format_file_name
+
+HELM, KUSTOMIZE = "helm:", "kustomize:"
+"""The prefixes of the names under which rendered output is read."""
+_STDIN, _CLUSTER = "<stdin>", "cluster"
+
+Group = tuple[str, str]
+"""Files that may be applied together: those of a directory, or those on the command line."""
+_NAMED_FILES: Group = ("named", "files")
+_NAMED_CHARTS: Group = ("named", "charts")
+
+
+def is_rendered(file: str) -> bool:
+    """Return whether a name stands for the output of a chart or a kustomization."""
+    return file.startswith((HELM, KUSTOMIZE)) and not os.path.isfile(file)
+
+
+class Origins:
+    """Groups files by the arguments of a command."""
+
+    def __init__(self, paths: Sequence[str] = ()) -> None:
+        self._named = {_STDIN}
+        # As with `kubectl apply -f A -f B`, one of several directories stands for the files directly in it.
+        if len(paths) > 1:
+            self._named.update(format_file_name(os.path.normpath(path)) for path in paths)
+        else:
+            self._named.update(format_file_name(os.path.normpath(path)) for path in paths if not os.path.isdir(path))
+
+    def add_named(self, file: str) -> None:
+        """Record that the command line names a file or a rendered output."""
+        self._named.add(file)
+
+    def find_group(self, file: str) -> Group | None:
+        """Return the group that a file belongs to, if any."""
+        if file == _CLUSTER:
+            return None
+        if is_rendered(file):
+            return _NAMED_CHARTS if file in self._named else None
+        folder = _get_folder(file)
+        if file in self._named or folder in self._named:
+            return _NAMED_FILES
+        return "directory", folder
+
+    def list_neighbours(self, file: str) -> list[Group]:
+        """Return the groups that a file may be applied with. Rendered outputs are alternatives to each other."""
+        if file == _CLUSTER:
+            return []
+        if is_rendered(file):
+            return [_NAMED_FILES]
+        if file == _STDIN:
+            return [_NAMED_FILES, _NAMED_CHARTS]
+        return [("directory", _get_folder(file)), _NAMED_FILES, _NAMED_CHARTS]
+
+
+def _get_folder(file: str) -> str:
+    return os.path.dirname(file) or "."

@@ -1,0 +1,109 @@
+"""Find out whether a pod would be affected by LimitRanges that are near it, but not known to be in its namespace."""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import NamedTuple
+
+from lab.core.formatting import group_pairs
+from lab.core.model import ParseError
+from lab.core.texts import printable
+from lab.manifest.scope import Candidate, Candidates, Located, Scopes, cite, format_flag
+from lab.manifest.workloads import Workload
+from lab.rules.defaults import COMPUTE, read_limit_range_defaults
+from lab.rules.qos import Behaviour, classify
+from lab.scan.diagnosis import Diagnosis, diagnose
+
+MAX_DISTINCT = 10
+"""The most candidates with different defaults that are tried of one group. For an empty block, any one decides."""
+
+_ASSUMED_SPEC = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1m"}}]}
+"""Stands in for a spec that cannot be read, such as one with placeholders."""
+
+
+class Trial(NamedTuple):
+    """LimitRanges that may be applied with a pod, and the namespace in which that would be, if the input names one."""
+
+    limit_ranges: tuple[Located, ...]
+    namespace: str | None
+
+
+class Trials:
+    """Tries the candidates of an input on its pods. Use it only after the whole input was read."""
+
+    def __init__(self, scopes: Scopes) -> None:
+        self._scopes = scopes
+        self._distinct: dict[int, list[Candidate]] = {}
+
+    def select(self, file: str, namespace: str | None) -> list[Trial]:
+        """Return each candidate for a pod alone, and then those of each namespace together."""
+        pairs = []
+        for group in self._scopes.find_candidates(file, namespace):
+            if id(group) not in self._distinct:
+                self._distinct[id(group)] = _select_distinct(group)
+            for candidate in self._distinct[id(group)]:
+                pairs.append((namespace or candidate.namespace, candidate.obj))
+        trials = [Trial((obj,), name) for name, obj in pairs]
+        for name, objects in group_pairs(pairs).items():
+            if len(objects) > 1:
+                trials.append(Trial(tuple(objects), name))
+        return trials
+
+    def diagnose(self, workload: Workload, minor: int | None) -> Diagnosis | None:
+        """Return "possibly affected" if a candidate would make a placed workload affected."""
+        for trial in self.select(workload.item.file, workload.namespace):
+            variant = replace(workload, context=(*workload.context, *trial.limit_ranges))
+            # A LimitRange that reaches the pod and cannot be read has been reported.
+            with suppress(ParseError):
+                result = diagnose(variant, minor=minor) if _has_wrong_class(variant) else None
+                if result and (result.affected or result.after_upgrade):
+                    return qualify(result, trial)
+        return None
+
+
+def qualify(diagnosis: Diagnosis, trial: Trial) -> Diagnosis:
+    """Make a diagnosis conditional on the LimitRanges that it was computed with."""
+    condition = f"affected if deployed with {_format_names(trial.limit_ranges)}"
+    note = printable(f"pass {format_flag(trial.namespace)} to decide: {condition}")
+    if diagnosis.after_upgrade:
+        return replace(diagnosis, depends=True, note=note)
+    if diagnosis.affected is None:
+        note = f"{note}; even then: {diagnosis.note}"
+    return replace(diagnosis, affected=None, note=note)
+
+
+def _format_names(limit_ranges: Sequence[Located]) -> str:
+    return " and ".join(map(cite, limit_ranges))
+
+
+def _has_wrong_class(workload: Workload) -> bool:
+    """This takes a fraction of the time of a diagnosis."""
+    limit_ranges = workload.get_context("LimitRange")
+    wrong = classify(workload.spec, Behaviour.EMPTY_BLOCK_SHADOWS, limit_ranges)
+    return wrong != classify(workload.spec, Behaviour.FIXED, limit_ranges)
+
+
+def _select_distinct(group: Candidates) -> list[Candidate]:
+    """Return the first candidate for each set of defaults that can change a class."""
+    distinct: dict[object, Candidate] = {}
+    for candidate in group.values():
+        readable = _make_readable(candidate.obj)
+        defaults = read_limit_range_defaults(readable)
+        values = tuple(side.get(name) for side in (defaults.requests, defaults.limits) for name in COMPUTE)
+        if any(values):
+            distinct.setdefault(values, candidate._replace(obj=readable))
+        if len(distinct) == MAX_DISTINCT:
+            break
+    return list(distinct.values())
+
+
+def _make_readable(limit_range: Located) -> Located:
+    try:
+        read_limit_range_defaults(limit_range)
+    except ParseError:
+        limit_range = copy.copy(limit_range)
+        limit_range["spec"] = _ASSUMED_SPEC
+    return limit_range
