@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -13,7 +12,7 @@ from lab.core.model import ParseError
 from lab.core.texts import printable
 from lab.manifest.scope import Candidate, Candidates, Located, Scopes, cite, format_flag
 from lab.manifest.workloads import Workload
-from lab.rules.defaults import COMPUTE, read_limit_range_defaults
+from lab.rules.defaults import COMPUTE, read_limit_range_defaults, read_pod
 from lab.rules.qos import Behaviour, classify
 from lab.scan.diagnosis import Diagnosis, diagnose
 
@@ -37,6 +36,7 @@ class Trials:
     def __init__(self, scopes: Scopes) -> None:
         self._scopes = scopes
         self._distinct: dict[int, list[Candidate]] = {}
+        self._wrong: dict[object, bool] = {}
 
     def select(self, file: str, namespace: str | None) -> list[Trial]:
         """Return each candidate for a pod alone, and then those of each namespace together."""
@@ -54,13 +54,18 @@ class Trials:
 
     def diagnose(self, workload: Workload, minor: int | None) -> Diagnosis | None:
         """Return "possibly affected" if a candidate would make a placed workload affected."""
-        for trial in self.select(workload.item.file, workload.namespace):
+        trials = self.select(workload.item.file, workload.namespace)
+        if not trials:
+            return None
+        shape = repr(read_pod(workload.spec))
+        for trial in trials:
             variant = replace(workload, context=(*workload.context, *trial.limit_ranges))
-            # A LimitRange that reaches the pod and cannot be read has been reported.
-            with suppress(ParseError):
-                result = diagnose(variant, minor=minor) if _has_wrong_class(variant) else None
-                if result and (result.affected or result.after_upgrade):
-                    return qualify(result, trial)
+            key = (shape, *map(id, variant.context))
+            if key not in self._wrong:
+                self._wrong[key] = _has_wrong_class(variant)
+            result = diagnose(variant, minor=minor) if self._wrong[key] else None
+            if result and (result.affected or result.after_upgrade):
+                return qualify(result, trial)
         return None
 
 
@@ -80,10 +85,14 @@ def _format_names(limit_ranges: Sequence[Located]) -> str:
 
 
 def _has_wrong_class(workload: Workload) -> bool:
-    """This takes a fraction of the time of a diagnosis."""
+    """Return whether 1.34-1.36 and 1.37 disagree, which is quicker to compute than a diagnosis."""
     limit_ranges = workload.get_context("LimitRange")
-    wrong = classify(workload.spec, Behaviour.EMPTY_BLOCK_SHADOWS, limit_ranges)
-    return wrong != classify(workload.spec, Behaviour.FIXED, limit_ranges)
+    try:
+        wrong = classify(workload.spec, Behaviour.EMPTY_BLOCK_SHADOWS, limit_ranges)
+        return wrong != classify(workload.spec, Behaviour.FIXED, limit_ranges)
+    except ParseError:
+        # A LimitRange that reaches the pod and cannot be read has been reported.
+        return False
 
 
 def _select_distinct(group: Candidates) -> list[Candidate]:
