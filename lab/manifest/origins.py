@@ -1,4 +1,4 @@
-"""Tell where the objects of an input come from: a directory, an argument, or the output of Helm or Kustomize."""
+"""Tell where the objects of an input come from: a directory, an argument, or the output of ``--helm``."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Sequence
 
 from lab.core.texts import format_file_name
 
-HELM, KUSTOMIZE = "helm:", "kustomize:"
-"""The prefixes of the names under which rendered output is read."""
+HELM = "helm:"
+"""The prefix of the name under which the output of a chart is read."""
 _STDIN, _CLUSTER = "<stdin>", "cluster"
 
 Group = tuple[str, str]
@@ -17,9 +17,9 @@ _NAMED_FILES: Group = ("named", "files")
 _NAMED_CHARTS: Group = ("named", "charts")
 
 
-def is_rendered(file: str) -> bool:
-    """Return whether a name stands for the output of a chart or a kustomization."""
-    return file.startswith((HELM, KUSTOMIZE)) and not os.path.isfile(file)
+def is_helm_output(file: str) -> bool:
+    """Return whether a name stands for the output of a chart."""
+    return file.startswith(HELM) and not os.path.isfile(file)
 
 
 class Origins:
@@ -41,7 +41,7 @@ class Origins:
         """Return the group that a file belongs to, if any."""
         if file == _CLUSTER:
             return None
-        if is_rendered(file):
+        if is_helm_output(file):
             return _NAMED_CHARTS if file in self._named else None
         folder = _get_folder(file)
         if file in self._named or folder in self._named:
@@ -49,10 +49,10 @@ class Origins:
         return "directory", folder
 
     def list_neighbours(self, file: str) -> list[Group]:
-        """Return the groups that a file may be applied with. Rendered outputs are alternatives to each other."""
+        """Return the groups that a file may be applied with. Charts may be alternatives to each other."""
         if file == _CLUSTER:
             return []
-        if is_rendered(file):
+        if is_helm_output(file):
             return [_NAMED_FILES]
         if file == _STDIN:
             return [_NAMED_FILES, _NAMED_CHARTS]

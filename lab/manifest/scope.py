@@ -1,6 +1,6 @@
 """Decide which LimitRanges, quotas and other objects of an input reach a pod.
 
-A *unit* is what is applied together: an outermost kustomization, a rendered output, or else one file. An object with a
+A *unit* is what is applied together: an outermost kustomization, a rendered chart, or else one file. An object with a
 namespace reaches the pods of that namespace; one without reaches only its own unit. If it is not in a kustomization
 either, it is *loose*, and ``-n`` gives it its namespace. Without ``-n``, a LimitRange near a pod is a *candidate*: it
 is named, but not applied.
@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from lab.core.model import UsageError
 from lab.manifest.kustomize import Inclusion, Kustomizations
-from lab.manifest.origins import KUSTOMIZE, Group, Origins, is_rendered
+from lab.manifest.origins import Group, Origins, is_helm_output
 from lab.manifest.podspecs import search
 from lab.manifest.read import Item
 from lab.manifest.workloads import (
@@ -152,7 +152,7 @@ class Scopes:
         if self._default is None:
             self._add_candidate(member)
         elif member.namespace is None and not _is_kustomized(member):
-            key = _identify(obj), is_rendered(member.unit)
+            key = _identify(obj), is_helm_output(member.unit)
             self._loose.setdefault(key, _Definitions(member)).add(member)
 
     def _add_candidate(self, member: _Member) -> None:
@@ -224,9 +224,8 @@ class Scopes:
         members = list(context.values())
         if self._loose:
             members += self._select_loose(file, unit, members, warnings)
-        is_kustomized = unit != file or unit.startswith(KUSTOMIZE)
         for member in members[own_count:]:
-            if member.obj["kind"] == "LimitRange" and (is_kustomized or _is_kustomized(member)):
+            if member.obj["kind"] == "LimitRange" and (unit != file or _is_kustomized(member)):
                 warnings.append(f"{cite(member.obj)} is deployed separately; it is assumed to be in this cluster")
         objects = [member.obj for member in members]
         return (*objects, *self._select_named(unit, assumed, rivals)), warnings
@@ -235,7 +234,7 @@ class Scopes:
         """Return one loose object of each kind and name that ``members`` lack. Warn if the choice matters."""
         taken = {_identify(member.obj): member for member in members}
         folder = os.path.dirname(file)
-        sees_charts = not is_rendered(unit)
+        sees_charts = not is_helm_output(unit)
         selected = []
         for (key, is_chart), definitions in self._loose.items():
             if is_chart and not sees_charts:
@@ -250,11 +249,11 @@ class Scopes:
         return selected
 
     def _is_alternative(self, member: _Member, unit: str) -> bool:
-        """Return whether an object is of another rendered output that may be a variant of the pod's own.
+        """Return whether an object is of another chart of ``--helm`` that may be a variant of the pod's own.
 
-        An output without pods is no such variant, so its objects reach the namespace that they name.
+        A chart without pods is no such variant, so its objects reach the namespace that they name.
         """
-        if not (is_rendered(member.unit) and is_rendered(unit)):
+        if not (is_helm_output(member.unit) and is_helm_output(unit)):
             return False
         return member.namespace is None or member.unit in self._pod_namespaces
 
@@ -330,7 +329,7 @@ def _identify(obj: Located) -> object:
 
 
 def _is_kustomized(member: _Member) -> bool:
-    return member.unit != member.obj.file or (member.unit.startswith(KUSTOMIZE) and is_rendered(member.unit))
+    return member.unit != member.obj.file
 
 
 def _has_pods(item: Item) -> bool:

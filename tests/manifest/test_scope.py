@@ -248,24 +248,22 @@ def place_first_pod(outputs, namespace):
     return placement
 
 
-@pytest.mark.parametrize("tool", ["helm", "kustomize"])
 @pytest.mark.parametrize("flag", [None, "shop"])
 @pytest.mark.parametrize("namespace", [None, "shop"])
-def test_rendered_outputs_are_alternatives(tool, flag, namespace):
+def test_charts_are_alternatives(flag, namespace):
     web = pod(namespace=namespace)
 
-    placement = place_first_pod({f"{tool}:prod": web, f"{tool}:dev": web + limits(namespace=namespace)}, flag)
+    placement = place_first_pod({"helm:prod": web, "helm:dev": web + limits(namespace=namespace)}, flag)
 
     assert (placement.context, placement.warnings) == ((), ())
 
 
-def test_a_rendered_output_without_pods_reaches_the_namespace_that_it_names():
-    outputs = {"kustomize:app": pod(namespace="shop"), "kustomize:policy": limits(namespace="shop")}
+def test_a_chart_without_pods_reaches_the_namespace_that_it_names():
+    outputs = {"helm:app": pod(namespace="shop"), "helm:policy": limits(namespace="shop")}
 
     placement = place_first_pod(outputs, None)
 
-    assert list_context(placement) == ["kustomize:policy"]
-    assert "deployed separately" in placement.warnings[0]
+    assert list_context(placement) == ["helm:policy"]
 
 
 def test_a_file_reaches_a_chart_although_another_chart_has_the_same_name():
