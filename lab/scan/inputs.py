@@ -112,6 +112,8 @@ class Scan:
             raise UsageError("--helm needs helm on PATH; or render elsewhere: helm template CHART | lab scan -")
         minor = self.report.minor
         flags = [f"--values={path}" for path in values] + ([] if minor is None else [f"--kube-version=1.{minor}.0"])
+        if self.namespace:
+            flags.append(f"--namespace={self.namespace}")
         command = ["helm", "template", *flags, "--", "release", chart]
         result = subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", errors="replace", check=False

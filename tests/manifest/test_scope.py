@@ -283,6 +283,18 @@ def test_a_named_chart_may_be_applied_with_a_file(lab, monkeypatch, flag, expect
     assert list_answers(lab(f"scan app --helm policy {flag}")[1]) == [expected]
 
 
+def test_a_chart_is_rendered_for_the_namespace_of_the_flag(lab, monkeypatch):
+    def render(command, **options):
+        namespace = "shop" if "--namespace=shop" in command else "default"
+        return Mock(returncode=0, stdout=pod(namespace=namespace))
+
+    write({"limits.yaml": limits()})
+    monkeypatch.setattr(inputs.shutil, "which", Mock(return_value="helm"))
+    monkeypatch.setattr(inputs.subprocess, "run", render)
+
+    assert list_answers(lab("scan limits.yaml --helm web -n shop")[1]) == ["yes"]
+
+
 def test_the_work_for_a_pod_does_not_grow_with_the_directory(lab, monkeypatch):
     spy = Mock(wraps=classify)
     monkeypatch.setattr(candidates, "classify", spy)
