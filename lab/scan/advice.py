@@ -4,21 +4,36 @@ from __future__ import annotations
 
 from lab.rules.cgroups import GUARANTEED
 from lab.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, Facts, Situation
-from lab.scan.producers import POD_KEYS, RUNNER
+from lab.scan.producers import POD_KEYS, RUNNER, Producer, sends_empty_block
 
 ROLLOUT_KINDS = ("Deployment", "StatefulSet", "DaemonSet")
 """Owners that replace their pods when their template changes, and on ``kubectl rollout restart``."""
 
 RECREATE = "recreate the pods: they keep the class that they were created with"
 RUNNER_UPGRADE = "upgrade GitLab Runner to 19.5.0 or later (Helm chart 0.94.0)"
-RUNNER_FIXES = (
-    "add what `lab cure --for runner` prints to the runner's configuration, unless the runner or its jobs set "
-    "pod-level resources (it deletes them) or it has inactive pod_spec patches (it enables them)",
-    f"or {RUNNER_UPGRADE}",
-)
+RUNNER_PATCH = "or add what `lab cure --for runner` prints to the runner's configuration"
+RUNNER_CHECK = "or scan the runner's configuration to learn whether `lab cure --for runner` is safe for it"
+RUNNER_FIXES = (RUNNER_UPGRADE, RUNNER_PATCH)
 RUNNER_FIXES_WITHOUT_PATCH = (RUNNER_UPGRADE, "or, on Kubernetes 1.36, apply the admission policy of `lab cure`")
+RUNNER_OWN_BLOCK = "remove the empty `resources` from the pod_spec patch"
 RUNNER_POD_VALUES = (
     f"set all of {', '.join(POD_KEYS)} in the runner's configuration; a job fails if its containers need more"
+)
+
+_CONTAINER_VALUES = "requests or limits on the containers: an empty block hides them"
+_LIMIT_RANGE = "a LimitRange: it fills the containers and leaves the block empty"
+_KUBELET = "a newer kubelet, or the gate on the kubelet alone: the API server computes and stores the class"
+TEMPLATE_NON_FIXES = (_CONTAINER_VALUES, _LIMIT_RANGE, _KUBELET)
+RUNNER_NON_FIXES = (
+    _CONTAINER_VALUES,
+    _LIMIT_RANGE,
+    "a newer helper_image: the runner builds the job pod, not the helper",
+    _KUBELET,
+)
+RUNNER_POD_VALUES_NON_FIXES = (
+    "an upgrade of GitLab Runner: it still sends these pod-level values",
+    "the admission policy of `lab cure`: it removes only an empty block",
+    _KUBELET,
 )
 
 _MANAGERS_NOTE = (
@@ -48,7 +63,7 @@ def list_fixes(facts: Facts) -> tuple[str, ...]:
         if facts.reason == COMPLETED_BLOCK:
             return (RUNNER_POD_VALUES,)
         if is_empty:
-            return RUNNER_FIXES
+            return _advise_job_pod(facts.producer)
     fixes = []
     if facts.reason == COMPLETED_BLOCK:
         # With requests alone, 1.37 defaults the limits and the classes would still differ.
@@ -73,6 +88,13 @@ def list_fixes(facts: Facts) -> tuple[str, ...]:
     return tuple(fixes)
 
 
+def _advise_job_pod(runner: Producer | None) -> tuple[str, ...]:
+    """Return the fixes for a job pod with an empty block. Only its runner's configuration shows if a patch is safe."""
+    if runner and runner.detail and not sends_empty_block(runner.detail):
+        return (f"{runner} sends no empty block: remove it from the pod_spec patch or webhook that adds it",)
+    return (RUNNER_UPGRADE, RUNNER_CHECK)
+
+
 def advise_runner(cure_risk: str) -> tuple[str, ...]:
     """Return the fixes for a runner's configuration. ``cure_risk`` is the harm that the patch would do there."""
     if not cure_risk:
@@ -80,9 +102,14 @@ def advise_runner(cure_risk: str) -> tuple[str, ...]:
     return (*RUNNER_FIXES_WITHOUT_PATCH, f"do not use `lab cure --for runner`: it would {cure_risk}")
 
 
+def needs_runner_upgrade(fixes: tuple[str, ...]) -> bool:
+    """Return whether the first fix is the upgrade of GitLab Runner. The last one is then about the patch."""
+    return fixes[:1] == (RUNNER_UPGRADE,)
+
+
 def select_primary(fixes: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the first fix, or all fixes for a runner, since not everyone can upgrade or patch it."""
-    return fixes if fixes and fixes[0] in (RUNNER_FIXES[0], RUNNER_UPGRADE) else fixes[:1]
+    """Return the first fix, or all fixes for a runner, since not everyone can upgrade it."""
+    return fixes if needs_runner_upgrade(fixes) else fixes[:1]
 
 
 def list_non_fixes(facts: Facts) -> tuple[str, ...]:
@@ -92,16 +119,13 @@ def list_non_fixes(facts: Facts) -> tuple[str, ...]:
         return ("an upgrade: 1.37 rejects such a block too",)
     changes = []
     if is_empty and not recreate:
-        changes.append("requests or limits on the containers: an empty block hides them")
-        changes.append("a LimitRange: it fills the containers and leaves the block empty")
+        changes += [_CONTAINER_VALUES, _LIMIT_RANGE]
         if facts.right == GUARANTEED:
             changes.append(f"real values at pod level if exclusive CPUs or pinned memory count: {_MANAGERS_NOTE}")
     if facts.stored:
         changes.append("a change to the running pod: the class is computed once, when a pod is created")
     if not facts.static:
-        changes.append(
-            "a newer kubelet, or the gate on the kubelet alone: the API server computes and stores the class"
-        )
+        changes.append(_KUBELET)
     if not recreate:
         changes.append("an upgrade to 1.37 without recreating the pods: the stored class stays")
     return tuple(changes)

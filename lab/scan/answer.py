@@ -14,7 +14,7 @@ from lab.manifest.read import Problem
 from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
-from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_UPGRADE
+from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
 from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.producers import RUNNER
@@ -57,10 +57,15 @@ class Cause:
     @property
     def fixes(self) -> tuple[str, ...]:
         """The shared fixes. A runner that must not be patched takes precedence, then a running pod."""
-        for diagnosis in self.diagnoses:
-            if diagnosis.reason == RUNNER_CONFIG and RUNNER_UPGRADE in diagnosis.fixes:
-                return diagnosis.fixes
-        return max(self.diagnoses, key=lambda diagnosis: diagnosis.stored is not None).fixes
+        runners = [diagnosis.fixes for diagnosis in self.diagnoses if diagnosis.reason == RUNNER_CONFIG]
+        for fixes in runners:
+            if fixes and RUNNER_PATCH not in fixes:
+                return fixes
+        fixes = max(self.diagnoses, key=lambda diagnosis: diagnosis.stored is not None).fixes
+        if RUNNER_FIXES in runners and needs_runner_upgrade(fixes):
+            # The configuration shows what its job pods cannot: that the patch is safe.
+            return RUNNER_FIXES
+        return fixes
 
     @property
     def restarts(self) -> tuple[str, str] | None:

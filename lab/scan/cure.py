@@ -117,8 +117,9 @@ _RUNNER = """\
 #   - pod_spec patches that are inactive today: the feature flag enables all of them
 # Instead, upgrade GitLab Runner to 19.5, or on Kubernetes 1.36 apply the admission policy that `lab cure` prints.
 #
-# Add these six lines at the end of each [[runners]] in config.toml, or in `runners.config` of the Helm chart. If the
-# runner already has a [runners.feature_flags] table, put the flag into that table AND add the last four lines.
+# Add these six lines at the end of each [[runners]] for which the scan recommends them, in config.toml or in
+# `runners.config` of the Helm chart. If the runner already has a [runners.feature_flags] table, put the flag into that
+# table AND add the last four lines.
 # Job logs will show the warning "Advanced Pod Spec configuration enabled". Running jobs keep their QoS class.
 # To undo it, delete these lines; GitLab Runner 19.5 does not need them.
   [runners.feature_flags]

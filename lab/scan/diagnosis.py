@@ -146,7 +146,7 @@ def adjust_to_cluster(base: Diagnosis, minor: int | None, *, cured: bool = False
     cured = cured and not base.classes
     if cured or (minor is not None and minor > 36):
         note = CURED if cured else f"Kubernetes 1.{minor} is not affected; 1.34 to 1.36 are"
-        return replace(base, affected=False, note=note, fixes=())
+        return replace(base, affected=False, note=note, effects=(), fixes=(), no_help=())
     return base
 
 

@@ -31,6 +31,18 @@ _SLICES = {
     GUARANTEED: "directly below kubepods",
 }
 _ZERO = Fraction(0)
+_QUOTA = "quota: a ResourceQuota of scope BestEffort counts it, or rejects it"
+_PRESSURE = "memory pressure: the kubelet of a node under memory pressure rejects it as a new pod"
+
+BEST_EFFORT_EFFECTS = (
+    "weight: cpu.weight 1, whatever the containers request, in a slice whose pods have a cpu.weight of 1 together",
+    "limits at pod level: no cpu.max and memory.max for the pod as a whole",
+    "OOM score: oom_score_adj 1000, so it is among the first to be killed when the node runs out of memory",
+    _QUOTA,
+    _PRESSURE,
+    "preemption: among the first to make room for a critical pod",
+)
+"""The effects on a pod of ordinary priority whose requests are not known, such as that of a CI job or a template."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +75,7 @@ def list_effects(
     if not priority.node_critical:
         effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
     if wrong == BEST_EFFORT:
-        effects.append("quota: a ResourceQuota of scope BestEffort counts it, or rejects it")
+        effects.append(_QUOTA)
     elif right == BEST_EFFORT:
         effects.append("quota: a ResourceQuota of scope BestEffort does not count it")
     effects += _describe_admission(wrong, right, priority)
@@ -158,7 +170,7 @@ def _format_volume_size(memory_max: str, size_limit: int) -> str:
 
 def _describe_admission(wrong: str, right: str, priority: Priority) -> Iterator[str]:
     if wrong == BEST_EFFORT and not (priority.critical or priority.tolerates_pressure):
-        yield "memory pressure: the kubelet of a node under memory pressure rejects it as a new pod"
+        yield _PRESSURE
     if wrong == BEST_EFFORT and priority.preempted_by:
         yield f"preemption: among the first to make room for {priority.preempted_by}"
     elif (wrong, right) == (BURSTABLE, GUARANTEED) and priority.preempted_by:

@@ -12,9 +12,9 @@ from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.unevaluated import format_count
-from lab.scan.advice import select_primary
 from lab.scan.answer import Report, title
 from lab.scan.diagnosis import Diagnosis
+from lab.scan.messages import describe_rule, format_message, join_fixes
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
@@ -27,7 +27,7 @@ def render_markdown(report: Report) -> str:
         rows += ["", "| where | what | has, or gets on 1.34-1.36 | should be | fix |", "|:--|:--|:--|:--|:--|"]
     for cause in report.causes(listed):
         first = cause.diagnoses[0]
-        fix = _join_fixes(cause.fixes)
+        fix = join_fixes(cause.fixes)
         if cause.restarts:
             namespace, name = cause.restarts
             fix = f"`{report.kubectl('rollout', 'restart', '-n', namespace, name)}`"
@@ -54,7 +54,7 @@ def render_sarif(report: Report, version: str) -> JSON:
         {
             "ruleId": _make_rule_id(diagnosis),
             "level": "error" if diagnosis.affected else "warning",
-            "message": {"text": _format_message(diagnosis)},
+            "message": {"text": format_message(diagnosis)},
             "locations": [_locate_finding(diagnosis)],
             "partialFingerprints": {"podSpec/v1": fingerprint},
         }
@@ -64,7 +64,7 @@ def render_sarif(report: Report, version: str) -> JSON:
         {"level": "error", "message": {"text": printable(error.text)}, "locations": [_locate(error.file, error.line)]}
         for error in report.problems
     ]
-    rules = {_make_rule_id(diagnosis): diagnosis.reason for diagnosis in _select_findings(report)}
+    rules = {_make_rule_id(diagnosis): describe_rule(diagnosis.reason) for diagnosis in _select_findings(report)}
     driver = {
         "name": "node lab scan",
         "version": version,
@@ -87,7 +87,7 @@ def render_codequality(report: Report) -> list[JSON]:
     """Render the report in GitLab's Code Quality format."""
     return [
         {
-            "description": _format_message(diagnosis),
+            "description": format_message(diagnosis),
             "check_name": _make_rule_id(diagnosis),
             "fingerprint": fingerprint,
             "severity": "major" if diagnosis.affected else "minor",
@@ -101,23 +101,8 @@ def _select_findings(report: Report) -> list[Diagnosis]:
     return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
 
 
-def _join_fixes(fixes: tuple[str, ...]) -> str:
-    """Join the primary fixes into one line."""
-    return "; ".join(select_primary(fixes))
-
-
 def _make_rule_id(diagnosis: Diagnosis) -> str:
     return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
-
-
-def _format_message(diagnosis: Diagnosis) -> str:
-    if diagnosis.warning:
-        return f"{title(diagnosis)}: {diagnosis.warning}"
-    when = "now" if diagnosis.stored_wrong else "on Kubernetes 1.34-1.36"
-    differs = diagnosis.right not in (None, diagnosis.wrong)
-    becomes = f"{diagnosis.wrong} {when} instead of {diagnosis.right}" if differs else diagnosis.note
-    defaults = "".join(f", with defaults from {name}" for name in diagnosis.defaults)
-    return f"{title(diagnosis)}: {becomes or diagnosis.reason}{defaults}. Fix: {_join_fixes(diagnosis.fixes)}."
 
 
 def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosis, str]]:

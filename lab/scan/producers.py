@@ -51,6 +51,11 @@ class Producer:
         return f"{self.name} {self.detail}".strip()
 
 
+def sends_empty_block(version: str) -> bool:
+    """Return whether a version of GitLab Runner, such as ``19.2.0``, writes the empty block into job pods."""
+    return RUNNER_FIRST <= tuple(map(int, version.split("."))) < RUNNER_FIXED
+
+
 def identify_producer(workload: Workload) -> Producer | None:
     """Identify the producer from the metadata of the top-level object, the owner and the template."""
     source = workload.item.source

@@ -9,7 +9,9 @@ import re
 from collections.abc import Iterator
 
 from lab.manifest.read import Text
+from lab.scan.advice import TEMPLATE_NON_FIXES
 from lab.scan.diagnosis import TEMPLATE, Diagnosis
+from lab.scan.effects import BEST_EFFORT_EFFECTS
 
 _ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
 _KEY = re.compile(r"(\s*)[\"']?resources[\"']?:\s*(.*)")
@@ -33,10 +35,17 @@ def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
                 literal = not _renders_values(block)
                 note = "its value may be empty, and the key is then rendered with an empty block"
                 yield Diagnosis(
-                    file=file, line=text.line(number), path="resources", affected=None, reason=TEMPLATE, classes={},
+                    file=file,
+                    line=text.line(number),
+                    path="resources",
+                    affected=None,
+                    reason=TEMPLATE,
+                    classes={},
                     note="this unrendered text has an empty block" if literal else note,
+                    effects=BEST_EFFORT_EFFECTS,
                     fixes=(_REMOVE if literal else _suggest_guard(block),),
-                )  # fmt: skip
+                    no_help=TEMPLATE_NON_FIXES,
+                )
         for action in _ACTION.findall(line):
             keyword = action.partition(" ")[0]
             if keyword in ("with", "if", "range", "define", "block"):

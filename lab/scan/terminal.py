@@ -9,7 +9,7 @@ from rich.cells import cell_len
 from lab.core.formatting import align, group_pairs, wrap
 from lab.manifest.unevaluated import format_groups
 from lab.rules.cgroups import BEST_EFFORT
-from lab.scan.advice import select_primary
+from lab.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from lab.scan.answer import Cause, Line, Report, title
 from lab.scan.diagnosis import RUNNER_CONFIG
 
@@ -20,6 +20,12 @@ _INDENT = " " * 6
 _HARM = (
     "Such a pod gets little CPU next to busy pods, is among the first to be killed when memory runs out, and a quota "
     "may reject it."
+)
+_DETAIL_NAMES = {"effects": "effects", "does not help": "what does not help", "note": "notes"}
+_PATCH = "If you cannot upgrade, add what `lab cure --for runner` prints to each configuration above"
+_JOB_PODS = (
+    "Job pods do not show whether the workaround `lab cure --for runner` is safe. Use it only if a scan of the "
+    "runner's configuration recommends it."
 )
 
 
@@ -33,30 +39,80 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
     for diagnosis in report.warnings:
         warning = f"warning: {diagnosis.where}  {title(diagnosis)}: {diagnosis.warning}"
         yield from _wrap(warning, width, "  ", style="possible", hang=4)
-    if not report.hits and not report.later_hits:
-        yield from _render_runners(report, width)
     listed = report.causes([*report.hits, *report.later_hits])
-    by_fix = group_pairs((cause.fixes if details else select_primary(cause.fixes), cause) for cause in listed)
+    if not listed:
+        yield from _render_unaffected_runners(report, width, details=details)
+    runners = [cause for cause in listed if needs_runner_upgrade(cause.fixes)]
+    others = [cause for cause in listed if not needs_runner_upgrade(cause.fixes)]
+    if runners:
+        yield from _render_runners(runners, width, details=details)
+    by_fix = group_pairs((cause.fixes if details else select_primary(cause.fixes), cause) for cause in others)
     for fixes, causes in by_fix.items():
         yield "", "plain"
-        shown = causes if details else causes[:MAX_ROWS]
-        yield from _render_rows(shown, width)
-        if len(shown) < len(causes):
-            yield f"  … and {len(causes) - len(shown)} more: --details", "plain"
+        yield from _render_list(causes, width, details=details)
         yield from _render_fixes(report, fixes, causes, width)
         if details:
-            yield from _render_details(causes, width)
+            yield from _render_details(causes, width, _INDENT)
     if any(diagnosis.affected and diagnosis.wrong == BEST_EFFORT for diagnosis in report.diagnoses):
         yield "", "plain"
         yield from _wrap(_HARM, width)
-    if report.hits and not details:
-        yield "More: --details (effects, what does not help), -o json", "plain"
+    hidden = _name_details(listed)
+    if hidden and not details:
+        yield from _wrap(f"More: --details ({', '.join(hidden)}), -o json", width)
     if cure := report.cure():
         yield "", "plain"
         yield from _wrap(cure[0], width)
         yield f"  {cure[1]}", "fix"
     for line, is_heading in format_groups(report.unevaluated, details=details):
         yield from _wrap(line, width, style="possible") if is_heading else [(line, "plain")]
+
+
+def _render_runners(causes: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+    """State the upgrade once, above all runners that it fixes. The workaround follows them."""
+    label = "Fix" if len(causes) == 1 else "Fix for all these runners"
+    yield "", "plain"
+    yield from _wrap(f"{label}: {RUNNER_UPGRADE}.", width, style="fix")
+    yield from _render_list(causes, width, details=details)
+    yield "", "plain"
+    yield from _render_workarounds(causes, width)
+    if details and _collect_details(causes):
+        yield "", "plain"
+        yield from _render_details(causes, width, "")
+
+
+def _render_workarounds(causes: Sequence[Cause], width: int) -> Iterator[Line]:
+    """Say for which runners the patch is safe. The list of the others is never cut short."""
+    by_advice = group_pairs((cause.fixes[-1], cause) for cause in causes)
+    safe = by_advice.pop(RUNNER_PATCH, [])
+    job_pods = by_advice.pop(RUNNER_CHECK, [])
+    if safe:
+        ending = ", except for those that follow." if by_advice else "."
+        yield from _wrap(_PATCH + ending, width)
+    for warning, unsafe in by_advice.items():
+        sentence = warning[0].upper() + warning[1:]
+        if len(unsafe) == len(causes):
+            yield from _wrap(f"{sentence}.", width, style="possible")
+            continue
+        yield from _wrap(f"{sentence}. This applies to:", width, style="possible")
+        for cause in unsafe:
+            yield from _wrap(_identify_runner(cause), width, "  ", hang=4)
+    if job_pods:
+        yield from _wrap(_JOB_PODS, width)
+
+
+def _identify_runner(cause: Cause) -> str:
+    first = cause.diagnoses[0]
+    if first.file == "cluster":
+        return cause.title
+    # Runners in a quoted string share a line.
+    return f"{cause.place} ({first.name})" if first.name else cause.place
+
+
+def _render_list(causes: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+    shown = causes if details else causes[:MAX_ROWS]
+    yield from _render_rows(shown, width)
+    if len(shown) < len(causes):
+        yield f"  … and {len(causes) - len(shown)} more: --details", "plain"
 
 
 def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
@@ -77,30 +133,56 @@ def _list_row_notes(cause: Cause) -> list[str]:
     return list(dict.fromkeys(entry.note for entry in entries if entry.note))
 
 
-def _render_runners(report: Report, width: int) -> Iterator[Line]:
-    """Explain why each runner is unaffected, so that the user can confirm a configuration change."""
+def _render_unaffected_runners(report: Report, width: int, *, details: bool) -> Iterator[Line]:
+    """Explain why runners are unaffected, so that the user can confirm a change. Like runners share a line."""
     runners = [
         diagnosis for diagnosis in report.diagnoses if diagnosis.reason == RUNNER_CONFIG and not diagnosis.warning
     ]
-    for diagnosis in runners[:MAX_ROWS]:
-        yield from _wrap(f"{diagnosis.where}  {title(diagnosis)}: {diagnosis.note}", width, "  ", hang=4)
+    groups = group_pairs(((runner.producer, runner.note), runner) for runner in runners)
+    for (producer, note), members in groups.items():
+        if len(members) > 1 and not details:
+            yield from _wrap(f"{producer} ({len(members)} configurations): {note}", width, "  ", hang=4)
+            continue
+        for runner in members:
+            yield from _wrap(f"{runner.where}  {title(runner)}: {note}", width, "  ", hang=4)
 
 
 def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause], width: int) -> Iterator[Line]:
+    label = "fix" if len(causes) == 1 else f"fix for these {len(causes)}"
     for number, fix in enumerate(fixes):
-        yield from _wrap(fix if number else f"fix: {fix}", width, _INDENT, style="fix")
+        yield from _wrap(fix if number else f"{label}: {fix}", width, _INDENT, style="fix")
     for namespace, restarted in group_pairs(cause.restarts for cause in causes if cause.restarts).items():
         yield f"{_INDENT}{report.kubectl('rollout', 'restart', '-n', namespace, *restarted)}", "fix"
 
 
-def _render_details(causes: Sequence[Cause], width: int) -> Iterator[Line]:
-    for heading, name in (("effects", "effects"), ("does not help", "no_help"), ("note", "note")):
-        relevant = [cause for cause in causes if name != "note" or not _list_row_notes(cause)]
-        texts = list(dict.fromkeys(text for cause in relevant for text in cause.texts(name)))
-        if texts:
-            yield f"{_INDENT}{heading}:", "plain"
+def _collect_details(causes: Sequence[Cause]) -> dict[str, list[str]]:
+    """Return the texts that only --details shows, by heading. A heading without texts is left out."""
+    without_row_notes = [cause for cause in causes if not _list_row_notes(cause)]
+    sections = {
+        "effects": _merge_texts(causes, "effects"),
+        "does not help": _merge_texts(causes, "no_help"),
+        "note": _merge_texts(without_row_notes, "note"),
+    }
+    return {heading: texts for heading, texts in sections.items() if texts}
+
+
+def _merge_texts(causes: Sequence[Cause], name: str) -> list[str]:
+    return list(dict.fromkeys(text for cause in causes for text in cause.texts(name)))
+
+
+def _name_details(causes: Sequence[Cause]) -> list[str]:
+    """Name what --details would add."""
+    names = [_DETAIL_NAMES[heading] for heading in _collect_details(causes)]
+    if any(cause.fixes != select_primary(cause.fixes) for cause in causes):
+        names.append("other fixes")
+    return names
+
+
+def _render_details(causes: Sequence[Cause], width: int, indent: str) -> Iterator[Line]:
+    for heading, texts in _collect_details(causes).items():
+        yield f"{indent}{heading}:", "plain"
         for text in texts[:MAX_ROWS]:
-            yield from _wrap(f"- {text}", width, f"{_INDENT}  ", hang=2)
+            yield from _wrap(f"- {text}", width, f"{indent}  ", hang=2)
 
 
 def _wrap(text: str, width: int, indent: str = "", *, style: str = "plain", hang: int = 0) -> Iterator[Line]:

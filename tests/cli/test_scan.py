@@ -491,7 +491,8 @@ def test_job_pods_and_configuration_of_a_runner_are_one_cause(cluster):
     assert code == 1
     [cause] = data["causes"]
     assert cause["cause"] == "GitLab Runner 18.11.2, namespace n"
-    assert any("lab cure --for runner" in fix for fix in cause["fixes"])
+    assert cause["fixes"][0].startswith("upgrade GitLab Runner")
+    assert "add what `lab cure --for runner` prints" in cause["fixes"][1]
 
 
 def test_after_an_upgrade_only_existing_pods_are_affected(cluster):

@@ -10,6 +10,7 @@ from typing import Any
 from lab.manifest.read import Problem, Text, describe_error
 from lab.manifest.workloads import get_mapping
 from lab.scan.diagnosis import format_title
+from lab.scan.gitlab.releases import Release, find_release
 from lab.scan.gitlab.toml_templates import read_toml
 from lab.scan.gitlab.version import infer_versions
 
@@ -40,6 +41,7 @@ class Runner:
     """The environment variables and flags with which ``gitlab-runner register`` sets resources."""
     inside: str
     """The object that embeds the configuration, such as ``ConfigMap runner``."""
+    release: Release | None = None
     environment_known: bool = False
 
     @property
@@ -90,13 +92,14 @@ def read_runners(
         return
     runners = [table for table in tables if isinstance(table, dict)]
     versions, variables = infer_versions(objects), find_variables(objects)
+    release = find_release(objects)
     lines = [text.text.count("\n", 0, match.end()) for match in _HEADER.finditer(text.text)]
     for runner, line in zip(runners, lines + [0] * len(runners), strict=False):
         executor, has_table = str(runner.get("executor", "")), isinstance(runner.get("kubernetes"), dict)
         if executor == "kubernetes" or (has_table and _KUBERNETES.match(executor)):
             name = str(runner.get("name") or get_mapping(parent or {}, "metadata").get("name") or "")
             first = text.line(line) or None
-            yield Runner(file, first, namespace, name, runner, versions, variables, format_title(parent))
+            yield Runner(file, first, namespace, name, runner, versions, variables, format_title(parent), release)
         elif _MISSPELT.match(executor) or (has_table and not _OTHER_EXECUTOR.fullmatch(executor)):
             yield describe_error(text, file, line, f'unknown executor "{executor}": did you mean "kubernetes"?')
 

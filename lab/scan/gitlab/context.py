@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 
+from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.scan.diagnosis import Diagnosis
 from lab.scan.gitlab.config import Runner, find_variables
@@ -36,6 +37,13 @@ class RunnerContext:
         elif workload.is_stored:
             name, has_block = labels.get("manager.runner.gitlab.com/name"), workload.spec.get("resources") is not None
             self._jobs[place].add((str(name), find_job_version(workload.spec), has_block))
+
+    def has_evaluated(self, entry: Unevaluated) -> bool:
+        """Return whether an entry is a Helm release that installs only runners, which are diagnosed here."""
+        if entry.reason is not Reason.RELEASE:
+            return False
+        releases = {(runner.file, runner.namespace, runner.inside) for runner in self.runners if runner.release}
+        return (entry.file, entry.namespace, entry.title) in releases
 
     def diagnose(
         self, find_ranges: Callable[[str, str | None], Sequence[Object]], scope: str | None

@@ -12,18 +12,22 @@ from lab.manifest.workloads import Object, get_mapping
 from lab.rules.defaults import apply_defaults
 from lab.rules.qos import Behaviour, classify
 from lab.rules.validation import find_resource_errors
-from lab.scan.advice import RUNNER_POD_VALUES, advise_runner
+from lab.scan import advice
 from lab.scan.cure import PATCH_FLAG
 from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis
+from lab.scan.effects import BEST_EFFORT_EFFECTS, list_effects
 from lab.scan.facts import VERSIONS
 from lab.scan.gitlab.config import Runner
 from lab.scan.gitlab.patches import Patch, are_enabled, list_value_sources, read_patches
 from lab.scan.gitlab.pod import JobPod, build_job_pod
-from lab.scan.producers import RUNNER, RUNNER_FIRST, RUNNER_FIXED, Producer
+from lab.scan.gitlab.toml_templates import RENDERED
+from lab.scan.producers import RUNNER, Producer, sends_empty_block
 
 _RESOURCE_KEY = re.compile(r"(helper_|service_|pod_)?(cpu|memory)_(request|limit)(_overwrite_max_allowed)?")
 _BUG, _FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
 _MAX_SERVICES = 10
+_FIXED_VERSION = "this version sends no empty block"
+_CHECK_OWN_SETTINGS = "make sure that the runner's own settings and patches leave no empty or partial `resources`"
 
 
 def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: bool, clean_jobs: bool) -> Diagnosis:
@@ -41,12 +45,27 @@ def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: boo
     others = ", ".join(patch.title for patch in patches if not patch.deletes)
     if others and not enabled:
         risks.append(f"enable the inactive {others}")
+    if RENDERED in runner.settings:
+        risks.append("delete any pod-level requests and limits that the template adds")
     base = Diagnosis(
-        file=runner.file, line=runner.line, kind="runner", namespace=runner.namespace, path="runners.kubernetes",
-        name=printable(runner.name) or None, inside=runner.inside, reason=RUNNER_CONFIG, affected=None, classes={},
-        producer=Producer(RUNNER, " or ".join(runner.versions)), fixes=advise_runner(" and ".join(risks)),
+        file=runner.file,
+        line=runner.line,
+        kind="runner",
+        namespace=runner.namespace,
+        path="runners.kubernetes",
+        name=printable(runner.name) or None,
+        inside=runner.inside,
+        reason=RUNNER_CONFIG,
+        affected=None,
+        classes={},
+        producer=Producer(RUNNER, " or ".join(runner.versions)),
         warning=_describe_deletion(sources, active),
-    )  # fmt: skip
+        effects=BEST_EFFORT_EFFECTS,
+        fixes=advice.advise_runner(" and ".join(risks)),
+        no_help=advice.RUNNER_NON_FIXES,
+    )
+    if runner.versions and not any(map(sends_empty_block, runner.versions)):
+        base = replace(base, fixes=(_CHECK_OWN_SETTINGS,))
     try:
         result = _assess(base, runner, active, ranges, all_ranges)
         if result.affected is None and clean_jobs:
@@ -59,7 +78,12 @@ def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: boo
     except ParseError as error:
         result = replace(base, note=f"cannot evaluate a pod_spec patch or LimitRange: {printable(str(error))}")
     if result.affected is False:
-        return replace(result, fixes=(), note=result.note + f"; also active: {others}" * bool(others and enabled))
+        note = result.note
+        if runner.release and runner.release.may_set_image and note == _FIXED_VERSION:
+            note += ", unless `valuesFrom`, which was not read, sets another image"
+        if others and enabled:
+            note += f"; also active: {others}"
+        return replace(result, note=note, effects=(), fixes=(), no_help=())
     if result.affected is None:
         return replace(result, note=f"{result.note}; to find out, run `lab scan --live` while a job is running")
     return result
@@ -68,11 +92,11 @@ def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: boo
 def _assess(
     base: Diagnosis, runner: Runner, patches: Sequence[Patch], ranges: Sequence[Object], all_ranges: bool
 ) -> Diagnosis:
-    sends = {RUNNER_FIRST <= tuple(map(int, version.split("."))) < RUNNER_FIXED for version in runner.versions}
+    sends = set(map(sends_empty_block, runner.versions))
     pod = build_job_pod(runner.settings, patches, runner.variables, empty=sends != {False})
     block = pod.spec.get("resources")
     if block is None and sends == {False}:
-        return replace(base, affected=False, note="this version sends no empty block")
+        return replace(base, affected=False, note=_FIXED_VERSION)
     if pod.block_unknowns:
         return replace(base, note=f"depends on {', '.join(pod.block_unknowns)}, which the scan does not evaluate")
     if block is None:
@@ -80,7 +104,15 @@ def _assess(
     classes = {behaviour.label: classify(pod.spec, behaviour, ranges) for behaviour in VERSIONS}
     differs, unknowns = classes[_BUG.label] != classes[_FIXED.label], list(pod.container_unknowns)
     if any(block.values()):
-        base = replace(base, classes=classes, fixes=(RUNNER_POD_VALUES,))
+        base = replace(
+            base,
+            classes=classes,
+            effects=(),
+            fixes=(advice.RUNNER_POD_VALUES,),
+            no_help=advice.RUNNER_POD_VALUES_NON_FIXES,
+        )
+        if differs and not unknowns:
+            base = replace(base, effects=list_effects(pod.spec, classes[_BUG.label], classes[_FIXED.label], ranges))
         if unknowns and not {"cpu", "memory"} <= get_mapping(block, "limits").keys():
             return replace(base, note=f"1.37 derives the missing pod-level limits from {', '.join(unknowns)}")
         note = f"job pods have pod-level values and are {classes[_BUG.label]}"
@@ -94,7 +126,10 @@ def _assess(
             return replace(base, affected=False, classes={}, warning=f"{base.warning} {warning}".strip())
         return replace(base, affected=differs, note=note)
     if sends == {False}:
-        base = replace(base, fixes=("remove the empty `resources` from the pod_spec patch",))
+        base = replace(base, fixes=(advice.RUNNER_OWN_BLOCK,))
+    elif build_job_pod(runner.settings, patches, runner.variables, empty=False).spec.get("resources") is not None:
+        # The upgrade alone would leave the block that the runner's own patch adds.
+        base = replace(base, fixes=(f"{advice.RUNNER_UPGRADE}, and {advice.RUNNER_OWN_BLOCK}", *base.fixes[1:]))
     conditions = [] if len(sends) == 1 else ["GitLab Runner is 18.10.0 or later and below 19.5.0"]
     if not differs:
         unknowns += [key for key in _list_keys(runner) if not key.startswith("pod_")]

@@ -54,6 +54,7 @@ def test_a_safe_patch_is_recommended_and_works(config):
         (ENABLED.replace("=true", "=on") + patch("hostname: a"), "inactive"),
         (ENABLED + patch("hostname: a") + f"[runners.feature_flags]\n{PATCH_FLAG} = false", "inactive"),
         (ENABLED + patch("a.yaml", "patch_path"), "not read"),
+        (RUNNER + "{{ .Values.more }}\n", "that the template adds"),
     ],
 )
 def test_an_unsafe_patch_is_recommended_for_neither_the_runner_nor_job_pods(config, reason):
@@ -66,9 +67,23 @@ def test_runners_that_share_a_row_get_advice_that_is_safe_for_all():
     assert RECOMMENDATION not in advice(scan(RUNNER + RUNNER + OVERRIDE, file="cluster"))
 
 
-def test_the_patch_is_not_recommended_for_a_pod_with_pod_level_values():
-    assert RECOMMENDATION in advice(scan(job_pod({})))
-    assert RECOMMENDATION not in advice(scan(job_pod({"requests": {"cpu": "1"}})))
+def test_the_patch_is_not_recommended_for_a_runner_that_shares_a_row_with_pod_level_values():
+    limits = "".join(f'{part}cpu_limit = "1"\n{part}memory_limit = "1Gi"\n' for part in ("", "helper_"))
+    values = f'[[runners]]\n[runners.kubernetes]\n{limits}pod_memory_request = "2Gi"\n'
+    manager = json.dumps({"image": {"tag": "v19.1.0"}, "runners": {"config": RUNNER + values}})
+    report = scan(manager, file="cluster")
+
+    assert [len(cause.diagnoses) for cause in report.causes(report.hits)] == [2]
+    assert RECOMMENDATION not in advice(report)
+
+
+def test_a_job_pod_does_not_show_that_the_patch_is_safe():
+    fixes = advice(scan(job_pod({})))
+
+    assert fixes.startswith("upgrade GitLab Runner")
+    assert "scan the runner's configuration" in fixes
+    assert RECOMMENDATION not in fixes
+    assert "lab cure" not in advice(scan(job_pod({"requests": {"cpu": "1"}})))
 
 
 @pytest.mark.parametrize(
