@@ -1,8 +1,14 @@
 from __future__ import annotations
 
+import json
+import os
 import re
+import shlex
+import subprocess
+import sys
 from pathlib import Path
 
+import pytest
 import yaml
 
 from lab.cluster import client as live
@@ -29,3 +35,33 @@ def test_the_hooks_that_are_shown_exist():
 
     assert [hook["id"] for hook in config["repos"][0]["hooks"]] == [hook["id"] for hook in hooks]
     assert all(re.compile(hook.get("files", "")) for hook in hooks)
+
+
+def read_job(system):
+    """Return the scan commands of a CI job, and the report that it uploads."""
+    if system == "GitLab":
+        [job] = [block["scan"] for block in blocks() if "scan" in block]
+        assert job["artifacts"]["when"] == "always"
+        commands = job["script"]
+        report = job["artifacts"]["reports"]["codequality"]
+    else:
+        [steps] = [block["jobs"]["scan"]["steps"] for block in blocks() if "jobs" in block]
+        commands = [step["run"] for step in steps if "run" in step]
+        [report] = [step["with"]["sarif_file"] for step in steps if "with" in step]
+    return [command for command in commands if command.startswith("lab ")], report
+
+
+@pytest.mark.parametrize("system", ["GitLab", "GitHub"])
+@pytest.mark.parametrize(("block", "code"), [("null", 0), ("{}", 1), ("[", 2)], ids=["clean", "affected", "unreadable"])
+def test_a_ci_job_passes_only_without_findings_and_always_has_a_report(tmp_path, system, block, code):
+    containers = "[{name: a, image: a, resources: {requests: {cpu: 1}}}]"
+    pod = f"apiVersion: v1\nkind: Pod\nspec:\n  containers: {containers}\n  resources: {block}\n"
+    (tmp_path / "pod.yaml").write_text(pod)
+    commands, report = read_job(system)
+    script = "\n".join([f'lab() {{ {shlex.quote(sys.executable)} -m lab "$@"; }}', *commands])
+    environment = {**os.environ, "PYTHONPATH": str(ROOT)}
+    result = subprocess.run(["sh", "-ec", script], cwd=tmp_path, env=environment, capture_output=True, check=False)
+    findings = json.loads((tmp_path / report).read_text())
+
+    assert result.returncode == code
+    assert ("BestEffort" in str(findings)) == (code == 1)
