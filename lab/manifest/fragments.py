@@ -61,6 +61,9 @@ def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
 
     ``is_in_input`` tells whether the directory that Argo CD or Flux deploys is read anyway.
     """
+    if get_group(obj) == "karpenter.sh":
+        # Its limits are those of a pool of nodes.
+        return False
     is_custom = "." in get_group(obj) and not get_group(obj).endswith("k8s.io")
     keys = ("containers", "initContainers", "helmCharts", "chart", *(_OPERATOR_FIELDS if is_custom else ()))
     pending: list[Any] = [obj]

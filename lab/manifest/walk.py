@@ -78,7 +78,7 @@ class Walker:
 
             files = [path for path, _ in self._files.values()]
             self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minor)
-        self.scopes = Scopes(self._kustomizations, namespace, extra_kinds)
+        self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.find_chart = functools.cache(charts.find_chart)
         self._count = 0
         self._reached: set[int] = set()

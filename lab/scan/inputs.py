@@ -26,11 +26,10 @@ from lab.manifest.unevaluated import Reason
 from lab.manifest.walk import Source, Walker
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
-from lab.scan.advice import RUNNER_FIXES, RUNNER_FIXES_WITHOUT_PATCH, RUNNER_UPGRADE
 from lab.scan.answer import Report
 from lab.scan.candidates import Trial, Trials, qualify
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import Diagnosis, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
@@ -151,11 +150,6 @@ class Scan:
             self._add(diagnosis)
         self._resolve()
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
-        if any(RUNNER_UPGRADE in diagnosis.fixes for diagnosis in self.report.diagnoses):
-            # The patch is unsafe for a runner, and any job pod may come from that one.
-            for index, diagnosis in enumerate(self.report.diagnoses):
-                if diagnosis.reason != RUNNER_CONFIG and diagnosis.fixes == RUNNER_FIXES:
-                    self.report.diagnoses[index] = replace(diagnosis, fixes=RUNNER_FIXES_WITHOUT_PATCH)
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
         if self.report.diagnoses and self._walker.scopes.objects:
@@ -166,6 +160,7 @@ class Scan:
             entry
             for entry in self._walker.unevaluated
             if entry.reason is not Reason.ADMISSION
+            and not self._gitlab.has_evaluated(entry)
             and (entry.reason is not Reason.SCOPE or entry.title.startswith("LimitRange"))
             and (entry.reason is not Reason.CHART or os.path.realpath(entry.file) not in self._rendered)
         ]

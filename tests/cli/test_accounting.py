@@ -57,12 +57,12 @@ BASE = {"base/web.yaml": pod(), f"base/{K}": "resources: [web.yaml]"}
 PATCH = "[{op: add, path: /spec/containers/0/resources, value: {}}]"
 SCOPES = {
     "same file": ({"a.yaml": f"{pod()}---\n{limits()}"}, [("", "Guaranteed", False)]),
-    "another file": ({"a.yaml": pod(), "b.yaml": limits()}, [("", "BestEffort", False)]),
-    "a namespace in another file": ({"a.yaml": pod(), "b.yaml": limits("namespace: x")}, [("", "BestEffort", False)]),
+    "another file": ({"a.yaml": pod(), "b.yaml": limits()}, [("", "BestEffort", True)]),
+    "a namespace in another file": ({"a.yaml": pod(), "b.yaml": limits("namespace: x")}, [("", "BestEffort", True)]),
     "the file's only namespace": ({"a.yaml": f"{pod()}---\n{limits('namespace: x')}"}, [("", "Guaranteed", True)]),
     "one of the file's namespaces": (
         {"a.yaml": "---\n".join([pod(), pod("b", "namespace: z"), limits("namespace: x")])},
-        [("", "BestEffort", False), ("z", "BestEffort", False)],
+        [("", "BestEffort", True), ("z", "BestEffort", False)],
     ),
     "same namespace": (
         {"a.yaml": pod("a", "namespace: x"), "b.yaml": limits("namespace: x")}, [("x", "Guaranteed", False)]
@@ -115,6 +115,13 @@ def test_the_namespace_flag_selects_by_the_namespace_of_the_kustomization():
     assert [workload.name for workload in load_workloads(".", namespace="z")] == ["web"]
     assert "namespace of -n" in run("try a.yaml -n other")[1]
     assert [run_json(f"scan . -n {name}")["pod_specs"] for name in "xz"] == [2, 1]
+
+
+def test_a_limit_range_on_the_command_line_may_reach_any_directory():
+    write({"apps/web/web.yaml": pod(spec=EMPTY_BLOCK), "policy/limits.yaml": limits()})
+
+    assert [run(f"scan {paths}")[0] for paths in ("policy/limits.yaml apps", "policy apps", ".")] == [1, 1, 0]
+    assert "would apply" in run("why policy/limits.yaml apps")[1]
 
 
 def test_every_answer_names_the_limit_range_that_changed_it():
