@@ -14,6 +14,7 @@ from lab.explain.incidents import CAUSED_BY_RESOURCES, Incident, is_eviction_or_
 from lab.explain.inventory import Record, is_named, make_record
 from lab.explain.why import FINISHED
 from lab.manifest.read import Item, Problem
+from lab.manifest.read import format_argument
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Object, Workload, get_mapping
 
@@ -53,7 +54,7 @@ def select_from_files(
     if name:
         records = [record for record in records if record.has_name(name)]
     records = _add_try_commands(_place(walker, records), workloads_per_file, ())
-    command = shlex.join(["lab", "try", *paths, *(["-n", namespace] if namespace else [])])
+    command = shlex.join(["lab", "try", *map(format_argument, paths), *(["-n", namespace] if namespace else [])])
     walker.skip_context(("ResourceQuota", "Namespace"), command)
     return Selection(walker, records)
 

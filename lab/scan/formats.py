@@ -43,7 +43,7 @@ def render_markdown(report: Report) -> str:
     if report.unevaluated:
         rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
     for entry in report.unevaluated:
-        command = escape_outside_code(f"`{printable(entry.command).replace('`', '')}`")
+        command = escape_outside_code(f"`{printable(entry.command).replace('`', '')}`") if entry.command else ""
         rows.append(f"| {escape_literal(str(entry))} | {entry.reason.cause} | {command} |")
     return "\n".join(rows)
 

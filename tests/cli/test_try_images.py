@@ -17,6 +17,7 @@ MANIFEST = str(Path(__file__).with_name("real_images.yaml"))
     ("flags", "message"),
     [
         ("--duration 5", "remove --duration"),
+        ("--find-limit", "remove --find-limit"),
         ("--image-archive a=b", "remove --image-archive"),
         ("--real-images --cpu", "busy loop"),
         ("--real-images --live", "remove --real-images"),
