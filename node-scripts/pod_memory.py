@@ -44,7 +44,7 @@ def main() -> None:
             usage = read_usage(folder) if identity else None
             if identity and usage:
                 emit("sample", **identity, **usage)
-    emit("end")
+    emit("end", own_s=round(sum(os.times()[:2]), 2))
 
 
 if __name__ == "__main__":

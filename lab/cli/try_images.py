@@ -167,7 +167,7 @@ def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
         keys = [key for key in columns[0] if any(column[key] for column in columns)]
         title = f"init container {name}" if container.kind == INIT else f"{container.kind} {name}"
         console.show_table([title, *pods], [[f"  {key}", *(column[key] or "-" for column in columns)] for key in keys])
-        show_logs({version: pod.containers[name] for version, pod in pods.items()})
+        show_logs({f"on {version}": pod.containers[name] for version, pod in pods.items()})
 
 
 def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
@@ -189,7 +189,7 @@ def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> d
 
 
 def show_logs(containers: Mapping[str, WatchedContainer]) -> None:
-    """Print each distinct log of a container once, under the keys that have it."""
+    """Print each distinct log of a container once. The keys say where it ran, such as ``on v1.37.1``."""
     logs: dict[tuple[str, ...], list[str]] = {}
     for version, container in containers.items():
         if container.was_created:
@@ -205,7 +205,7 @@ def show_logs(containers: Mapping[str, WatchedContainer]) -> None:
             logs.setdefault(key, []).append(version)
     output = console.output()
     for (title, *lines), versions in logs.items():
-        console.show(f"  {title} on {' and '.join(versions)}:", "dim")
+        console.show(f"  {title} {' and '.join(versions)}:", "dim")
         for line in lines:
             text = Text(printable(line.rstrip("\r").expandtabs(4)))
             for part in text.wrap(output, max(output.width - 4, 20)):

@@ -68,7 +68,7 @@ def _show_rounds(search: Search, pod: str) -> None:
         console.show_table([_name_target(container), "limit", "peak without cache", "outcome"], rows)
     for name, watched in search.rounds[-1].pods[pod].containers.items():
         if watched.has_failed or not (watched.ready or watched.exit_code == 0):
-            try_images.show_logs({f"container {name}, last round": watched})
+            try_images.show_logs({f"in container {name}, last round": watched})
 
 
 def _describe_trial(trial: Trial, duration_s: float) -> str:

@@ -24,7 +24,7 @@ class Outcome(enum.Enum):
     KILLED = "OOM-killed"
     OUT_OF_HEAP = "out of heap"
     STARVED = "failed"
-    """It failed in another way, but has survived a higher limit."""
+    """It failed in another way, under a limit below ``LEAST_MIB`` or below one that it has survived."""
     SURVIVED = "survived"
     UNSETTLED = "not settled"
     """It survived, but may not survive a longer watch."""

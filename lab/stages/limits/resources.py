@@ -6,7 +6,9 @@ import copy
 import math
 from collections.abc import Mapping
 
+from lab.core.formatting import MIB
 from lab.core.model import JSON
+from lab.rules.quantities import parse_memory_bytes
 from lab.stages.limits.choice import NO_LIMIT
 from lab.stages.limits.rounds import POD_LEVEL, Round
 from lab.stages.limits.search import Search
@@ -24,16 +26,24 @@ def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
     whole = Target(pod, POD_LEVEL)
     if whole not in search.candidates:
         return changes
-    # The pod's limit must leave the containers the room that they had.
+    # The pod's values must leave the containers the room that they had.
     written_mib = read_mib(first, whole, "limits") or NO_LIMIT
-    added_mib = 0.0
-    for name in changes:
-        target = Target(pod, name)
-        added_mib += max(0, search.candidates[target].limit_mib - (read_mib(first, target, "limits") or 0))
-    limit_mib = max(search.candidates[whole].limit_mib, written_mib + added_mib)
-    if limit_mib != written_mib:
-        changes[POD_LEVEL] = _build_change(first, whole, limit_mib)
-    return changes
+    limit_mib = max(search.candidates[whole].limit_mib, written_mib + _sum_increases(first, pod, changes, "limits"))
+    if limit_mib == written_mib:
+        return changes
+    change = _build_change(first, whole, limit_mib)
+    added_mib = _sum_increases(first, pod, changes, "requests")
+    if added_mib and change["requests"] != change["limits"]:
+        change["requests"] = f"{math.ceil((read_mib(first, whole, 'requests') or 0) + added_mib)}Mi"
+    return {**changes, POD_LEVEL: change}
+
+
+def _sum_increases(first: Round, pod: str, changes: Mapping[str, Mapping[str, str]], kind: str) -> float:
+    total_mib = 0.0
+    for name, change in changes.items():
+        written_mib = read_mib(first, Target(pod, name), kind) or 0
+        total_mib += max(0, parse_memory_bytes(change[kind]) / MIB - written_mib)
+    return total_mib
 
 
 def _build_change(first: Round, target: Target, limit_mib: float) -> dict[str, str]:

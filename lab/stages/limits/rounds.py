@@ -80,7 +80,7 @@ class Round:
 @contextmanager
 def sample_memory(ctx: StageContext) -> Iterator[None]:
     """Sample the memory of all pods during a block, and save the samples."""
-    interval_s = max(0.5, ctx.experiment.get_settings("watch").duration_s / _MOST_SAMPLES)
+    interval_s = _choose_interval(ctx.experiment.get_settings("watch").duration_s)
     start = (
         "systemd-run",
         "--quiet",
@@ -98,6 +98,13 @@ def sample_memory(ctx: StageContext) -> Iterator[None]:
     yield
     stop = ("sh", "-c", f"systemctl stop lab-memory; cat {_OUTPUT}")
     ctx.save(SAMPLES_FILE, ctx.host.run(Command(argv=stop, timeout_s=150)).stdout)
+
+
+def _choose_interval(duration_s: float) -> float:
+    """Sample once per second, but more often in a short watch and less often in a long one."""
+    if duration_s < 4 * memory.LEAST_SAMPLES:
+        return max(0.25, duration_s / (4 * memory.LEAST_SAMPLES))
+    return max(1.0, duration_s / _MOST_SAMPLES)
 
 
 def name_file(number: int, name: str) -> str:

@@ -11,7 +11,7 @@ from lab.core.formatting import MIB
 from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.limits.choice import NO_LIMIT, Outcome, Trial
+from lab.stages.limits.choice import LEAST_MIB, NO_LIMIT, Outcome, Trial
 from lab.stages.limits.rounds import POD_LEVEL, Round
 from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
 from lab.stages.watch.stage import describe_outcome
@@ -21,8 +21,6 @@ _HEAP_ERROR = re.compile(
     r"|Too small maximum heap|Could not reserve enough space for .*object heap"
 )
 """A runtime that sizes its heap from the limit fails before the kernel kills it."""
-_KILLED_AT_START = "OOM-killed"
-"""runc says "container init was OOM-killed (memory limit too low?)"."""
 FULL = 0.9
 """The share of its limit from which a cgroup counts as the one that ran out of memory."""
 
@@ -60,7 +58,7 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
         peak_mib=estimate_peak(usage.peak_mib, watch.list_samples(*target)),
     )
     for name in names:
-        shortage = _find_shortage(pod, pod.containers[name])
+        shortage = _find_shortage(pod, pod.containers[name], trial.limit_mib)
         is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, pod.containers[name])
         if shortage and is_at_pod_level == (target.container == POD_LEVEL):
             return replace(trial, outcome=shortage, run_s=pod.containers[name].run_s)
@@ -71,9 +69,13 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
     return trial
 
 
-def _find_shortage(pod: WatchedPod, container: WatchedContainer) -> Outcome | None:
-    if container.find(Kind.OOM_KILL) or _KILLED_AT_START in container.message + pod.problem:
+def _find_shortage(pod: WatchedPod, container: WatchedContainer, limit_mib: float) -> Outcome | None:
+    if container.find(Kind.OOM_KILL):
         return Outcome.KILLED
+    # The runtime's own error varies when it is killed while it starts a sandbox or a container.
+    has_start_error = container.reason == "StartError" or "FailedCreatePodSandBox" in pod.problem
+    if has_start_error and limit_mib < LEAST_MIB:
+        return Outcome.STARVED
     if is_out_of_heap(container):
         return Outcome.OUT_OF_HEAP
     return None
