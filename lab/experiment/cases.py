@@ -41,6 +41,8 @@ class Case(TemplateCase, frozen=True):
     """Whether the pods are measured even if the API server rejects these ``objects``."""
     replicas: int = 0
     """How many copies of the original count against the quotas of ``home``."""
+    rollout: JSON | None = None
+    """The ``replicas`` and ``strategy`` of a Deployment whose surge is tried under those quotas."""
 
     @property
     def containers(self) -> list[str]:

@@ -14,6 +14,7 @@ from lab.experiment.cases import Case
 from lab.experiment.images import BUILT_IN, list_sources
 from lab.images.reference import Reference
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
+from lab.manifest.rollouts import has_controller_among, select_rollout
 from lab.manifest.scope import cite, select_security_labels
 from lab.manifest.workloads import SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
 from lab.results.reading import Reading
@@ -51,6 +52,7 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
         if namespace.wanted:
             pod["metadata"]["annotations"] = {**get_mapping(pod["metadata"], "annotations"), MEASURED: "true"}
         name = make_pod_name(workload)
+        is_counted = bool(workload.get_context("ResourceQuota")) and not has_controller_among(workload, workloads)
         cases[name] = Case(
             name=name,
             namespace=namespace.name,
@@ -58,7 +60,8 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
             metadata=select_metadata(pod),
             origin=workload.origin,
             home=home,
-            replicas=workload.parallel_pods if workload.get_context("ResourceQuota") else 0,
+            replicas=workload.parallel_pods if is_counted else 0,
+            rollout=select_rollout(workload) if is_counted else None,
         )
     return Experiment.from_cases(folder, tables, cases)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
 from functools import partial
@@ -17,6 +17,7 @@ from lab.experiment.substitution.edited import EditedPod
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
+from lab.stages.common.quota_records import read_homes
 
 PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
@@ -24,7 +25,7 @@ WARNING = "Warning: "
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 _SUBJECT = re.compile(
-    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[Pp]ods? "[^"]*" is \w+: )?'
+    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?([Pp]ods?|Deployment) "[^"]*" is \w+: )?'
 )
 
 
@@ -40,13 +41,14 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     # After an earlier stage has created its replicas, the pod would compete with them for the quota.
     residents = kubectl.get("pods", "-n", case.home)["items"] if case.home else ()
     if case.home and not any(item["metadata"]["name"] == f"{name}-1" for item in residents):
-        at_home = {**pod.original, "metadata": {**pod.original["metadata"], "namespace": case.home}}
-        original = _dry_run(kubectl, at_home)
+        at_home = move_pod(pod.original, case.home)
+        original = dry_run(kubectl, at_home)
         if case.replicas and not original.exit_status:
-            replicas = {"replicas": _create_replicas(kubectl, at_home, case.replicas)}
+            created = create_copies(kubectl, at_home, name_copies(name, case.replicas))
+            replicas = {"replicas": {"wanted": case.replicas, **created}}
     else:
-        original = _dry_run(kubectl, pod.original)
-    substituted = None if original.exit_status else _dry_run(kubectl, pod.pod)
+        original = dry_run(kubectl, pod.original)
+    substituted = None if original.exit_status else dry_run(kubectl, pod.pod)
     responses = {"original": asdict(original), "substituted": substituted and asdict(substituted), **replicas}
     save(json.dumps({"pod": name, "substitutions": pod.describe(), **responses}, indent=1) + "\n")
     if substituted is None:
@@ -62,23 +64,33 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     return original
 
 
-def _create_replicas(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
+def move_pod(pod: JSON, namespace: str) -> JSON:
+    """Return the pod in another namespace."""
+    return {**pod, "metadata": {**pod["metadata"], "namespace": namespace}}
+
+
+def name_copies(prefix: str, wanted: int) -> list[str]:
+    """Return the names for copies of a pod, up to MAX_REPLICAS."""
+    return [f"{prefix}-{number + 1}" for number in range(min(wanted, MAX_REPLICAS))]
+
+
+def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
     """Create copies of a pod that no scheduler places, as its controller would, and count those that are admitted."""
     spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"} | {"schedulerName": NO_SCHEDULER}
-    names = [f"{pod['metadata']['name']}-{number + 1}" for number in range(min(wanted, MAX_REPLICAS))]
     items = [{**pod, "metadata": {**pod["metadata"], "name": name}, "spec": spec} for name in names]
     result = require_response(
         kubectl.create(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), check=False)
     )
     errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING)]
     rejection = format_rejection(errors[0]) if result.exit_status else ""
-    return {"wanted": wanted, "admitted": len(result.stdout.split()), "rejection": rejection}
+    return {"admitted": len(result.stdout.split()), "rejection": rejection}
 
 
-def _dry_run(kubectl: Kubectl, pod: JSON) -> Completed:
-    path = f"/api/v1/namespaces/{pod['metadata']['namespace']}/pods?dryRun=All&fieldValidation=Strict"
+def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
+    """Return the API server's response to an object, which it does not store."""
+    path = f"{api}/namespaces/{obj['metadata']['namespace']}/{resource}?dryRun=All&fieldValidation=Strict"
     create = partial(
-        kubectl.call, "create", "--raw", path, "-f", "-", stdin=json.dumps(pod), check=False, repeatable=True
+        kubectl.call, "create", "--raw", path, "-f", "-", stdin=json.dumps(obj), check=False, repeatable=True
     )
     return require_response(wait_for_namespace(create))
 
@@ -133,21 +145,32 @@ class Admission:
     edited: EditedPod | None = None
     """None unless the API server accepted both pods."""
     replicas: JSON | None = None
+    rollout: str = ""
+    """How a rollout fares under the quotas, if the pod is that of a Deployment."""
 
     @property
     def remarks(self) -> list[str]:
-        """The API server's warnings, and how many replicas fit into the quotas."""
+        """The API server's warnings, and whether the replicas and a rollout fit into the quotas."""
         lines = [f"API server warning: {text}" for text in self.warnings]
         if self.replicas and self.replicas["wanted"] > 1:
             wanted, admitted, rejection = (self.replicas[key] for key in ("wanted", "admitted", "rejection"))
-            rest = f": {rejection}" if rejection else "; no more were tried" * (admitted < wanted)
-            lines.append(f"{admitted} of {wanted} replicas fit{rest}")
+            line = f"{admitted} of {wanted} replicas fit"
+            if rejection:
+                line += f": {rejection}"
+            elif admitted < wanted:
+                line += "; no more were tried"
+            lines.append(line)
+        if self.rollout and self.qos:
+            lines.append(self.rollout)
         return lines
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
     """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no outcome needs them."""
     admissions = {}
+    rollouts: dict[str, str] = {}
+    for home in read_homes(raw).values():
+        rollouts |= home.rollouts
     for name in sorted(name for name in raw if name.startswith(PREFIX)):
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
@@ -158,6 +181,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 substitutions=list(record["substitutions"]),
                 edited=_read_edited(record),
                 replicas=record.get("replicas"),
+                rollout=rollouts.get(record["pod"], ""),
             )
     return admissions
 

@@ -21,7 +21,7 @@ from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.stages.common import admission
+from lab.stages.common import admission, quota_records, quota_trial
 from lab.stages.common.startup import StartWatch
 
 T = TypeVar("T")
@@ -154,6 +154,7 @@ class StageContext:
             and _get_command(pod["spec"]) != _get_command(self.experiment.render_spec(name, **changes))
         ]
         self.delete_pods(stale)
+        homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
         for name in (name for name in cases if name in stale or name not in existing):
             try:
                 if rejection := self._admit(name, changes):
@@ -162,6 +163,9 @@ class StageContext:
                     self._apply_pod(self.experiment.render(name, **changes))
             except (admission.SubstitutionError, CommandError) as error:
                 failures[name] = str(error)
+        for home in homes:
+            file = f"{quota_records.PREFIX}{next(self.dry_runs):03}.json"
+            self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
         return failures
 
     def _apply_pod(self, manifest: str) -> None:

@@ -1,0 +1,115 @@
+"""Read what `lab try` stored about quotas: their usage, and the rollouts that it tried under them."""
+
+from __future__ import annotations
+
+import json
+from contextlib import suppress
+from dataclasses import dataclass
+
+from lab.core.formatting import count
+from lab.core.model import JSON, Raw
+from lab.rules.rollout import compute_bounds
+
+PREFIX = "quotas-"
+EXCEEDED = "exceeded quota"
+STUCK = "a rollout is stuck"
+_POD_RESOURCES = ("pods", "count/pods", "cpu", "memory", "ephemeral-storage")
+_POD_PREFIXES = ("requests.", "limits.", "hugepages-")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Quota:
+    """A ResourceQuota after all replicas were submitted. ``used`` has only the resources that pods use."""
+
+    name: str
+    hard: dict[str, str]
+    used: dict[str, str]
+
+    @classmethod
+    def from_object(cls, obj: JSON) -> Quota:
+        """Leave out the usage of Services, claims and other objects, which the lab does not submit to the quota."""
+        usage = obj.get("status", {}).get("used", {})
+        used = {resource: value for resource, value in usage.items() if _is_used_by_pods(resource)}
+        return cls(name=obj["metadata"]["name"], hard=dict(obj.get("spec", {}).get("hard", {})), used=used)
+
+
+def _is_used_by_pods(resource: str) -> bool:
+    if resource == "requests.storage":
+        return False
+    return resource in _POD_RESOURCES or resource.startswith(_POD_PREFIXES)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Home:
+    """A namespace with quotas, the pods that it judged, and a remark on the rollout of each Deployment among them."""
+
+    pods: list[str]
+    quotas: list[Quota]
+    rollouts: dict[str, str]
+    error: str
+    """Why the quotas could not be read."""
+
+    @property
+    def stuck(self) -> list[str]:
+        """The pods of the Deployments whose rollout cannot replace a single pod."""
+        return [pod for pod, remark in self.rollouts.items() if remark.startswith(STUCK)]
+
+
+def read_homes(raw: Raw) -> dict[str, Home]:
+    """Return the last record of every namespace. Unreadable records are skipped: no outcome needs them."""
+    homes = {}
+    for name in sorted(name for name in raw if name.startswith(PREFIX)):
+        with suppress(ValueError, LookupError, TypeError, AttributeError):
+            record = json.loads(raw[name])
+            homes[record["namespace"]] = Home(
+                pods=list(record["pods"]),
+                quotas=[Quota.from_object(obj) for obj in record["quotas"]],
+                rollouts={pod: describe_rollout(trial) for pod, trial in record["rollouts"].items()},
+                error=record["error"],
+            )
+    return homes
+
+
+def describe_rollout(trial: JSON) -> str:
+    """Say how a rollout of the unchanged pod template fares under the quotas."""
+    if "error" in trial:
+        return f"cannot tell whether a rollout fits: {trial['error']}"
+    if "rejection" in trial:
+        return f"its replicas are counted, but the API server rejects the Deployment: {trial['rejection']}"
+    if trial["replicas"] == 0:
+        return "a rollout creates no pods, because replicas is 0"
+    if trial["existing"] < trial["replicas"]:
+        return "a rollout cannot complete, because not all replicas fit"
+    if trial["strategy"]["type"] == "Recreate":
+        return "a rollout needs no surge, because the strategy is Recreate"
+    if "surge" not in trial:
+        return "a rollout needs no surge, because maxSurge is 0"
+    return _describe_surge(trial)
+
+
+def _describe_surge(trial: JSON) -> str:
+    bounds = compute_bounds(trial["replicas"], trial["strategy"])
+    admitted = trial["surge"]["admitted"]
+    rejection = trial["surge"]["rejection"]
+    if admitted == bounds.surge:
+        return f"a rollout's surge of {count(bounds.surge, 'pod')} fits"
+    if EXCEEDED not in rejection:
+        return f"cannot tell whether a rollout fits: {rejection}"
+    if admitted:
+        return f"a rollout proceeds more slowly, because only {admitted} of {bounds.surge} surge pods fit: {rejection}"
+    if bounds.unavailable:
+        return (
+            f"a rollout proceeds more slowly, because no surge pod fits; maxUnavailable lets it replace "
+            f"{count(bounds.unavailable, 'pod')} at a time: {rejection}"
+        )
+    return (
+        f"{STUCK}, because no surge pod fits and maxUnavailable is {_explain_zero(trial)}: {rejection}. "
+        "Raise the quota, or set maxUnavailable to 1 if one replica may be down"
+    )
+
+
+def _explain_zero(trial: JSON) -> str:
+    value = trial["strategy"]["rollingUpdate"]["maxUnavailable"]
+    if value in (0, "0%"):
+        return "0"
+    return f"0 ({value} of {trial['replicas']}, rounded down)"

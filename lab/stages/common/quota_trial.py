@@ -1,0 +1,145 @@
+"""Once all replicas of `lab try` exist, read the quotas and submit the surge of one Deployment after another."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from fractions import Fraction
+
+from lab.core.model import JSON, CommandError, ParseError, WaitTimeout
+from lab.experiment import NAMESPACE, Experiment
+from lab.experiment.cases import Case
+from lab.experiment.substitution.edited import IMAGE
+from lab.kubernetes.kubectl import Kubectl, parse_object
+from lab.nodes.host import Deadline, wait_until
+from lab.rules.quantities import parse_quantity
+from lab.rules.rollout import compute_bounds
+from lab.stages.common import admission
+from lab.stages.common.quota_records import Quota
+
+Usage = dict[tuple[str, str], Fraction]
+"""The used amounts by quota and resource."""
+RELEASE_S = 60.0
+_ERRORS = (CommandError, ParseError, WaitTimeout)
+"""These leave the question of a rollout open, but do not keep the pods from being measured."""
+
+
+def find_empty_homes(kubectl: Kubectl, cases: Sequence[Case]) -> list[str]:
+    """Return the home namespaces of these cases in which no earlier stage has created the replicas."""
+    homes = dict.fromkeys(case.home for case in cases if case.home)
+    return [home for home in homes if not _list_pods(kubectl, home)]
+
+
+def try_home(kubectl: Kubectl, experiment: Experiment, home: str) -> str:
+    """Return the record of a namespace's quotas and rollouts."""
+    cases = {name: case for name, case in experiment.cases.items() if case.home == home}
+    record: JSON = {"namespace": home, "pods": list(cases), "quotas": [], "rollouts": {}, "error": ""}
+    try:
+        record["quotas"] = _list_quotas(kubectl, home)
+        residents = _list_pods(kubectl, home)
+    except _ERRORS as error:
+        record["error"] = str(error)
+        residents = set()
+    obstacle = record["error"] or _explain_cap(list(cases.values()), residents)
+    deployments = [name for name, case in cases.items() if case.rollout is not None]
+    for name in deployments:
+        if not obstacle:
+            try:
+                record["rollouts"][name] = _try_rollout(kubectl, experiment, name, residents)
+            except _ERRORS as error:
+                # Its surge may still hold the quota, which would mislead the next trial.
+                obstacle = str(error)
+        if obstacle:
+            record["rollouts"][name] = {"error": obstacle}
+    return json.dumps(record, indent=1) + "\n"
+
+
+def _list_pods(kubectl: Kubectl, home: str) -> set[str]:
+    return {pod["metadata"]["name"] for pod in kubectl.get("pods", "-n", home)["items"]}
+
+
+def _list_quotas(kubectl: Kubectl, home: str) -> list[JSON]:
+    return list(parse_object(kubectl.raw(f"/api/v1/namespaces/{home}/resourcequotas"))["items"])
+
+
+def _count_replicas(case: Case, residents: set[str]) -> int:
+    return len(residents.intersection(admission.name_copies(case.name, case.replicas)))
+
+
+def _explain_cap(cases: Sequence[Case], residents: set[str]) -> str:
+    for case in cases:
+        if case.replicas > admission.MAX_REPLICAS and _count_replicas(case, residents) == admission.MAX_REPLICAS:
+            return f"only {admission.MAX_REPLICAS} replicas of {case.origin} were tried"
+    return ""
+
+
+def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents: set[str]) -> JSON:
+    case = experiment.cases[name]
+    response = admission.dry_run(kubectl, _build_deployment(case), "/apis/apps/v1", "deployments")
+    if response.exit_status:
+        return {"rejection": admission.format_rejection(response.stderr)}
+    spec = parse_object(response.stdout)["spec"]
+    trial = {"replicas": spec["replicas"], "strategy": spec["strategy"], "existing": _count_replicas(case, residents)}
+    surge = compute_bounds(spec["replicas"], spec["strategy"]).surge
+    pod = experiment.substitute(name)
+    if pod and surge and trial["existing"] == spec["replicas"]:
+        trial["surge"] = _try_surge(kubectl, admission.move_pod(pod.original, case.home), surge)
+    return trial
+
+
+def _build_deployment(case: Case) -> JSON:
+    """Return a Deployment in which the API server defaults and validates only the replicas and the strategy."""
+    labels = {"lab": "rollout"}
+    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": IMAGE}]}}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": case.name, "namespace": NAMESPACE},
+        "spec": {**(case.rollout or {}), "selector": {"matchLabels": labels}, "template": template},
+    }
+
+
+def _try_surge(kubectl: Kubectl, pod: JSON, wanted: int) -> JSON:
+    """Create the surge pods and release them. Return how many were admitted."""
+    home = pod["metadata"]["namespace"]
+    names = admission.name_copies(f"{pod['metadata']['name']}-surge", wanted)
+    usage = _read_usage(kubectl, home)
+
+    def probe() -> tuple[JSON | None, str]:
+        result = admission.create_copies(kubectl, pod, names)
+        # The admission plugin sees released quota later than the API does, so a rejection has to be confirmed.
+        is_outdated = result["rejection"] and _admits(kubectl, pod)
+        if result["admitted"]:
+            kubectl.request_deletion(home, names)
+            _wait_for_release(kubectl, home, usage)
+        if is_outdated:
+            return None, "the API server rejected a pod and then admitted it"
+        return result, ""
+
+    return wait_until("a consistent answer of the quotas", probe, Deadline.after(RELEASE_S), interval_s=0.2)
+
+
+def _admits(kubectl: Kubectl, pod: JSON) -> bool:
+    # The pod's own name may be that of another workload's replica.
+    metadata = {**pod["metadata"], "name": f"{pod['metadata']['name']}-next"}
+    return admission.dry_run(kubectl, {**pod, "metadata": metadata}).exit_status == 0
+
+
+def _read_usage(kubectl: Kubectl, home: str) -> Usage:
+    """Return numbers, because the admission plugin and the controller may write one quantity in different units."""
+    usage = {}
+    for quota in map(Quota.from_object, _list_quotas(kubectl, home)):
+        for resource, value in quota.used.items():
+            usage[quota.name, resource] = parse_quantity(value)
+    return usage
+
+
+def _wait_for_release(kubectl: Kubectl, home: str, before: Usage) -> None:
+    """Wait for the quota controller, which frees the quota of deleted pods."""
+
+    def probe() -> tuple[bool, str]:
+        usage = _read_usage(kubectl, home)
+        held = [f"{resource} of {name}" for name, resource in before if usage[name, resource] > before[name, resource]]
+        return not held, f"they still use {', '.join(held)}"
+
+    wait_until("the quotas to release the surge pods", probe, Deadline.after(RELEASE_S), interval_s=0.1)
