@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from lab.cli import console
+from lab.cli import console, try_quotas, try_substitutions
 from lab.cli.why_tree import show_caveats, show_tree
 from lab.core.formatting import MIB, format_gib
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
@@ -18,7 +18,7 @@ from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
-from lab.stages.common.admission import format_substitutions, read_admissions
+from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import REJECTED
 from lab.stages.kernel import read_failures
 
@@ -26,11 +26,13 @@ from lab.stages.kernel import read_failures
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print the readings, which are grouped by stage. Return an exit code."""
     codes = [_show_pod(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads]
+    try_quotas.show(workloads, readings["kernel"])
+    if "cpu" in readings:
+        console.show("")
+        codes.append(_show_cpu(workloads, readings["cpu"]))
     _show_substitutions(titles, readings["kernel"])
     memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) * MIB
     console.show(f"oom_score_adj is for a node with {format_gib(memory)}; see `lab why --node-memory`.", "dim")
-    if "cpu" in readings:
-        codes.append(_show_cpu(workloads, readings["cpu"]))
     return combine_exit_codes(codes)
 
 
@@ -43,7 +45,10 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
     messages: dict[tuple[str, str], list[str]] = {}
     for run, error in zip(readings, errors, strict=True):
         admission = read_admissions(run.raw()).get(pod_name)
-        lines = [(text, "yellow") for text in (admission.remarks if admission else ())]
+        lines = []
+        if admission:
+            deciding = try_substitutions.list_deciding(workload, admission, try_substitutions.CGROUP_VALUES)
+            lines = [(text, "yellow") for text in (*admission.remarks, *deciding)]
         if error and admission and admission.qos:
             lines.append((f"admitted as {admission.qos}", "bold"))
         for line in [*lines, (error, "red")] if error else lines:
@@ -69,8 +74,7 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
 def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
     admissions = [entry for run in readings for entry in read_admissions(run.raw()).items()]
     console.show("")
-    for line in format_substitutions({titles[name]: pod.substitutions for name, pod in admissions if pod.qos}):
-        console.show(printable(line), "dim")
+    try_substitutions.show({titles[name]: pod.substitutions for name, pod in admissions if pod.qos})
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:

@@ -1,0 +1,52 @@
+"""Name the substitutions of `lab try`: in full if they decide a value that is shown, and otherwise in one line."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+
+from lab.cli import console
+from lab.cli.setup import is_verbose
+from lab.core.texts import printable
+from lab.experiment.substitution import decisions
+from lab.experiment.substitution.table import HANDLER, TABLE
+from lab.manifest.workloads import Workload
+from lab.stages.common.admission import Admission, format_substitutions
+
+CGROUP_VALUES = frozenset({"pod.pod", "pod.container", "container.oom_score_adj"})
+"""The values that `lab try` shows, as the rows of the substitution table declare them."""
+WATCHED_VALUES = (decisions.OUTCOME - decisions.PHASE) | decisions.USAGE | decisions.OOM_KILLS
+"""Those of ``--real-images``."""
+
+
+def list_deciding(workload: Workload, admission: Admission, values: Set[str]) -> list[str]:
+    """Return the lines of the substitutions that decide one of the values, or the answer of a quota."""
+    pod = admission.edited
+    if pod is None:
+        return []
+    if workload.get_context("ResourceQuota"):
+        values = values | decisions.QUOTA
+    rows = {row.name: row for row in (*TABLE, HANDLER)}
+    lines = []
+    for line in admission.substitutions:
+        row = rows[_parse_name(line)]
+        if any(decision.values & values and decision.applies(pod) for decision in row.decides):
+            lines.append(line)
+    return lines
+
+
+def show(by_pod: dict[str, list[str]]) -> None:
+    """Print the kinds of substitution, or with ``--verbose`` what each of them changed in which pod."""
+    if is_verbose():
+        for line in format_substitutions(by_pod):
+            console.show(printable(line), "dim")
+        return
+    names: dict[str, None] = {}
+    for lines in by_pod.values():
+        names |= dict.fromkeys(map(_parse_name, lines))
+    if names:
+        console.show(printable(f"Substituted: {', '.join(names)}. `lab --verbose try` has the details."), "dim")
+
+
+def _parse_name(line: str) -> str:
+    """Return the row of a line such as ``placement (nodeSelector): removed``."""
+    return line.partition(":")[0].partition(" (")[0]
