@@ -167,7 +167,7 @@ class Admission:
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
     """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no outcome needs them."""
-    admissions = {}
+    admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
     for home in read_homes(raw).values():
         rollouts |= home.rollouts
@@ -175,12 +175,15 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
             response = record["original"]
+            # Only the first dry run of a pod creates its replicas.
+            earlier = admissions.get(record["pod"])
+            replicas = earlier.replicas if earlier else None
             admissions[record["pod"]] = Admission(
                 qos=None if response["exit_status"] else json.loads(response["stdout"])["status"]["qosClass"],
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
                 edited=_read_edited(record),
-                replicas=record.get("replicas"),
+                replicas=record.get("replicas", replicas),
                 rollout=rollouts.get(record["pod"], ""),
             )
     return admissions

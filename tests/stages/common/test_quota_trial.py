@@ -72,6 +72,15 @@ def test_a_later_stage_does_not_repeat_the_trial(tmp_path):
     assert read_homes(second) == {}
 
 
+def test_a_pod_that_is_created_again_keeps_its_remarks(tmp_path):
+    server = Server(1500)
+    objects = [make_workload("web", 500, replicas=2)]
+    _, first = submit(server, objects, tmp_path)
+    _, second = submit(server, objects, tmp_path)
+    raw = first | {"admission-003.json": second["admission-001.json"]}
+    assert read_admissions(raw)["web-1"].remarks == ["2 of 2 replicas fit", FITS]
+
+
 @pytest.mark.parametrize("has_replica_set", [True, False])
 def test_the_pods_of_a_deployment_in_the_input_count_once(tmp_path, has_replica_set):
     deployment = make_workload("web", 500)
