@@ -79,3 +79,13 @@ def test_substitutions_that_decide_a_shown_value_are_selected(tmp_path, pod, val
     [workload], raw = submit(Server(1200), objects, tmp_path)
     lines = try_substitutions.list_deciding(workload, read_admissions(raw)["web-1"], values)
     assert [line.split()[0] for line in lines] == rows
+
+
+@pytest.mark.parametrize(("handler", "count"), [("kata", 1), ("runc", 0)])
+def test_another_runtime_decides_the_cgroups(tmp_path, handler, count):
+    runtime = {"apiVersion": "node.k8s.io/v1", "kind": "RuntimeClass", "metadata": {"name": "vm"}, "handler": handler}
+    runtime["scheduling"] = {"nodeSelector": {"pool": "vm"}}
+    objects = [runtime, make_workload("web", 100, pod={"runtimeClassName": "vm"})]
+    [workload], raw = submit(Server(1200), objects, tmp_path)
+    lines = try_substitutions.list_deciding(workload, read_admissions(raw)["web-1"], CGROUP_VALUES)
+    assert "".join(lines).count(f"runtime handler ({handler})") == count
