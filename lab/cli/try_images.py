@@ -6,19 +6,18 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from rich.text import Text
 
-from lab.cli import console
+from lab.cli import console, try_quotas, try_substitutions
 from lab.cli.why_tree import show_caveats
 from lab.core.formatting import count, format_gib, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
-from lab.experiment.substitution.real_rows import NEEDS
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
-from lab.stages.common.admission import Admission, format_substitutions, read_admissions
+from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.common.context import REJECTED_OBJECTS
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.limits.rounds import Round, parse_round
@@ -29,7 +28,6 @@ from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 LOG_LINES = 8
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""
-_NEEDS = tuple(row.name for row in NEEDS)
 
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
@@ -44,13 +42,14 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         pods = {version: watch.pods[name] for version, watch in rounds.items()}
         remarks = []
         for version, pod in pods.items():
-            texts = [*stage.list_remarks(pod), *list_remarks(admissions[version].get(name))]
+            texts = [*stage.list_remarks(pod), *list_remarks(workload, admissions[version].get(name))]
             remarks += [(version, text) for text in texts]
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
         _show_grouped(remarks, len(pods), "yellow")
         _show_pod({version: pod for version, pod in pods.items() if pod.qos}, first.is_user_mode)
         codes += map(choose_exit_code, pods.values())
+    try_quotas.show(workloads, runs)
     show_conditions(titles, runs, first.duration_s)
     if any(watch.list_running(name) for watch in rounds.values() for name in watch.pods):
         console.show(
@@ -67,11 +66,12 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     return combine_exit_codes(codes)
 
 
-def list_remarks(admission: Admission | None) -> list[str]:
-    """Return what the API server said about an accepted pod, and what the pod needs but does not get."""
+def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
+    """Return what the API server said about an accepted pod, and the substitutions that decide its outcome."""
     if admission is None or not admission.qos:
         return []
-    return [*admission.remarks, *(line for line in admission.substitutions if line.startswith(_NEEDS))]
+    deciding = try_substitutions.list_deciding(workload, admission, try_substitutions.WATCHED_VALUES)
+    return [*admission.remarks, *deciding]
 
 
 def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], duration_s: float) -> None:
@@ -81,11 +81,10 @@ def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], dura
     for run in readings:
         for name, admission in read_admissions(run.raw()).items():
             if admission.qos and name in titles:
-                substitutions[titles[name]] = [line for line in admission.substitutions if not line.startswith(_NEEDS)]
+                substitutions[titles[name]] = admission.substitutions
         rejections += [(run.cell.version, line) for line in run.raw().get(REJECTED_OBJECTS, "").splitlines()]
     console.show("")
-    for line in format_substitutions(substitutions):
-        console.show(printable(line), "dim")
+    try_substitutions.show(substitutions)
     first = _get_watched(readings[0])
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 
 import yaml
 
-from lab.cli import console, try_images
+from lab.cli import console, try_images, try_quotas
 from lab.cli.why_tree import show_caveats
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, combine_exit_codes
 from lab.core.texts import printable
@@ -36,9 +36,11 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         name = make_pod_name(workload)
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
-        for remark in [*list_remarks(search.rounds[-1].pods[name]), *try_images.list_remarks(admissions.get(name))]:
+        remarks = list_remarks(search.rounds[-1].pods[name]) + try_images.list_remarks(workload, admissions.get(name))
+        for remark in remarks:
             console.show(printable(remark), "yellow")
         _show_rounds(search, name)
+    try_quotas.show(workloads, [reading])
     try_images.show_conditions(titles, [reading], search.duration_s)
     console.show(OWN_LOAD, "yellow")
     codes = []

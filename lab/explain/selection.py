@@ -13,8 +13,7 @@ from lab.core.version import parse_minor
 from lab.explain.incidents import CAUSED_BY_RESOURCES, Incident, is_eviction_or_oom_kill
 from lab.explain.inventory import Record, is_named, make_record
 from lab.explain.why import FINISHED
-from lab.manifest.read import Item, Problem
-from lab.manifest.read import format_argument
+from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Object, Workload, get_mapping
 

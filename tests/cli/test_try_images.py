@@ -1,8 +1,10 @@
 """`lab try --real-images`."""
 
+import json
 from pathlib import Path
 
 import pytest
+import yaml
 
 from lab.cli.main import main
 from lab.results.store import Store
@@ -50,3 +52,24 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)
     assert 30 < hog["peak_mib"] < 33
     assert hog["run_s"] is not None
+
+
+def test_a_real_node_finds_a_limit(cache, artifacts, tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LAB_CACHE", str(cache))
+    container = {
+        "name": "app",
+        "image": "lab.local/busybox:1",
+        "command": ["sh", "-c", "dd if=/dev/zero bs=70M count=1 | sleep 9999"],
+        "resources": {"requests": {"memory": "16Mi"}, "limits": {"memory": "48Mi"}},
+    }
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": [container]}}
+    manifest = tmp_path / "web.json"
+    manifest.write_text(json.dumps(pod))
+
+    code = main(["try", str(manifest), "--real-images", "--find-limit", "--duration=6", f"--artifacts={artifacts}"])
+
+    output = capsys.readouterr().out
+    assert code == 0
+    assert yaml.safe_load(output.partition("write:")[2])["containers"] == [
+        {"name": "app", "resources": {"requests": {"memory": "16Mi"}, "limits": {"memory": "96Mi"}}}
+    ]
