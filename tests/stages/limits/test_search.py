@@ -1,0 +1,169 @@
+"""The search for limits and its answer, on real rounds and on edited copies of them.
+
+``cache`` is a program that slowly fills 180 MiB under a limit of 128Mi. ``jvm`` has two JVMs with 80 MiB of live
+objects, one with the default heap and one with MaxRAMPercentage=90.
+"""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+import yaml
+
+from lab.cli import try_images, try_limit
+from lab.manifest.load import collect_workloads
+from lab.manifest.pods import make_pod_name
+from lab.manifest.walk import Walker
+from lab.stages.limits.choice import Outcome
+from lab.stages.limits.resources import apply_changes, list_changes
+from lab.stages.limits.rounds import POD_LEVEL, split_raw
+from lab.stages.limits.search import Search, State
+from lab.stages.limits.trials import Target
+from lab.stages.watch.observation import parse
+from tests.raw_helper import edit_pod, read_raw
+
+API = Target("api-1", "api")
+RESOURCES = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "200m", "memory": "128Mi"}}
+
+
+def read_rounds(name, count):
+    raw = read_raw(f"tests/captures_limits/{name}")
+    later = tuple(f"round-{number}-" for number in range(count + 1, 10))
+    return {file: text for file, text in raw.items() if not file.startswith(later)}
+
+
+def set_bounds(raw, **bounds):
+    raw["search.json"] = json.dumps(json.loads(raw["search.json"]) | bounds)
+
+
+def add_leak(raw, file):
+    records = [json.loads(line) for line in raw[file].splitlines()]
+    for index, record in enumerate(records):
+        if "used" in record:
+            record["used"] += index * 100_000
+    raw[file] = "\n".join(map(json.dumps, records))
+
+
+@pytest.fixture
+def show(tmp_path, capsys):
+    """Return a function that prints the answer for the pod of ``cache``, and returns the exit code and the text."""
+    spec = {"containers": [{"name": "api", "image": "api", "resources": RESOURCES}]}
+    manifest = tmp_path / "api.json"
+    manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "api"}, "spec": spec}))
+    walker = Walker([str(manifest)], "try")
+    workloads = collect_workloads(walker, walker.stream(), "api.json")
+
+    def print_answer(module, raw):
+        reading = SimpleNamespace(raw=lambda: raw, observation=parse(raw), cell=SimpleNamespace(version="v1.37.1"))
+        code = module.show(workloads, {make_pod_name(workloads[0]): "Pod api"}, {"watch": [reading]})
+        return code, capsys.readouterr().out
+
+    return print_answer
+
+
+def get_last_paragraph(output):
+    return " ".join(output.rpartition("\n\n")[2].split())
+
+
+def test_a_fixed_need_ends_with_the_yaml_of_the_tested_limit(show):
+    code, output = show(try_limit, read_rounds("cache", 3))
+    assert code == 0
+    assert "survived 90 s with a memory limit of 256Mi and a peak of 183 MiB" in get_last_paragraph(output)
+    assert "only the load that the pods generate themselves" in output
+    [container] = yaml.safe_load(output.partition("write:")[2])["containers"]
+    assert container["resources"] == {**RESOURCES, "limits": {"cpu": "200m", "memory": "256Mi"}}
+
+
+def test_rising_memory_gets_one_longer_round():
+    search = Search.replay(read_rounds("cache", 2))
+    assert search.needs_round
+    assert search.duration_s == 90
+    assert search.candidates[API].limit_mib == 256
+
+
+def test_a_leak_gets_no_recommendation(show):
+    raw = read_rounds("cache", 3)
+    add_leak(raw, "round-3-memory-1.jsonl")
+    code, output = show(try_limit, raw)
+    assert code == 3
+    assert "no limit is recommended for container api: its memory is still rising" in get_last_paragraph(output)
+    assert "write:" not in output
+
+
+def test_a_limit_that_was_not_tested_is_not_recommended(show):
+    code, output = show(try_limit, read_rounds("cache", 1))
+    assert code == 3
+    assert "256Mi" not in output
+
+
+@pytest.mark.parametrize(
+    ("bounds", "text"),
+    [({"node_mib": 128}, "the node has no room"), ({"container_max_mib": {"api-1": 128}}, "maximum of its LimitRange")],
+)
+def test_the_search_names_its_bound(show, bounds, text):
+    raw = read_rounds("cache", 1)
+    set_bounds(raw, **bounds)
+    assert not Search.replay(raw).needs_round
+    assert text in get_last_paragraph(show(try_limit, raw)[1])
+
+
+def test_a_container_that_is_not_ready_gets_no_limit():
+    raw = read_rounds("cache", 3)
+    edit_pod(raw, "round-3-pods-1.json", "api-1", {"status.containerStatuses.0.ready": False})
+    assert Search.replay(raw).candidates[API].state is State.BROKEN
+
+
+@pytest.mark.parametrize(
+    ("number", "ending"),
+    [
+        (1, "Add --find-limit to test higher limits."),
+        (2, "Use a longer --duration, or --find-limit."),
+        (3, "Pod api: ready."),
+    ],
+)
+def test_without_the_flag_the_last_line_says_what_to_do(show, number, ending):
+    output = show(try_images, split_raw(read_rounds("cache", 3))[number - 1])[1]
+    assert get_last_paragraph(output).endswith(ending)
+    assert ("still rising" in output) == (number == 2)
+
+
+def test_a_full_heap_counts_although_the_kernel_killed_nothing():
+    search = Search.replay(read_rounds("jvm", 6))
+    assert not search.needs_round
+    assert {candidate.trials[0].outcome for candidate in search.candidates.values()} == {Outcome.OUT_OF_HEAP}
+    assert list_changes(search, "jvm-default-1") == {"app": {"requests": "320Mi", "limits": "320Mi"}}
+    assert list_changes(search, "jvm-75-2") == {"app": {"requests": "64Mi", "limits": "224Mi"}}
+
+
+def test_a_round_that_another_container_ended_decides_nothing():
+    search = Search.replay(read_rounds("jvm", 4))
+    assert search.candidates[Target("jvm-75-2", "app")].trials[-1].outcome is Outcome.UNDECIDED
+
+
+def test_a_heap_that_filled_late_is_not_trusted_after_one_short_round():
+    raw = read_rounds("jvm", 2)
+    records = [json.loads(line) for line in raw["watch-1.jsonl"].splitlines()]
+    for record in records:
+        if record.get("finished_ns"):
+            record["finished_ns"] = record["started_ns"] + 25 * 10**9
+    raw["watch-1.jsonl"] = "\n".join(map(json.dumps, records))
+    search = Search.replay(raw)
+    assert {candidate.trials[-1].outcome for candidate in search.candidates.values()} == {Outcome.UNSETTLED}
+
+
+def test_pod_level_values_grow_with_those_of_a_container():
+    raw = read_rounds("cache", 1)
+    set_bounds(raw, pod_level=["api-1"])
+    block = {"requests": {"memory": "128Mi"}, "limits": {"memory": "200Mi"}}
+    fields = {"spec.resources": block, "spec.containers.0.resources.requests.memory": "128Mi"}
+    edit_pod(raw, "pods-1.json", "api-1", fields)
+    assert list_changes(Search.replay(raw), "api-1") == {
+        "api": {"requests": "256Mi", "limits": "256Mi"},
+        POD_LEVEL: {"requests": "256Mi", "limits": "328Mi"},
+    }
+
+
+def test_containers_that_share_resources_through_an_anchor_change_separately():
+    spec = {"containers": [{"name": "a", "resources": RESOURCES}, {"name": "b", "resources": RESOURCES}]}
+    changed = apply_changes(spec, {"a": {"limits": "1Gi"}})
+    assert [container["resources"]["limits"]["memory"] for container in changed["containers"]] == ["1Gi", "128Mi"]
