@@ -24,8 +24,8 @@ LABELS = {
 }
 _EPHEMERAL = "ephemeral container"
 _SIGKILL_CAUSE = (
-    "The status does not report an OOM kill. The kubelet sends SIGKILL after a failed liveness or startup probe if "
-    "the container does not stop in time. `kubectl describe pod` shows recent events."
+    "The status does not name the cause. It may be an OOM kill, which containerd sometimes reports as Error, or a "
+    "failed liveness or startup probe. `kubectl describe pod` shows recent events."
 )
 
 
