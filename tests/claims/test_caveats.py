@@ -248,7 +248,7 @@ def test_the_bundled_experiment_has_no_warning():
 
 def test_a_stored_verdict_has_the_warning_of_the_plan_in_every_report(tmp_path, capfd):
     """Release 0a67a5e7 measured the attempt, before substitutions declared anything."""
-    folder = shutil.copytree(ROOT / "tests/captures_substituted", tmp_path / "experiment")
+    folder = shutil.copytree(ROOT / "tests/captures/substituted", tmp_path / "experiment")
     planned = list_warnings(history.read(folder / "CLAIM.md").claims, Experiment.load(folder))
     junit = tmp_path / "junit.xml"
 

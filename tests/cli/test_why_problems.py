@@ -202,7 +202,7 @@ def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
     ("capture", "expected"),
     [
         (
-            "captures_watch/raw/pods-1.json",
+            "captures/watch/raw/pods-1.json",
             {
                 "crash-loop-3": ["failure"],
                 "evicted-14": ["eviction"],
@@ -213,7 +213,7 @@ def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
                 "restarted-2": ["restart"],
             },
         ),
-        ("captures_timeline/9-pods.json", {"filler": ["disruption"], "scratch": ["eviction"]}),
+        ("captures/timeline/9-pods.json", {"filler": ["disruption"], "scratch": ["eviction"]}),
     ],
 )
 def test_the_statuses_of_real_nodes(why, capture, expected):

@@ -11,7 +11,7 @@ from lab.core.model import ParseError
 from lab.kubernetes.status import read_status
 from tests.conftest import ROOT
 
-CAPTURES = ROOT / "tests" / "captures_timeline"
+CAPTURES = ROOT / "tests" / "captures" / "timeline"
 PODS = [pod for path in sorted(CAPTURES.glob("*-pods.json")) for pod in json.loads(path.read_text())["items"]]
 
 

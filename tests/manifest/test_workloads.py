@@ -109,7 +109,7 @@ def test_500m_gives_cpu_weight_20_for_the_pod_and_59_for_its_container():
 
 
 def test_why_matches_a_real_node_for_pods_of_every_shape():
-    folder = ROOT / "tests" / "captures_shapes"
+    folder = ROOT / "tests" / "captures" / "shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
     node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
     observed_pods = parse_snapshot(raw).pods

@@ -38,7 +38,7 @@ def test_the_engine_is_named_only_where_it_can_be_the_cause(engine, spec, messag
 
 
 def test_the_watch_stage_names_it_next_to_the_failure():
-    raw = dict(read_raw("tests/captures_watch/raw"))
+    raw = dict(read_raw("tests/captures/watch/raw"))
     message = {"status.containerStatuses.0.lastState.terminated.message": "perf: Function not implemented"}
     edit_pod(raw, "pods-1.json", "restarted-2", message)
     pods = stage.parse(raw).runs[0]

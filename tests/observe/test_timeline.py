@@ -1,6 +1,6 @@
 """The timeline of real nodes, and of damaged copies of their output. The expected events were read from the raw files.
 
-tests/stages/steps/test_timeline.py describes captures_timeline. The watch and resize captures have their manifests.
+tests/stages/steps/test_timeline.py describes captures/timeline. The watch and resize captures have their manifests.
 """
 
 import json
@@ -16,9 +16,9 @@ from tests.raw_helper import ABSENT, edit_pod, read_raw
 STATUS = "status.containerStatuses.0"
 SIDECAR_STATUS = "status.initContainerStatuses.1"
 FOLDERS = {
-    "timeline": "tests/captures_timeline",
-    "steps": "tests/captures_steps",
-    "resize": "tests/captures_resize/raw",
+    "timeline": "tests/captures/timeline",
+    "steps": "tests/captures/steps",
+    "resize": "tests/captures/resize/raw",
     "oom": "experiments/one-process-too-many/results/upstream-v1.37.1/steps/0001/raw",
     "pressure": "experiments/pressure/results/upstream-v1.37.1/steps/0001/raw",
 }
@@ -26,7 +26,7 @@ FOLDERS = {
 
 def load(capture):
     if capture == "watch":
-        raw = read_raw("tests/captures_watch/raw")
+        raw = read_raw("tests/captures/watch/raw")
         return {f"1-{name}.json": raw[f"{name}-1.json"] for name in ("pods", "events")}
     return read_raw(FOLDERS[capture])
 

@@ -15,7 +15,7 @@ ANY_JSON = st.recursive(
 
 
 def test_the_message_of_an_eviction_is_whole():
-    warnings = list_pod_warnings({"8-pods.json": (ROOT / "tests/captures_steps/8-pods.json").read_text()})
+    warnings = list_pod_warnings({"8-pods.json": (ROOT / "tests/captures/steps/8-pods.json").read_text()})
     assert any("The node was low on resource: memory" in text and "request is" in text for text in warnings)
 
 

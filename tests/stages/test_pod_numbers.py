@@ -11,7 +11,7 @@ from lab.observe.node import parse_snapshot
 from lab.stages import kernel
 from tests.captures_helper import ROOT
 
-FOLDER = ROOT / "tests" / "captures_shapes"
+FOLDER = ROOT / "tests" / "captures" / "shapes"
 RAW = {path.name: path.read_text() for path in FOLDER.iterdir() if path.is_file()}
 SNAPSHOT = parse_snapshot(RAW)
 PODS = kernel.STAGE.view(SNAPSHOT)["pods"]

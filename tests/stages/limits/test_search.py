@@ -27,7 +27,7 @@ RESOURCES = {"requests": {"cpu": "100m", "memory": "64Mi"}, "limits": {"cpu": "2
 
 
 def read_rounds(name, count):
-    raw = read_raw(f"tests/captures_limits/{name}")
+    raw = read_raw(f"tests/captures/limits/{name}")
     later = tuple(f"round-{number}-" for number in range(count + 1, 10))
     return {file: text for file, text in raw.items() if not file.startswith(later)}
 

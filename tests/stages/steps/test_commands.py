@@ -42,7 +42,7 @@ def respond(ctx, status, stdout="", stderr=""):
 
 def read_step(answer):
     """Return what claims see of a stored answer."""
-    raw = read_raw("tests/captures_timeline")
+    raw = read_raw("tests/captures/timeline")
     plan = json.loads(raw["plan.json"])
     plan["steps"][0] = {"name": "run", "exec": {"node": True, "command": "true"}}
     raw |= {"plan.json": json.dumps(plan), "1-answer.json": answer.serialize(str)}

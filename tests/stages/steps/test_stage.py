@@ -75,7 +75,7 @@ def test_a_step_that_did_not_run_has_no_api_response():
 
 @pytest.fixture
 def raw():
-    return {path.name: path.read_text() for path in (ROOT / "tests" / "captures_steps").iterdir()}
+    return {path.name: path.read_text() for path in (ROOT / "tests" / "captures" / "steps").iterdir()}
 
 
 def view_steps(raw):

@@ -19,7 +19,7 @@ from tests.captures_helper import cell_of, read_tables
 from tests.conftest import ROOT
 from tests.raw_helper import decide, read_raw
 
-RAW = read_raw("tests/captures_timeline")
+RAW = read_raw("tests/captures/timeline")
 TRUE = [
     "steps.scratch.evicted == ['scratch'] and steps.scratch.pods.scratch.shutdown_s == 3.4",
     "steps.scratch.pods.scratch.containers.app.exit_code == 137",

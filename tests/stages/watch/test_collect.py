@@ -12,7 +12,7 @@ from lab.stages.watch import collect
 from tests.raw_helper import read_raw
 
 PODS = {
-    pod["metadata"]["name"]: pod for pod in json.loads(read_raw("tests/captures_watch/raw")["pods-1.json"])["items"]
+    pod["metadata"]["name"]: pod for pod in json.loads(read_raw("tests/captures/watch/raw")["pods-1.json"])["items"]
 }
 
 

@@ -1,6 +1,6 @@
 """The watch stage on real output and on damaged copies. The expected values were read from the raw files.
 
-tests/captures_watch/pods.yaml describes the pods. The build-time experiment has a neighbour and three repetitions.
+tests/captures/watch/pods.yaml describes the pods. The build-time experiment has a neighbour and three repetitions.
 """
 
 import json
@@ -14,7 +14,7 @@ from lab.stages.watch import stage
 from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
 from tests.raw_helper import ABSENT, decide, edit_pod, read_raw, set_fields
 
-RAW = read_raw("tests/captures_watch/raw")
+RAW = read_raw("tests/captures/watch/raw")
 BUILD = read_raw("experiments/build-time/results/upstream-v1.37.1/watch/0001/raw")
 STATUS = "status.containerStatuses.0"
 FIELDS = ("ready", "restarts", "reason", "exit_code", "run_s", "peak_mib", "throttled_periods", "oom_kills")
