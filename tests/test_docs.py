@@ -1,0 +1,59 @@
+"""The manual's links, and the README's commands that need no node."""
+
+import re
+import shlex
+
+import pytest
+
+from lab.cli.main import main
+from tests.captures_helper import ROOT
+
+PAGES = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("benchmarks/*.md"), ROOT / "experiments/README.md"]
+README = (ROOT / "README.md").read_text()
+CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+GITHUB_COLUMNS = 80
+
+
+def list_anchors(page):
+    headings = re.findall(r"^#+ (.+)", page.read_text(), re.MULTILINE)
+    return [re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings]
+
+
+def list_readme_commands():
+    commands = []
+    for language, block in CODE_BLOCK.findall(README):
+        if language == "sh":
+            commands += re.findall(r"\blab ([^#\n]+)", block)
+    return [shlex.split(command) for command in commands]
+
+
+@pytest.mark.parametrize("page", sorted(PAGES), ids=lambda page: str(page.relative_to(ROOT)))
+def test_every_link_has_a_target(page):
+    broken = []
+    for link in re.findall(r"\]\((?!https?:)([^)]+)\)", page.read_text()):
+        path, _, anchor = link.partition("#")
+        target = page.parent / path if path else page
+        if not target.exists() or (anchor and anchor not in list_anchors(target)):
+            broken.append(link)
+    assert broken == []
+
+
+def test_no_code_in_the_readme_is_cut_off():
+    lines = [line for _, block in CODE_BLOCK.findall(README) for line in block.splitlines()]
+    assert max(map(len, lines)) <= GITHUB_COLUMNS
+
+
+@pytest.mark.parametrize(("subcommand", "code"), [("scan", 1), ("why", 0)])
+def test_the_commands_of_the_readme_show_the_finding(subcommand, code, monkeypatch, capfd):
+    monkeypatch.chdir(ROOT)
+    commands = [command for command in list_readme_commands() if command[0] == subcommand]
+    assert commands
+    for command in commands:
+        assert main(command) == code
+        assert "BestEffort" in capfd.readouterr().out
+
+
+def test_the_readme_tries_files_that_exist():
+    files = [command[1] for command in list_readme_commands() if command[0] == "try"]
+    assert files
+    assert all((ROOT / file).is_file() for file in files)
