@@ -88,7 +88,8 @@ def measure(area, modules, tests):
         ]
         if subprocess.run(command, cwd=work, stdout=log, stderr=log).returncode:
             sys.exit(f"mutmut failed: see {log.name}")
-    measured, diffs = [], []
+    measured = []
+    diffs = []
     for path in paths:
         codes = json.loads((work / "mutants" / f"{path}.meta").read_text())["exit_code_by_key"]
         mutants = [name for name in codes if any(fnmatch(name, pattern) for pattern in patterns)]

@@ -24,7 +24,8 @@ def make_pod(number: int, replicas: int) -> dict[str, Any]:
     template = manifest(index, random.Random(index), is_affected)["spec"]["template"]
     [container] = template["spec"]["containers"]
     container["resources"] = {"requests": {"cpu": "100m", "memory": "128Mi"}, "limits": {"memory": f"{256 + index}Mi"}}
-    time, owner = "2026-01-01T00:00:00Z", f"app-{index}-5d8f7"
+    time = "2026-01-01T00:00:00Z"
+    owner = f"app-{index}-5d8f7"
     conditions = ("PodReadyToStartContainers", "Initialized", "Ready", "ContainersReady", "PodScheduled")
     status = {key: container[key] for key in ("name", "image", "resources", "volumeMounts")}
     return {

@@ -131,7 +131,8 @@ def check_mutant(stage: str, version: str, mutant: Mutant, raw: Raw | None = Non
     changed = dict(raw)
     mutant.change(changed)
     assert changed != raw, "the mutant changed nothing"
-    before, after = outcomes(stage, version, raw), outcomes(stage, version, changed)
+    before = outcomes(stage, version, raw)
+    after = outcomes(stage, version, changed)
     expected = {claim: outcome for claim, outcome in mutant.verdicts.items() if claim in before}
     assert set(expected.values()) <= {"FALSIFIED", "UNKNOWN"}
     assert {before[claim] for claim in expected} <= {"HELD", "MISSED"}

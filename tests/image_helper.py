@@ -26,11 +26,14 @@ def pack(files: dict[str, bytes | str | None]) -> bytes:
         for name, content in files.items():
             entry = tarfile.TarInfo(name)
             if content is None:
-                entry.type, entry.mode = tarfile.DIRTYPE, 0o1777
+                entry.type = tarfile.DIRTYPE
+                entry.mode = 0o1777
             elif isinstance(content, str):
-                entry.type, entry.linkname = tarfile.SYMTYPE, content
+                entry.type = tarfile.SYMTYPE
+                entry.linkname = content
             else:
-                entry.size, entry.mode = len(content), 0o755
+                entry.size = len(content)
+                entry.mode = 0o755
             tar.addfile(entry, io.BytesIO(content) if entry.isfile() else None)
     return out.getvalue()
 
@@ -47,7 +50,8 @@ def build_image(path: Path, files, architectures=("amd64",), config=None) -> Pat
         blobs[f"blobs/sha256/{digest}"] = content
         return {"mediaType": f"{OCI}.{kind}", "digest": f"sha256:{digest}", "size": len(content)}
 
-    layer, manifests = store("layer.v1.tar", pack(files)), []
+    layer = store("layer.v1.tar", pack(files))
+    manifests = []
     for architecture in architectures:
         platform = {"os": "linux", "architecture": architecture}
         image = {**platform, "config": config or {}, "rootfs": {"type": "layers", "diff_ids": [layer["digest"]]}}

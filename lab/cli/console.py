@@ -21,9 +21,14 @@ from lab.core.model import mask_secrets
 PIPED_COLUMNS = 100
 JsonOption = Annotated[bool, typer.Option("--json", help="Print JSON.")]
 STYLES = {
-    "HELD": "green", "MISSED": "yellow", "FALSIFIED": "red", "UNKNOWN": "magenta", "ok": "green", "fix": "red",
+    "HELD": "green",
+    "MISSED": "yellow",
+    "FALSIFIED": "red",
+    "UNKNOWN": "magenta",
+    "ok": "green",
+    "fix": "red",
     "note": "yellow",
-}  # fmt: skip
+}
 """Colours of status values in tables, matching the HTML report."""
 
 progress_display = TerminalDisplay()
@@ -40,7 +45,9 @@ def print_error(text: str) -> None:
     console = Console(stderr=True)
     line = f"error: {sanitize(text)}"
     is_coloured = console.color_system and not (console.no_color or console.legacy_windows)
-    write_stderr(f"{Style(color='red').render(line) if is_coloured else line}\n")
+    if is_coloured:
+        line = Style(color="red").render(line)
+    write_stderr(f"{line}\n")
 
 
 def warn(text: str) -> None:
@@ -71,7 +78,10 @@ def closing_lines(texts: Sequence[str], *, to_stderr: bool = False) -> Iterator[
         yield
     finally:
         for text in texts:
-            write_stderr(f"\n{sanitize(text)}\n") if to_stderr else show_line(f"\n{text}")
+            if to_stderr:
+                write_stderr(f"\n{sanitize(text)}\n")
+            else:
+                show_line(f"\n{text}")
 
 
 def show_json(value: Any) -> None:
@@ -81,16 +91,24 @@ def show_json(value: Any) -> None:
 
 def show_json_lines(document: Mapping[str, Any]) -> None:
     """Print a JSON object. A value that is an iterator yields encoded items, which get a line each."""
-    for index, (key, value) in enumerate(document.items()):
-        print(", " if index else "{", encode_json(key), ": ", sep="", end="")
+    separator = "{"
+    for key, value in document.items():
+        print(f"{separator}{encode_json(key)}: ", end="")
+        separator = ", "
         if isinstance(value, Iterator):
-            print("[", end="")
-            for number, item in enumerate(value):
-                sys.stdout.write(f"{',' * bool(number)}\n  {mask_secrets(item)}")
-            print("\n]", end="")
+            _show_json_items(value)
         else:
             print(mask_secrets(encode_json(value)), end="")
     print("}")
+
+
+def _show_json_items(encoded_items: Iterator[str]) -> None:
+    print("[", end="")
+    separator = ""
+    for item in encoded_items:
+        sys.stdout.write(f"{separator}\n  {mask_secrets(item)}")
+        separator = ","
+    print("\n]", end="")
 
 
 def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
@@ -99,5 +117,6 @@ def show_table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> None:
     for column in columns:
         table.add_column(Text(sanitize(column)), overflow="fold")
     for row in rows:
-        table.add_row(*(Text(sanitize(text), STYLES.get(text, "")) for text in row))
+        cells = [Text(sanitize(text), STYLES.get(text, "")) for text in row]
+        table.add_row(*cells)
     output().print(table)

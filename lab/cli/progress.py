@@ -34,7 +34,8 @@ MAX_DATAGRAM = 1 << 18
 
 def sanitize(text: str) -> str:
     """Mask secrets and escape control characters other than line breaks."""
-    return "\n".join(map(printable, mask_secrets(text).expandtabs().split("\n")))
+    lines = mask_secrets(text).expandtabs().split("\n")
+    return "\n".join(map(printable, lines))
 
 
 def write_stderr(text: str) -> None:
@@ -55,6 +56,12 @@ class Task:
     status: str = ""
     due: float | None = None
 
+    def advance(self, status: str, seconds_left: float | None) -> Task:
+        """Return the task with a new status. Without a new estimate, it keeps the old one."""
+        if seconds_left is None:
+            return Task(status, self.due)
+        return Task(status, time.monotonic() + seconds_left)
+
 
 class _Channel(socket.socket):
     """A socket that a spawned process can receive."""
@@ -67,6 +74,17 @@ class _Channel(socket.socket):
 
 def _restore_channel(descriptor: Any) -> _Channel:
     return _Channel(socket.AF_UNIX, socket.SOCK_DGRAM, fileno=descriptor.detach())
+
+
+def _open_channels() -> tuple[_Channel, _Channel]:
+    """Return a sender and its receiver."""
+    first, second = socket.socketpair(type=socket.SOCK_DGRAM)
+    sender = _Channel(fileno=first.detach())
+    receiver = _Channel(fileno=second.detach())
+    # The defaults of macOS are 2 and 4 KiB.
+    sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, MAX_DATAGRAM)
+    receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, MAX_DATAGRAM)
+    return sender, receiver
 
 
 class TerminalDisplay(Display):
@@ -83,8 +101,10 @@ class TerminalDisplay(Display):
 
     def say(self, text: str) -> None:
         """Print a line that stays on the screen, with the elapsed time. During a build, only warnings stay."""
+        if self.quiet:
+            return
         is_status = self._build_row and not text.startswith("warning:")
-        if self.quiet or (is_status and self._send("update", self._build_row, text)):
+        if is_status and self._send("update", self._build_row, text):
             return
         self._print_line(text)
 
@@ -103,18 +123,22 @@ class TerminalDisplay(Display):
         self._closing_line = ""
 
     def _print_line(self, text: str) -> None:
-        line = f"[{_format_duration(time.monotonic() - self._started):>6}] {text}"
+        elapsed = _format_duration(time.monotonic() - self._started)
+        line = f"[{elapsed:>6}] {text}"
         self._last_line = time.monotonic()
-        if not self._send("line", "", line):
-            line = wrap_line(sanitize(line), Console(stderr=True).width) if sys.stderr.isatty() else sanitize(line)
-            write_stderr(f"{line}\n")
+        if self._send("line", "", line):
+            return
+        line = sanitize(line)
+        if sys.stderr.isatty():
+            line = wrap_line(line, Console(stderr=True).width)
+        write_stderr(f"{line}\n")
 
     def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
         """See :class:`lab.core.progress.Display`."""
-        if not self._send("update", row, status, seconds_left):
-            due = self._activity.due if seconds_left is None else time.monotonic() + seconds_left
-            self._activity = Task(f"{row}: {status}", due)
-            self.say(self._activity.status)
+        if self._send("update", row, status, seconds_left):
+            return
+        self._activity = self._activity.advance(f"{row}: {status}", seconds_left)
+        self.say(self._activity.status)
 
     @contextmanager
     def heartbeat(self) -> Iterator[None]:
@@ -123,9 +147,7 @@ class TerminalDisplay(Display):
 
         def repeat() -> None:
             while not stop.wait(HEARTBEAT_S / 10):
-                row, now = self._activity, time.monotonic()
-                if row.status and now - self._last_line >= HEARTBEAT_S:
-                    self.say(", ".join(filter(None, [row.status, _format_left(row.due, now)])))
+                self._repeat_status()
 
         if self._channel is None:
             self._activity = Task()
@@ -135,6 +157,15 @@ class TerminalDisplay(Display):
         finally:
             stop.set()
 
+    def _repeat_status(self) -> None:
+        """Print the current activity again if nothing was printed for a while."""
+        task = self._activity
+        now = time.monotonic()
+        if not task.status or now - self._last_line < HEARTBEAT_S:
+            return
+        left = _format_left(task.due, now)
+        self.say(f"{task.status}, {left}" if left else task.status)
+
     def pause(self, row: str, status: str) -> None:
         """See :class:`lab.core.progress.Display`."""
         self._send("pause", row, status)
@@ -143,7 +174,8 @@ class TerminalDisplay(Display):
     def build(self, row: str, seconds: float) -> Iterator[None]:
         """See :class:`lab.core.progress.Display`."""
         self._send("update", row, "starting", seconds)
-        self._build_row, status = row, "stopped"
+        self._build_row = row
+        status = "stopped"
         try:
             yield
             status = "built"
@@ -162,10 +194,7 @@ class TerminalDisplay(Display):
         if self.quiet or is_logging or not sys.stderr.isatty() or not Console(stderr=True).is_interactive:
             yield
             return
-        sender, receiver = (_Channel(fileno=end.detach()) for end in socket.socketpair(type=socket.SOCK_DGRAM))
-        # The defaults of macOS are 2 and 4 KiB.
-        sender.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, MAX_DATAGRAM)
-        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, MAX_DATAGRAM)
+        sender, receiver = _open_channels()
         painter = Child(partial(_paint, receiver, os.getpid(), self._started), fork=fork)
         with sender:
             self._channel = sender
@@ -212,8 +241,7 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
             elif kind == "pause":
                 rows[name] = Task(text)
             else:
-                due = rows.get(name, Task()).due if seconds_left is None else time.monotonic() + seconds_left
-                rows[name] = Task(text, due)
+                rows[name] = rows.get(name, Task()).advance(text, seconds_left)
 
 
 def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
@@ -223,10 +251,12 @@ def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
     table.add_column()
     table.add_column(style="cyan", no_wrap=True)
     for name, row in rows.items():
-        # The run cannot end before its cells, whose estimates are more recent.
-        due = max(other.due or 0 for other in rows.values()) if name == "run" and row.due else row.due
-        left = _format_left(due, now)
-        table.add_row(Text(name), Text(row.status), left, style="dim" if row.due is None else "")
+        due = row.due
+        if name == "run" and due:
+            # The run cannot end before its cells, whose estimates are more recent.
+            due = max(other.due or 0 for other in rows.values())
+        style = "dim" if row.due is None else ""
+        table.add_row(Text(name), Text(row.status), _format_left(due, now), style=style)
     table.add_row("elapsed", _format_duration(now - started), style="dim")
     return table
 
@@ -239,8 +269,13 @@ def wrap_line(line: str, width: int) -> str:
 
 
 def _format_left(due: float | None, now: float) -> str:
-    return "" if due is None else f"{_format_duration(due - now)} left" if due > now else "taking longer"
+    if due is None:
+        return ""
+    if due <= now:
+        return "taking longer"
+    return f"{_format_duration(due - now)} left"
 
 
 def _format_duration(seconds: float) -> str:
-    return f"{int(seconds) // 60}:{int(seconds) % 60:02d}"
+    minutes, rest = divmod(int(seconds), 60)
+    return f"{minutes}:{rest:02d}"

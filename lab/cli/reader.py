@@ -69,7 +69,8 @@ class Reader:
     def add_results(self, folder: Path, store: Store) -> None:
         """Import the attempts of another results folder."""
         attempts = Store(folder).attempts()
-        if errors := _drop_undecidable(self._claims, [attempt.cell for attempt in attempts]).errors:
+        cells = [attempt.cell for attempt in attempts]
+        if errors := _drop_undecidable(self._claims, cells).errors:
             self._warn(errors)
             raise UsageError(f"--add {folder}: correct CLAIM.md first; it decides which of the attempts are valid")
         self._report_stray_files(attempts)
@@ -100,7 +101,8 @@ class Reader:
 
     def read_findings(self, store: Store, *, migrate: bool = False) -> tuple[list[Finding], Selection]:
         """Judge all stored attempts, and select those that reports show."""
-        return self.select(*self.read_attempts(store, migrate=migrate))
+        file, readings = self.read_attempts(store, migrate=migrate)
+        return self.select(file, readings)
 
     def select(self, file: ClaimFile, readings: Sequence[Reading]) -> tuple[list[Finding], Selection]:
         """Select the attempts that reports show."""

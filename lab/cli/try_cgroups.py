@@ -25,13 +25,18 @@ from lab.stages.kernel import read_failures
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print the readings, which are grouped by stage. Return an exit code."""
-    codes = [_show_pod(workload, titles[make_pod_name(workload)], readings["kernel"]) for workload in workloads]
-    try_quotas.show(workloads, readings["kernel"])
+    runs = readings["kernel"]
+    codes = []
+    for workload in workloads:
+        title = titles[make_pod_name(workload)]
+        codes.append(_show_pod(workload, title, runs))
+    try_quotas.show(workloads, runs)
     if "cpu" in readings:
         console.show("")
         codes.append(_show_cpu(workloads, readings["cpu"]))
-    _show_substitutions(titles, readings["kernel"])
-    memory = float(readings["kernel"][0].environment.must_agree["memory_class"].split()[0]) * MIB
+    _show_substitutions(titles, runs)
+    memory_class = runs[0].environment.must_agree["memory_class"]
+    memory = float(memory_class.split()[0]) * MIB
     console.show(f"oom_score_adj is for a node with {format_gib(memory)}; see `lab why --node-memory`.", "dim")
     return combine_exit_codes(codes)
 
@@ -40,57 +45,101 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
     """Print a pod's cgroups on each version, or why it did not run. Return an exit code."""
     console.show(f"\n{printable(title)}", "bold")
     show_caveats(workload)
-    pod_name = make_pod_name(workload)
-    errors = [read_failures(run.raw()).get(pod_name, "") for run in readings]
-    messages: dict[tuple[str, str], list[str]] = {}
-    for run, error in zip(readings, errors, strict=True):
-        admission = read_admissions(run.raw()).get(pod_name)
-        lines = []
-        if admission:
-            deciding = try_substitutions.list_deciding(workload, admission, try_substitutions.CGROUP_VALUES)
-            lines = [(text, "yellow") for text in (*admission.remarks, *deciding)]
-        if error and admission and admission.qos:
-            lines.append((f"admitted as {admission.qos}", "bold"))
-        for line in [*lines, (error, "red")] if error else lines:
-            messages.setdefault(line, []).append(run.cell.version)
-    for (text, style), versions in messages.items():
+    code = EXIT_OK
+    running = []
+    versions_by_message: dict[tuple[str, str], list[str]] = {}
+    for run in readings:
+        error = read_failures(run.raw()).get(make_pod_name(workload), "")
+        if not error:
+            running.append(run)
+        elif not error.startswith(REJECTED):
+            code = EXIT_UNKNOWN
+        for message in _list_messages(workload, run, error):
+            versions_by_message.setdefault(message, []).append(run.cell.version)
+    for (text, style), versions in versions_by_message.items():
         console.show(f"{' and '.join(versions)}: {printable(text)}", style)
-    running = [run for run, error in zip(readings, errors, strict=True) if not error]
     if running:
-        names = [run.cell.version for run in running]
-        nodes = [run.observation for run in running if isinstance(run.observation, NodeSnapshot)]
-        trees = [tree.build_observed(node.pods[pod_name]) for node in nodes]
-        differing, unexpected = show_tree(names, trees, expected=[_compute_tree(workload, run) for run in running])
-        if len(names) > 1:
-            summary = f"{differing} value{'s differ' if differing > 1 else ' differs'}."
-            console.show(summary if differing else f"The same on {' and '.join(names)}.", "bold")
-        if unexpected:
-            console.show(
-                "`lab why` computes the marked values incorrectly: please report this with your manifest.", "red"
-            )
-    return EXIT_UNKNOWN if any(error and not error.startswith(REJECTED) for error in errors) else EXIT_OK
+        _show_trees(workload, running)
+    return code
+
+
+def _list_messages(workload: Workload, run: Reading, error: str) -> list[tuple[str, str]]:
+    """Return the text and style of each line about a pod on one version."""
+    messages = []
+    admission = read_admissions(run.raw()).get(make_pod_name(workload))
+    if admission:
+        deciding = try_substitutions.list_deciding(workload, admission, try_substitutions.CGROUP_VALUES)
+        for text in admission.remarks + deciding:
+            messages.append((text, "yellow"))
+    if error and admission and admission.qos:
+        messages.append((f"admitted as {admission.qos}", "bold"))
+    if error:
+        messages.append((error, "red"))
+    return messages
+
+
+def _show_trees(workload: Workload, running: Sequence[Reading]) -> None:
+    versions = [run.cell.version for run in running]
+    observed = []
+    for run in running:
+        if isinstance(run.observation, NodeSnapshot):
+            pod = run.observation.pods[make_pod_name(workload)]
+            observed.append(tree.build_observed(pod))
+    expected = [_compute_tree(workload, run) for run in running]
+    differing, unexpected = show_tree(versions, observed, expected=expected)
+    if len(versions) > 1:
+        console.show(_describe_differences(differing, versions), "bold")
+    if unexpected:
+        console.show("`lab why` computes the marked values incorrectly: please report this with your manifest.", "red")
+
+
+def _describe_differences(differing: int, versions: Sequence[str]) -> str:
+    if differing == 0:
+        return f"The same on {' and '.join(versions)}."
+    if differing == 1:
+        return "1 value differs."
+    return f"{differing} values differ."
 
 
 def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
-    admissions = [entry for run in readings for entry in read_admissions(run.raw()).items()]
+    by_title = {}
+    for run in readings:
+        for name, admission in read_admissions(run.raw()).items():
+            if admission.qos:
+                by_title[titles[name]] = admission.substitutions
     console.show("")
-    try_substitutions.show({titles[name]: pod.substitutions for name, pod in admissions if pod.qos})
+    try_substitutions.show(by_title)
 
 
 def _compute_tree(workload: Workload, reading: Reading) -> PodTree:
     """Compute the tree of `lab why` for this node's feature gates, runc version and memory."""
-    raw, cell = reading.raw(), reading.cell
-    node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
-    behaviour = select_behaviour(cell.minor, parse_feature_gates(raw["gates-apiserver.txt"]))
-    return explain(workload, cell.minor, behaviour, node).tree
+    raw = reading.raw()
+    minor = reading.cell.minor
+    facts = parse_node_facts(raw["node-facts.txt"])
+    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
+    behaviour = select_behaviour(minor, parse_feature_gates(raw["gates-apiserver.txt"]))
+    return explain(workload, minor, behaviour, node).tree
 
 
-def _show_cpu(workloads: Sequence[Workload], attempts: Sequence[Reading]) -> int:
-    views = [(attempt.view or {}).get("pods", {}) for attempt in attempts]
-    rows, code = [], EXIT_OK
+def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int:
+    code = EXIT_OK
+    rows = []
     for workload in workloads:
-        cores = [view.get(make_pod_name(workload), {}).get("cores") for view in views]
-        rows.append([printable(workload.title), *("not measured" if n is None else f"{n:.2f} cores" for n in cores)])
-        code = EXIT_UNKNOWN if None in cores else code
-    console.show_table(["CPU next to a busy neighbour", *(attempt.cell.version for attempt in attempts)], rows)
+        row = [printable(workload.title)]
+        for run in readings:
+            cores = _read_cores(run, make_pod_name(workload))
+            if cores is None:
+                row.append("not measured")
+                code = EXIT_UNKNOWN
+            else:
+                row.append(f"{cores:.2f} cores")
+        rows.append(row)
+    versions = [run.cell.version for run in readings]
+    console.show_table(["CPU next to a busy neighbour", *versions], rows)
     return code
+
+
+def _read_cores(reading: Reading, pod: str) -> float | None:
+    pods = (reading.view or {}).get("pods", {})
+    cores: float | None = pods.get(pod, {}).get("cores")
+    return cores

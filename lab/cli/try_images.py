@@ -28,42 +28,63 @@ from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 LOG_LINES = 8
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""
+_READY = {True: "yes", False: "no", None: ""}
 
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
     """Print every pod with a column per version, then the limits of the answer. Return an exit code."""
     runs = readings["watch"]
     rounds = {run.cell.version: parse_round(run.raw()) for run in runs}
-    admissions = {run.cell.version: read_admissions(run.raw()) for run in runs}
-    first = _get_watched(runs[0])
+    duration_s = _get_watched(runs[0]).duration_s
     codes: list[int] = []
     for workload in workloads:
         name = make_pod_name(workload)
         pods = {version: watch.pods[name] for version, watch in rounds.items()}
-        remarks = []
-        for version, pod in pods.items():
-            texts = [*stage.list_remarks(pod), *list_remarks(workload, admissions[version].get(name))]
-            remarks += [(version, text) for text in texts]
-        console.show(f"\n{printable(titles[name])}", "bold")
-        show_caveats(workload)
-        _show_grouped(remarks, len(pods), "yellow")
-        _show_pod({version: pod for version, pod in pods.items() if pod.qos}, first.is_user_mode)
+        _show_workload(workload, titles[name], pods, runs)
         codes += map(choose_exit_code, pods.values())
     try_quotas.show(workloads, runs)
-    show_conditions(titles, runs, first.duration_s)
-    if any(watch.list_running(name) for watch in rounds.values() for name in watch.pods):
+    show_conditions(titles, runs, duration_s)
+    if any(map(_has_running_container, rounds.values())):
         console.show(
-            f"Containers that still ran after {first.duration_s:g} s may fail later. "
+            f"Containers that still ran after {duration_s:g} s may fail later. "
             "A busy machine or a slow program needs a longer --duration.",
             "yellow",
         )
     console.show("")
     names = [make_pod_name(workload) for workload in workloads]
     # With many workloads, the last lines are those that stay on the screen.
-    names.sort(key=lambda name: any(watch.find_growth(name) for watch in rounds.values()))
+    names.sort(key=lambda name: _is_rising(name, rounds))
     for name in names:
         _show_outcome(titles[name], name, rounds)
     return combine_exit_codes(codes)
+
+
+def _show_workload(workload: Workload, title: str, pods: Mapping[str, WatchedPod], runs: Sequence[Reading]) -> None:
+    """Print the remarks on a workload, then its containers. ``pods`` has its pod on each version."""
+    remarks = []
+    for run in runs:
+        version = run.cell.version
+        admission = read_admissions(run.raw()).get(make_pod_name(workload))
+        for text in stage.list_remarks(pods[version]) + list_remarks(workload, admission):
+            remarks.append((version, text))
+    console.show(f"\n{printable(title)}", "bold")
+    show_caveats(workload)
+    _show_grouped(remarks, len(pods), "yellow")
+    admitted = {version: pod for version, pod in pods.items() if pod.qos}
+    if any(map(_has_created_container, admitted.values())):
+        _show_containers(admitted, _get_watched(runs[0]).is_user_mode)
+
+
+def _has_running_container(watch: Round) -> bool:
+    return any(watch.list_running(name) for name in watch.pods)
+
+
+def _has_created_container(pod: WatchedPod) -> bool:
+    return any(container.was_created for container in pod.containers.values())
+
+
+def _is_rising(name: str, rounds: Mapping[str, Round]) -> bool:
+    return any(watch.find_growth(name) for watch in rounds.values())
 
 
 def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
@@ -82,7 +103,8 @@ def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], dura
         for name, admission in read_admissions(run.raw()).items():
             if admission.qos and name in titles:
                 substitutions[titles[name]] = admission.substitutions
-        rejections += [(run.cell.version, line) for line in run.raw().get(REJECTED_OBJECTS, "").splitlines()]
+        for line in run.raw().get(REJECTED_OBJECTS, "").splitlines():
+            rejections.append((run.cell.version, line))
     console.show("")
     try_substitutions.show(substitutions)
     first = _get_watched(readings[0])
@@ -117,7 +139,7 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
         sentence = "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items())
     line = f"{title}: {sentence}."
     pods = [watch.pods[name] for watch in rounds.values()]
-    is_rising = any(watch.find_growth(name) for watch in rounds.values())
+    is_rising = _is_rising(name, rounds)
     if any(map(_is_out_of_memory, pods)):
         line += " Add --find-limit to test higher limits."
     elif is_rising:
@@ -155,24 +177,35 @@ def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> N
     for version, text in lines:
         by_text.setdefault(text, {})[version] = None
     for text, versions in by_text.items():
-        console.show(printable(text if len(versions) == total else f"{' and '.join(versions)}: {text}"), style)
+        prefix = "" if len(versions) == total else f"{' and '.join(versions)}: "
+        console.show(printable(prefix + text), style)
 
 
-def _show_pod(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
-    if not any(container.was_created for pod in pods.values() for container in pod.containers.values()):
-        return
-    for name, container in next(iter(pods.values())).containers.items():
-        columns = [_format_column(pod, pod.containers[name], "*" * is_user_mode) for pod in pods.values()]
-        keys = [key for key in columns[0] if any(column[key] for column in columns)]
+def _show_containers(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
+    """Print a table and the log of each container."""
+    mark = "*" if is_user_mode else ""
+    first = next(iter(pods.values()))
+    for name, container in first.containers.items():
+        columns = [_format_column(pod, pod.containers[name], mark) for pod in pods.values()]
         title = f"init container {name}" if container.kind == INIT else f"{container.kind} {name}"
-        console.show_table([title, *pods], [[f"  {key}", *(column[key] or "-" for column in columns)] for key in keys])
+        console.show_table([title, *pods], _build_rows(columns))
         show_logs({f"on {version}": pod.containers[name] for version, pod in pods.items()})
+
+
+def _build_rows(columns: Sequence[Mapping[str, str]]) -> list[list[str]]:
+    """Return a row for each key that has a value on some version."""
+    rows = []
+    for key in columns[0]:
+        if any(column[key] for column in columns):
+            cells = [column[key] or "-" for column in columns]
+            rows.append([f"  {key}", *cells])
+    return rows
 
 
 def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
     has_ended = container.exit_code is not None
     values = {
-        "ready": {True: "yes", False: "no", None: ""}[container.ready],
+        "ready": _READY[container.ready],
         "restarts": str(container.restarts),
         "last exit": f"{container.reason}, code {container.exit_code}" if has_ended else "",
         f"run time{mark}": "" if container.run_s is None else f"{container.run_s:.2f} s",
@@ -181,31 +214,42 @@ def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> d
         f"throttled periods{mark}": stage.format_throttling(container.usage),
         f"pod throttled{mark}": stage.format_throttling(pod.usage) if pod.is_cpu_shared else "",
     }
-    return {
-        "state": container.state or "not started",
-        **(values if container.was_created else dict.fromkeys(values, "")),
-    }
+    if not container.was_created:
+        values = dict.fromkeys(values, "")
+    return {"state": container.state or "not started", **values}
 
 
 def show_logs(containers: Mapping[str, WatchedContainer]) -> None:
     """Print each distinct log of a container once. The keys say where it ran, such as ``on v1.37.1``."""
-    logs: dict[tuple[str, ...], list[str]] = {}
-    for version, container in containers.items():
-        if container.was_created:
-            is_previous = container.state == "Running" and container.exit_code is not None
-            absent = "(not available)" if container.tail is None else "(empty)"
-            lines = list(container.tail or [absent])
-            title = "log before the last exit" if is_previous else "log"
-            if not container.has_failed and len(lines) > LOG_LINES:
-                lines = ["… (earlier lines are cut; --results FOLDER stores them)", *lines[-LOG_LINES:]]
-            elif len(lines) >= STORED_LINES:
-                lines.insert(0, f"… (only the last {STORED_LINES} lines are stored)")
-            key = (title, *lines)
-            logs.setdefault(key, []).append(version)
-    output = console.output()
-    for (title, *lines), versions in logs.items():
-        console.show(f"  {title} {' and '.join(versions)}:", "dim")
+    places_by_log: dict[tuple[str, tuple[str, ...]], list[str]] = {}
+    for place, container in containers.items():
+        if not container.was_created:
+            continue
+        is_previous = container.state == "Running" and container.exit_code is not None
+        title = "log before the last exit" if is_previous else "log"
+        lines = tuple(_select_log_lines(container))
+        places_by_log.setdefault((title, lines), []).append(place)
+    for (title, lines), places in places_by_log.items():
+        console.show(f"  {title} {' and '.join(places)}:", "dim")
         for line in lines:
-            text = Text(printable(line.rstrip("\r").expandtabs(4)))
-            for part in text.wrap(output, max(output.width - 4, 20)):
-                console.show(f"  │ {part.plain}")
+            _show_log_line(line)
+
+
+def _select_log_lines(container: WatchedContainer) -> list[str]:
+    if container.tail is None:
+        return ["(not available)"]
+    lines = list(container.tail)
+    if not lines:
+        return ["(empty)"]
+    if not container.has_failed and len(lines) > LOG_LINES:
+        return ["… (earlier lines are cut; --results FOLDER stores them)", *lines[-LOG_LINES:]]
+    if len(lines) >= STORED_LINES:
+        return [f"… (only the last {STORED_LINES} lines are stored)", *lines]
+    return lines
+
+
+def _show_log_line(line: str) -> None:
+    output = console.output()
+    text = Text(printable(line.rstrip("\r").expandtabs(4)))
+    for part in text.wrap(output, max(output.width - 4, 20)):
+        console.show(f"  │ {part.plain}")

@@ -121,9 +121,12 @@ def _describe_found(candidate: Candidate, duration_s: float, *, is_changed: bool
     is_raised_for_others = is_changed and candidate.limit_mib == candidate.trials[0].limit_mib
     if is_raised_for_others:
         return f"{survived}. That limit grew by as much as those of its containers."
+    if not is_changed:
+        survived += ", as written"
     if not is_changed or need is None:
-        margin = f" The margin is {_format_margin(last.limit_mib, last.peak_mib)}." if last.peak_mib else ""
-        return f"{survived}{'' if is_changed else ', as written'}.{margin}"
+        if not last.peak_mib:
+            return f"{survived}."
+        return f"{survived}. The margin is {_format_margin(last.limit_mib, last.peak_mib)}."
     margin = _format_margin(last.limit_mib, need.size_mib)
     if not need.is_peak:
         return (
@@ -151,7 +154,8 @@ def _explain_no_limit(candidate: Candidate) -> str:
     if candidate.state is State.UNSETTLED:
         return f"{trial.detail}. If this is a slow start-up and no leak, use a longer --duration."
     if candidate.state is State.BROKEN:
-        return f"{(trial.detail or 'it ran out of heap without a limit').rstrip('. ')}."
+        detail = trial.detail or "it ran out of heap without a limit"
+        return f"{detail.rstrip('. ')}."
     failure = "was OOM-killed" if trial.outcome is Outcome.KILLED else "ran out of memory"
     under = "without a limit" if trial.limit_mib == NO_LIMIT else f"with {_format_limit(trial.limit_mib)}"
     if candidate.state is State.AT_LIMIT_RANGE:

@@ -20,9 +20,12 @@ from lab.stages.common.admission import format_rejection, list_warnings
 
 def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
+    rows = []
     try:
         cluster = ClusterReader(None, None, flags=flags)
-        rows = [[printable(text) for text in (workload.title, *_submit(workload, cluster))] for workload in workloads]
+        for workload in workloads:
+            qos, reason = _submit(workload, cluster)
+            rows.append([printable(workload.title), printable(qos), printable(reason)])
     except (NoClusterError, KubectlError) as error:
         raise NodeError(str(error)) from None
     console.show_table(["pod", "QoS class on your cluster", "because"], rows)
@@ -52,4 +55,6 @@ def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
     if REJECTION.search(stderr) or "Error from server" in stderr:
         return "rejected", format_rejection(stderr)
     detail = read_error(result).partition("; if you choose")[0]
-    raise NodeError(f"cannot reach the cluster: {detail or f'kubectl exited with {result.returncode}'}")
+    if not detail:
+        detail = f"kubectl exited with {result.returncode}"
+    raise NodeError(f"cannot reach the cluster: {detail}")

@@ -16,7 +16,8 @@ import sys
 
 SYSTEM = os.environ.get("LAB_TEST_SYSTEM", "linux")
 PLATFORM, MACHINE = {"mac": ("darwin", "arm64"), "windows": ("win32", "AMD64"), "linux": ("linux", "x86_64")}[SYSTEM]
-real_open, real_connection = io.open, socket.create_connection
+real_open = io.open
+real_connection = socket.create_connection
 
 
 def get_platform(name):
