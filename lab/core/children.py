@@ -28,9 +28,10 @@ class Child(Generic[T]):
 
     def __init__(self, function: Callable[[], T], *, fork: bool) -> None:
         self._receiver, self._sender = Pipe(duplex=False)
-        args = (function if fork else _Pickled(function), self._sender, logging.getLogger("lab").level, os.getpid())
+        payload = function if fork else _Pickled(function)
+        log_level = logging.getLogger("lab").level
         context = get_context("fork") if fork else get_context("spawn")
-        self.process = context.Process(target=_run, args=args)
+        self.process = context.Process(target=_run, args=(payload, self._sender, log_level, os.getpid()))
         if not fork:
             # Spawning would start this helper, and that unblocks the signals.
             resource_tracker.ensure_running()
@@ -66,11 +67,12 @@ class _Pickled:
         return bytes, (cloudpickle.dumps(self._function),)
 
 
-def _run(function: Callable[[], object] | bytes, sender: Connection, log_level: int, parent: int) -> None:
+def _run(payload: Callable[[], object] | bytes, sender: Connection, log_level: int, parent: int) -> None:
     ignore_signals()
     Thread(target=_stop_with_parent, args=(parent,), daemon=True).start()
     configure_logging(log_level)
-    result = (pickle.loads(function) if isinstance(function, bytes) else function)()
+    function = pickle.loads(payload) if isinstance(payload, bytes) else payload
+    result = function()
     with suppress(BrokenPipeError):
         sender.send(result)
 

@@ -9,9 +9,14 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+_FREE_SPACE = "free disk space and repeat the command"
+_CHANGE_PERMISSIONS = "change its permissions, or use another folder"
 _ADVICE = {
-    **dict.fromkeys((errno.ENOSPC, errno.EDQUOT), "free disk space and repeat the command"),
-    **dict.fromkeys((errno.EACCES, errno.EPERM, errno.EROFS), "change its permissions, or use another folder"),
+    errno.ENOSPC: _FREE_SPACE,
+    errno.EDQUOT: _FREE_SPACE,
+    errno.EACCES: _CHANGE_PERMISSIONS,
+    errno.EPERM: _CHANGE_PERMISSIONS,
+    errno.EROFS: _CHANGE_PERMISSIONS,
 }
 
 
@@ -21,7 +26,8 @@ def name_failure(path: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        error.filename, error.filename2 = str(path), None
+        error.filename = str(path)
+        error.filename2 = None
         raise
 
 
@@ -49,4 +55,5 @@ def explain_os_error(error: OSError) -> str:
     """Return one sentence with the file, the cause and, if there is one, the remedy."""
     if error.errno not in _ADVICE:
         return f"system error: {error}"
-    return f"{error.filename or 'system error'}: {error.strerror}; {_ADVICE[error.errno]}"
+    subject = error.filename or "system error"
+    return f"{subject}: {error.strerror}; {_ADVICE[error.errno]}"

@@ -16,7 +16,9 @@ encode_json = json.JSONEncoder(ensure_ascii=False, check_circular=False).encode
 
 def count(number: float, noun: str) -> str:
     """Format a count, as in ``1 pod`` or ``0.5 CPUs``."""
-    return f"{number:{'g' if isinstance(number, float) else ''}} {noun}{'' if number == 1 else 's'}"
+    spec = "g" if isinstance(number, float) else ""
+    ending = "" if number == 1 else "s"
+    return f"{number:{spec}} {noun}{ending}"
 
 
 def format_mib(size_bytes: float, spec: str = "g") -> str:
@@ -41,7 +43,12 @@ def wrap(text: str, width: int, indent: str = "", hang: int = 0) -> list[str]:
     """Wrap a text between words, so that paths and flags stay whole. Later lines are indented by ``hang`` more."""
     later = indent + " " * hang
     return textwrap.wrap(
-        text, width, initial_indent=indent, subsequent_indent=later, break_long_words=False, break_on_hyphens=False
+        text,
+        width,
+        initial_indent=indent,
+        subsequent_indent=later,
+        break_long_words=False,
+        break_on_hyphens=False,
     )
 
 

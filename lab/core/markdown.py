@@ -19,12 +19,17 @@ _MARKUP = re.compile(
     re.VERBOSE,
 )
 _BLOCK_START = re.compile(r"^(\d+(?=[.)](?: |$))|(?=[#>\[~]|[-+*] |```[^`]*$|[-*_ ]+$))")
+_CODE_OR_EMPHASIS = re.compile(
+    r"`(?P<code>[^`]+)`"
+    r"|(?<![\w*])(?P<stars>\*{1,2})(?P<emphasized>\w[^*]*?)(?P=stars)(?![\w*])"
+)
 
 
 def escape(text: str) -> str:
     """Return one line without HTML, links or control characters. Labels keep ``*emphasis*`` and code spans."""
     entities = {"<": "&lt;", "(": "&#40;", "_": "\\_", "*": "\\*"}
-    return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), printable(" ".join(text.split())))
+    line = printable(" ".join(text.split()))
+    return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), line)
 
 
 def escape_literal(text: str) -> str:
@@ -34,8 +39,11 @@ def escape_literal(text: str) -> str:
 
 def escape_outside_code(text: str) -> str:
     """Escape all markup except code spans, in which only the separator of table cells is escaped."""
-    parts = enumerate(text.split("`"))
-    return "`".join(part.replace("|", "\\|") if index % 2 else escape_literal(part) for index, part in parts)
+    parts = []
+    for index, part in enumerate(text.split("`")):
+        is_code = index % 2 == 1
+        parts.append(part.replace("|", "\\|") if is_code else escape_literal(part))
+    return "`".join(parts)
 
 
 def paragraph(text: str) -> str:
@@ -56,14 +64,19 @@ def table(columns: Sequence[str], rows: Sequence[Sequence[str]]) -> str:
     def escape_cell(text: str) -> str:
         return escape(text).replace("|", "\\|")
 
-    header = ["<br>".join(map(escape_cell, text.split("\n"))) for text in columns]
+    def escape_header(text: str) -> str:
+        return "<br>".join(escape_cell(line) for line in text.split("\n"))
+
+    if not rows:
+        return ""
+    header = [escape_header(text) for text in columns]
     body = [list(map(escape_cell, row)) for row in rows]
-    return tabulate(body, header, tablefmt="pipe", disable_numparse=True) if rows else ""
+    return tabulate(body, header, tablefmt="pipe", disable_numparse=True)
 
 
 def strip_markup(text: str) -> str:
     """Remove code spans' backticks and emphasis, for output that cannot show them."""
-    return re.sub(r"`([^`]+)`|(?<![\w*])(\*{1,2})(\w[^*]*?)\2(?![\w*])", lambda match: match[1] or match[3], text)
+    return _CODE_OR_EMPHASIS.sub(lambda match: match["code"] or match["emphasized"], text)
 
 
 def bullets(items: Iterable[str]) -> str:

@@ -25,9 +25,16 @@ EXIT_BUG = 70
 """A bug in the lab (EX_SOFTWARE in sysexits(3))."""
 EXIT_INTERRUPTED = 130
 _EXIT_PRECEDENCE = (
-    EXIT_INTERRUPTED, EXIT_LEFT_BEHIND, EXIT_BUG, EXIT_NODE, EXIT_RESULTS, EXIT_USAGE, EXIT_FALSIFIED, EXIT_UNKNOWN,
+    EXIT_INTERRUPTED,
+    EXIT_LEFT_BEHIND,
+    EXIT_BUG,
+    EXIT_NODE,
+    EXIT_RESULTS,
+    EXIT_USAGE,
+    EXIT_FALSIFIED,
+    EXIT_UNKNOWN,
     EXIT_OK,
-)  # fmt: skip
+)
 
 
 def combine_exit_codes(codes: Iterable[int]) -> int:
@@ -166,7 +173,8 @@ class Gate:
 
     def __str__(self) -> str:
         suffix = f"@{self.component}" if self.component else ""
-        return f"{self.name}={'true' if self.enabled else 'false'}{suffix}"
+        value = "true" if self.enabled else "false"
+        return f"{self.name}={value}{suffix}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -216,8 +224,10 @@ class Cell:
     @property
     def flags(self) -> list[str]:
         """The `lab run` flags that select this cell."""
-        gates = [arg for gate in self.gates for arg in ("--gate", str(gate))]
-        return ["--distro", self.distro, "--versions", self.version, *gates]
+        flags = ["--distro", self.distro, "--versions", self.version]
+        for gate in self.gates:
+            flags += ["--gate", str(gate)]
+        return flags
 
     def gate(self, name: str, component: str, default: bool) -> bool:
         """Return the value of a feature gate configured for ``component``, or ``default``."""
@@ -239,7 +249,8 @@ class Cell:
 
     def as_json(self) -> JSON:
         """Serialize for stamp.json."""
-        return {"distro": self.distro, "version": self.version, "gates": sorted(str(gate) for gate in self.gates)}
+        gates = sorted(str(gate) for gate in self.gates)
+        return {"distro": self.distro, "version": self.version, "gates": gates}
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Cell:
@@ -295,11 +306,16 @@ class Environment:
     @property
     def invalid_reasons(self) -> tuple[str, ...]:
         """The reasons why measurements from this environment are invalid, if any."""
-        return ("it ran on a stand-in for k3s",) if "stand-in" in self.shown.get("k3s", "") else ()
+        if "stand-in" in self.shown.get("k3s", ""):
+            return ("it ran on a stand-in for k3s",)
+        return ()
 
     def as_json(self) -> JSON:
         """Serialize for stamp.json."""
-        return {"must_agree": dict(sorted(self.must_agree.items())), "shown": dict(sorted(self.shown.items()))}
+        return {
+            "must_agree": dict(sorted(self.must_agree.items())),
+            "shown": dict(sorted(self.shown.items())),
+        }
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Environment:

@@ -100,8 +100,12 @@ def format_file_name(path: str | Path) -> str:
 
 def _read_stream(stream: BinaryIO | RawIOBase) -> bytes:
     """Read until the end of the stream, or until the size limit is exceeded."""
-    chunks, size = [], 0
-    while size <= MAX_MIB << 20 and (chunk := stream.read(1 << 20)):
+    chunks = []
+    size = 0
+    while size <= MAX_MIB << 20:
+        chunk = stream.read(1 << 20)
+        if not chunk:
+            break
         chunks.append(chunk)
         size += len(chunk)
     return b"".join(chunks)
@@ -116,7 +120,8 @@ def _decode_without_bom(data: bytes) -> str:
     """Detect UTF-16 and UTF-32 by the NUL bytes in their ASCII characters, and fall back to UTF-8."""
     if data.count(0) * 8 > len(data):
         is_big_endian = data[::2].count(0) > data[1::2].count(0)
-        for encoding in ("utf-32-be", "utf-16-be") if is_big_endian else ("utf-32-le", "utf-16-le"):
+        byte_order = "be" if is_big_endian else "le"
+        for encoding in (f"utf-32-{byte_order}", f"utf-16-{byte_order}"):
             with suppress(UnicodeDecodeError):
                 return data.decode(encoding)
     return data.decode("utf-8", errors="replace")
@@ -128,4 +133,7 @@ def printable(text: str) -> str:
 
 
 def _escape(character: str) -> str:
-    return "\ufffd" if "\ud800" <= character <= "\udfff" else character.encode("unicode_escape").decode()
+    is_surrogate = "\ud800" <= character <= "\udfff"
+    if is_surrogate:
+        return "\ufffd"
+    return character.encode("unicode_escape").decode()

@@ -49,10 +49,16 @@ class Version:
         if match is None:
             raise ParseError("not a Kubernetes version", text)
         release, minor, stage, number, commits, build = match.groups()
-        order = release + (f"{stage}{number}" if stage else "")
-        order += f".post{commits}" if commits else ""
-        order += f"+{'.'.join(re.findall('[A-Za-z0-9]+', build))}" if build else ""
-        return cls(text, int(minor), text.partition("+")[0], packaging.version.Version(order))
+        order = release
+        if stage:
+            order += f"{stage}{number}"
+        if commits:
+            order += f".post{commits}"
+        if build:
+            words = re.findall("[A-Za-z0-9]+", build)
+            order += "+" + ".".join(words)
+        plain, _, _ = text.partition("+")
+        return cls(text, int(minor), plain, packaging.version.Version(order))
 
     def __lt__(self, other: Version) -> bool:
         return self._order < other._order

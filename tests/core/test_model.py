@@ -15,8 +15,12 @@ from lab.core.model import Cell, Environment, Gate, Stamp, UsageError, combine_e
 NAMES = st.builds(str.__add__, st.sampled_from("AZaz"), st.text("AZaz09", max_size=8))
 GATES = st.builds(Gate, name=NAMES, enabled=st.booleans(), component=st.sampled_from([None, "apiserver", "kubelet"]))
 VERSIONS = st.builds(lambda minor, patch: f"v1.{minor}.{patch}", st.integers(0, 99), st.integers(0, 99))
-CELLS = st.builds(Cell, distro=st.sampled_from(["upstream", "k3s"]), version=VERSIONS,
-                  gates=st.lists(GATES, max_size=3).map(tuple))  # fmt: skip
+CELLS = st.builds(
+    Cell,
+    distro=st.sampled_from(["upstream", "k3s"]),
+    version=VERSIONS,
+    gates=st.lists(GATES, max_size=3).map(tuple),
+)
 JSON_VALUES = st.recursive(
     st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False, allow_infinity=False) | st.text(),
     lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.text(), inner, max_size=3),
@@ -57,7 +61,8 @@ def test_with_change_replaces_the_version_or_a_gate():
 @given(CELLS, CELLS)
 def test_different_cells_have_different_folder_names(one, other):
     assert (one.name == other.name) == (one.as_json() == other.as_json())
-    assert Cell.from_json(json.loads(json.dumps(one.as_json()))).name == one.name
+    stored = json.dumps(one.as_json())
+    assert Cell.from_json(json.loads(stored)).name == one.name
 
 
 @pytest.mark.parametrize("text", ["", "1.36.3", "v1.36", "v2.0.0", "v1.36.x", "v1.36.3+rke2r1", "v1.36.3\n"])
@@ -68,7 +73,8 @@ def test_an_invalid_version_is_rejected(text):
 
 @given(INPUTS, INPUTS)
 def test_stamps_differ_exactly_when_their_digests_do(one, other):
-    first, second = Stamp(inputs=one), Stamp(inputs=other)
+    first = Stamp(inputs=one)
+    second = Stamp(inputs=other)
     assert (first.digest == second.digest) == (first.difference(second) == [])
 
 
@@ -88,7 +94,8 @@ def test_the_digest_is_that_of_compact_sorted_utf_8_json():
 
 def test_an_environment_round_trips_through_json():
     environment = Environment(must_agree={"provider": "local"}, shown={"kernel": "6.12"})
-    assert Environment.from_json(json.loads(json.dumps(environment.as_json()))) == environment
+    stored = json.dumps(environment.as_json())
+    assert Environment.from_json(json.loads(stored)) == environment
 
 
 def test_exit_codes_match_the_documentation():
@@ -96,7 +103,10 @@ def test_exit_codes_match_the_documentation():
     assert [getattr(model, name).exit_code for name in errors] == [2, 4, 5, 6, 130]
     assert [model.get_exit_code(outcome) for outcome in ("HELD", "MISSED", "FALSIFIED", "UNKNOWN")] == [0, 0, 1, 3]
     assert combine_exit_codes([]) == 0
-    assert [combine_exit_codes([0, 3, *more]) for more in ([], [1], [1, 5], [5, 130])] == [3, 1, 5, 130]
+    assert combine_exit_codes([0, 3]) == 3
+    assert combine_exit_codes([0, 3, 1]) == 1
+    assert combine_exit_codes([0, 3, 1, 5]) == 5
+    assert combine_exit_codes([0, 3, 5, 130]) == 130
 
 
 def test_the_gates_of_a_cell_do_not_depend_on_their_order_or_repetition():
