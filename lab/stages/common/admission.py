@@ -7,9 +7,7 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass
-from functools import partial
 
-from lab.core.formatting import group_pairs
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
@@ -37,31 +35,55 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     """Dry-run both pods and save the responses. Return the one to the original, or raise SubstitutionError."""
     for obj in pod.required:
         kubectl.apply(json.dumps(obj))
-    name, replicas = pod.pod["metadata"]["name"], {}
-    # After an earlier stage has created its replicas, the pod would compete with them for the quota.
-    residents = kubectl.get("pods", "-n", case.home)["items"] if case.home else ()
-    if case.home and not any(item["metadata"]["name"] == f"{name}-1" for item in residents):
-        at_home = move_pod(pod.original, case.home)
-        original = dry_run(kubectl, at_home)
-        if case.replicas and not original.exit_status:
-            created = create_copies(kubectl, at_home, name_copies(name, case.replicas))
-            replicas = {"replicas": {"wanted": case.replicas, **created}}
-    else:
-        original = dry_run(kubectl, pod.original)
-    substituted = None if original.exit_status else dry_run(kubectl, pod.pod)
-    responses = {"original": asdict(original), "substituted": substituted and asdict(substituted), **replicas}
-    save(json.dumps({"pod": name, "substitutions": pod.describe(), **responses}, indent=1) + "\n")
+    name = pod.pod["metadata"]["name"]
+    original, replicas = _submit_original(kubectl, pod, case)
+    record: JSON = {
+        "pod": name,
+        "substitutions": pod.describe(),
+        "original": asdict(original),
+        "substituted": None,
+    }
+    substituted = None
+    if not original.exit_status:
+        substituted = dry_run(kubectl, pod.pod)
+        record["substituted"] = asdict(substituted)
+    if replicas:
+        record["replicas"] = replicas
+    save(json.dumps(record, indent=1) + "\n")
     if substituted is None:
         return original
-    if pod.errors:
-        problem = f"errors remain: {'; '.join(pod.errors)}"
-    elif substituted.exit_status:
-        problem = f"the API server rejects it: {format_rejection(substituted.stderr)}"
-    else:
-        problem = "; ".join(_compare(parse_object(original.stdout), parse_object(substituted.stdout)))
-    if problem:
+    if problem := _explain_difference(pod, original, substituted):
         raise SubstitutionError(f"cannot measure {name} as written: after the lab's substitutions, {problem}")
     return original
+
+
+def _submit_original(kubectl: Kubectl, pod: Substituted, case: Case) -> tuple[Completed, JSON | None]:
+    """Return the response to the original pod and, if its replicas were created, how many were admitted."""
+    name = pod.pod["metadata"]["name"]
+    # After an earlier stage has created its replicas, the pod would compete with them for the quota.
+    if not case.home or _has_replicas(kubectl, name, case.home):
+        return dry_run(kubectl, pod.original), None
+    at_home = move_pod(pod.original, case.home)
+    response = dry_run(kubectl, at_home)
+    if response.exit_status or not case.replicas:
+        return response, None
+    created = create_copies(kubectl, at_home, name_copies(name, case.replicas))
+    return response, {"wanted": case.replicas, **created}
+
+
+def _has_replicas(kubectl: Kubectl, name: str, home: str) -> bool:
+    residents = kubectl.get("pods", "-n", home)["items"]
+    return any(item["metadata"]["name"] == f"{name}-1" for item in residents)
+
+
+def _explain_difference(pod: Substituted, original: Completed, substituted: Completed) -> str:
+    """Return why the substituted pod is not equivalent to the original, or an empty string if it is."""
+    if pod.errors:
+        return f"errors remain: {'; '.join(pod.errors)}"
+    if substituted.exit_status:
+        return f"the API server rejects it: {format_rejection(substituted.stderr)}"
+    differences = _compare(parse_object(original.stdout), parse_object(substituted.stdout))
+    return "; ".join(differences)
 
 
 def move_pod(pod: JSON, namespace: str) -> JSON:
@@ -71,16 +93,20 @@ def move_pod(pod: JSON, namespace: str) -> JSON:
 
 def name_copies(prefix: str, wanted: int) -> list[str]:
     """Return the names for copies of a pod, up to MAX_REPLICAS."""
-    return [f"{prefix}-{number + 1}" for number in range(min(wanted, MAX_REPLICAS))]
+    copies = min(wanted, MAX_REPLICAS)
+    return [f"{prefix}-{number}" for number in range(1, copies + 1)]
 
 
 def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
     """Create copies of a pod that no scheduler places, as its controller would, and count those that are admitted."""
-    spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"} | {"schedulerName": NO_SCHEDULER}
-    items = [{**pod, "metadata": {**pod["metadata"], "name": name}, "spec": spec} for name in names]
-    result = require_response(
-        kubectl.create(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), check=False)
-    )
+    spec = {key: value for key, value in pod["spec"].items() if key != "nodeName"}
+    spec["schedulerName"] = NO_SCHEDULER
+    items = []
+    for name in names:
+        metadata = {**pod["metadata"], "name": name}
+        items.append({**pod, "metadata": metadata, "spec": spec})
+    manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
+    result = require_response(kubectl.create(manifest, check=False))
     errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING)]
     rejection = format_rejection(errors[0]) if result.exit_status else ""
     return {"admitted": len(result.stdout.split()), "rejection": rejection}
@@ -88,10 +114,13 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
 
 def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
     """Return the API server's response to an object, which it does not store."""
-    path = f"{api}/namespaces/{obj['metadata']['namespace']}/{resource}?dryRun=All&fieldValidation=Strict"
-    create = partial(
-        kubectl.call, "create", "--raw", path, "-f", "-", stdin=json.dumps(obj), check=False, repeatable=True
-    )
+    namespace = obj["metadata"]["namespace"]
+    path = f"{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
+    body = json.dumps(obj)
+
+    def create() -> Completed:
+        return kubectl.call("create", "--raw", path, "-f", "-", stdin=body, check=False, repeatable=True)
+
     return require_response(wait_for_namespace(create))
 
 
@@ -100,13 +129,16 @@ def wait_for_namespace(create_pod: Callable[[], Completed]) -> Completed:
 
     def probe() -> tuple[Completed | None, str]:
         result = create_pod()
-        return (None if any(text in result.stderr for text in NAMESPACE_NOT_READY) else result), result.stderr
+        if any(text in result.stderr for text in NAMESPACE_NOT_READY):
+            return None, result.stderr
+        return result, result.stderr
 
     return wait_until("the namespace to accept pods", probe, Deadline.after(60), interval_s=0.3)
 
 
 def _compare(original: JSON, substituted: JSON) -> Iterator[str]:
-    before, after = _extract_resources(original), _extract_resources(substituted)
+    before = _extract_resources(original)
+    after = _extract_resources(substituted)
     for key in before | after:
         if before.get(key) != after.get(key):
             yield f"{key} is {after.get(key, 'unset')} instead of {before.get(key, 'unset')}"
@@ -115,19 +147,29 @@ def _compare(original: JSON, substituted: JSON) -> Iterator[str]:
 def _extract_resources(pod: JSON) -> JSON:
     """Return the stored values that decide a pod's class, cgroups and eviction rank."""
     spec = pod["spec"]
-    values = {"the QoS class": pod["status"]["qosClass"], **{key: spec.get(key) for key in ("overhead", "priority")}}
-    for owner in (spec, *spec["containers"], *spec.get("initContainers", ())):
+    values = {
+        "the QoS class": pod["status"]["qosClass"],
+        "overhead": spec.get("overhead"),
+        "priority": spec.get("priority"),
+    }
+    owners = [spec, *spec["containers"], *spec.get("initContainers", ())]
+    for owner in owners:
+        name = owner.get("name", "the pod")
+        resources = owner.get("resources", {})
         for kind in ("requests", "limits"):
-            for resource, quantity in owner.get("resources", {}).get(kind, {}).items():
+            for resource, quantity in resources.get(kind, {}).items():
                 if "/" not in resource:
-                    values[f"{kind}.{resource} of {owner.get('name', 'the pod')}"] = quantity
+                    values[f"{kind}.{resource} of {name}"] = quantity
     return values
 
 
 def format_rejection(text: str) -> str:
     """Return the reason in kubectl's error output, on one line."""
     lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING)]
-    return _SUBJECT.sub("", " ".join(filter(None, lines))).removeprefix("* ").replace(" * ", "; ")
+    message = " ".join(line for line in lines if line)
+    reason = _SUBJECT.sub("", message)
+    # kubectl lists several reasons as bullets.
+    return reason.removeprefix("* ").replace(" * ", "; ")
 
 
 def list_warnings(text: str) -> list[str]:
@@ -153,16 +195,21 @@ class Admission:
         """The API server's warnings, and whether the replicas and a rollout fit into the quotas."""
         lines = [f"API server warning: {text}" for text in self.warnings]
         if self.replicas and self.replicas["wanted"] > 1:
-            wanted, admitted, rejection = (self.replicas[key] for key in ("wanted", "admitted", "rejection"))
-            line = f"{admitted} of {wanted} replicas fit"
-            if rejection:
-                line += f": {rejection}"
-            elif admitted < wanted:
-                line += "; no more were tried"
-            lines.append(line)
+            lines.append(_describe_replicas(self.replicas))
         if self.rollout and self.qos:
             lines.append(self.rollout)
         return lines
+
+
+def _describe_replicas(replicas: JSON) -> str:
+    wanted = replicas["wanted"]
+    admitted = replicas["admitted"]
+    line = f"{admitted} of {wanted} replicas fit"
+    if replicas["rejection"]:
+        return f"{line}: {replicas['rejection']}"
+    if admitted < wanted:
+        return f"{line}; no more were tried"
+    return line
 
 
 def read_admissions(raw: Raw) -> dict[str, Admission]:
@@ -171,7 +218,8 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     rollouts: dict[str, str] = {}
     for home in read_homes(raw).values():
         rollouts |= home.rollouts
-    for name in sorted(name for name in raw if name.startswith(PREFIX)):
+    files = sorted(name for name in raw if name.startswith(PREFIX))
+    for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
             response = record["original"]
@@ -179,7 +227,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
             earlier = admissions.get(record["pod"])
             replicas = earlier.replicas if earlier else None
             admissions[record["pod"]] = Admission(
-                qos=None if response["exit_status"] else json.loads(response["stdout"])["status"]["qosClass"],
+                qos=_read_qos(response),
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
                 edited=_read_edited(record),
@@ -189,14 +237,22 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     return admissions
 
 
+def _read_qos(response: JSON) -> str | None:
+    if response["exit_status"]:
+        return None
+    qos: str = json.loads(response["stdout"])["status"]["qosClass"]
+    return qos
+
+
 def _read_edited(record: JSON) -> EditedPod | None:
-    specs = []
+    specs = {}
     for key in ("original", "substituted"):
         response = record.get(key)
         if not response or response["exit_status"]:
             return None
-        specs.append(dict(json.loads(response["stdout"])["spec"]))
-    return EditedPod.from_lines(specs[0], specs[1], record["substitutions"])
+        pod = json.loads(response["stdout"])
+        specs[key] = dict(pod["spec"])
+    return EditedPod.from_lines(specs["original"], specs["substituted"], record["substitutions"])
 
 
 def format_static_pod(pod: Substituted) -> str:
@@ -226,19 +282,33 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
 def list_notes(raw: Raw, labels: Mapping[str, str]) -> list[str]:
     """List the API server's warnings and the substitutions of an attempt."""
     admissions = {labels.get(name, name): pod for name, pod in read_admissions(raw).items()}
-    warnings = [f"{name}: {text}" for name, pod in admissions.items() for text in pod.remarks]
-    groups = _group({name: pod.substitutions for name, pod in admissions.items()})
-    return warnings + [f"{title} {line}" for title, lines in groups.items() for line in lines]
+    notes = []
+    for name, pod in admissions.items():
+        notes += [f"{name}: {text}" for text in pod.remarks]
+    substitutions = {name: pod.substitutions for name, pod in admissions.items()}
+    for title, lines in _group_by_title(substitutions).items():
+        notes += [f"{title} {line}" for line in lines]
+    return notes
 
 
 def format_substitutions(by_pod: dict[str, list[str]]) -> list[str]:
     """Return the substitutions, indented under the pods that they apply to."""
-    return [text for title, lines in _group(by_pod).items() for text in (title, *(f"  {line}" for line in lines))]
+    output = []
+    for title, lines in _group_by_title(by_pod).items():
+        output.append(title)
+        output += [f"  {line}" for line in lines]
+    return output
 
 
-def _group(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
-    def format_title(names: list[str]) -> str:
-        return f"Substituted in {'all pods' if len(names) == len(by_pod) > 1 else ', '.join(names)}:"
-
-    pods = group_pairs((line, name) for name, lines in by_pod.items() for line in lines)
-    return group_pairs((format_title(names), line) for line, names in pods.items())
+def _group_by_title(by_pod: dict[str, list[str]]) -> dict[str, list[str]]:
+    """Return the substitutions under a title that names the pods which share them."""
+    pods_by_line: dict[str, list[str]] = {}
+    for name, lines in by_pod.items():
+        for line in lines:
+            pods_by_line.setdefault(line, []).append(name)
+    groups: dict[str, list[str]] = {}
+    for line, names in pods_by_line.items():
+        is_in_all = len(names) > 1 and len(names) == len(by_pod)
+        pods = "all pods" if is_in_all else ", ".join(names)
+        groups.setdefault(f"Substituted in {pods}:", []).append(line)
+    return groups

@@ -27,6 +27,11 @@ NEIGHBOURS = 2
 TICKS = 100
 """Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
 
+# Positions in the result of count_ticks.
+IDLE = 3
+IOWAIT = 4
+STEAL = 7
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class MachineLoad:
@@ -49,41 +54,69 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
     """Return the load between the closest snapshots that enclose ``start`` and ``end``, if any do."""
     before = [entry for entry in snapshots if entry["wall"] <= start]
     after = [entry for entry in snapshots if entry["wall"] >= end]
-    if not before or not after or after[0]["wall"] <= before[-1]["wall"]:
+    if not before or not after:
         return None
-    first, last = before[-1], after[0]
+    first = before[-1]
+    last = after[0]
+    if last["wall"] <= first["wall"]:
+        return None
     seconds = last["wall"] - first["wall"]
-
-    def rate(then: float | None, now: float | None) -> float | None:
-        return None if then is None or now is None else round((now - then) / seconds, 4)
-
-    plane = {
-        name: rate(first["control_plane_s"].get(name), last["control_plane_s"].get(name))
-        for name in sorted({*first["control_plane_s"], *last["control_plane_s"]})
-    }
+    plane = _compute_plane_cores(first["control_plane_s"], last["control_plane_s"], seconds)
     if "stat" not in first and first["node_s"] is None:
-        return MachineLoad(seconds=round(seconds, 2), control_plane_cores=plane, other_cores=None, stolen_cores=None)
-    spent = [
-        (int(now) - int(then)) / TICKS / seconds
-        for then, now in zip(first["stat"].split()[1:9], last["stat"].split()[1:9], strict=True)
-    ]
-    idle, waiting, stolen = spent[3], spent[4], spent[7]
-    known = sum(cores for cores in plane.values() if cores is not None)
-    waited: float | None = None
+        return MachineLoad(
+            seconds=round(seconds, 2),
+            control_plane_cores=plane,
+            other_cores=None,
+            stolen_cores=None,
+        )
+    spent = [ticks / TICKS / seconds for ticks in count_ticks(first["stat"], last["stat"])]
+    working = sum(spent) - spent[IDLE] - spent[IOWAIT] - spent[STEAL]
+    node_cores = None
+    vcpu_wait = None
     if "vcpus" in first:
-        node = None
-        waits = [(last["vcpus"][name]["wait_ns"] - then["wait_ns"]) / 1e9 for name, then in first["vcpus"].items()]
-        waited = round(max(waits) / seconds, 4) if waits else None
+        vcpu_wait = _compute_vcpu_wait(first, last, seconds)
     else:
-        node = rate(first["node_s"], last["node_s"])
+        node_cores = _compute_rate(first["node_s"], last["node_s"], seconds)
+    other_cores = None
+    if node_cores is not None:
+        plane_cores = sum(cores for cores in plane.values() if cores is not None)
+        other_cores = round(working - node_cores - plane_cores, 4)
     return MachineLoad(
         seconds=round(seconds, 2),
         control_plane_cores=plane,
-        other_cores=None if node is None else round(sum(spent) - idle - waiting - stolen - node - known, 4),
-        stolen_cores=round(stolen, 4),
+        other_cores=other_cores,
+        stolen_cores=round(spent[STEAL], 4),
         free_cores=first.get("free_cores", 0),
-        vcpu_wait=waited,
+        vcpu_wait=vcpu_wait,
     )
+
+
+def count_ticks(first: str, last: str) -> list[int]:
+    """Return the ticks in each state, from user to steal, between two ``cpu`` lines of /proc/stat."""
+    begin = [int(ticks) for ticks in first.split()[1:9]]
+    end = [int(ticks) for ticks in last.split()[1:9]]
+    return [after - before for before, after in zip(begin, end, strict=True)]
+
+
+def _compute_rate(then: float | None, now: float | None, seconds: float) -> float | None:
+    if then is None or now is None:
+        return None
+    return round((now - then) / seconds, 4)
+
+
+def _compute_plane_cores(
+    then: Mapping[str, float], now: Mapping[str, float], seconds: float
+) -> dict[str, float | None]:
+    names = sorted({*then, *now})
+    return {name: _compute_rate(then.get(name), now.get(name), seconds) for name in names}
+
+
+def _compute_vcpu_wait(first: Mapping[str, Any], last: Mapping[str, Any], seconds: float) -> float | None:
+    waits_s: list[float] = []
+    for name, then in first["vcpus"].items():
+        now = last["vcpus"][name]
+        waits_s.append((now["wait_ns"] - then["wait_ns"]) / 1e9)
+    return round(max(waits_s) / seconds, 4) if waits_s else None
 
 
 def find_load_problems(load: MachineLoad | None) -> list[str]:
@@ -95,7 +128,8 @@ def find_load_problems(load: MachineLoad | None) -> list[str]:
         reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
     if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
         reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")
-    if exited := [name for name, used in load.control_plane_cores.items() if used is None]:
+    exited = [name for name, used in load.control_plane_cores.items() if used is None]
+    if exited:
         reasons.append(f"control plane not read: {', '.join(exited)}")
     return reasons
 
@@ -106,11 +140,15 @@ def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
     if not others or len(others) < len(loads):
         return {}
     samples: dict[str, Sequence[float | None]] = {
-        "control plane": [sum(filter(None, load.control_plane_cores.values())) for load in loads],
+        "control plane": [_sum_plane_cores(load) for load in loads],
         "other processes": others,
         "CPU steal time": [load.stolen_cores for load in loads],
     }
     return {f"host: {name} (cores)": format_range(cores, "{:.2f}") for name, cores in samples.items()}
+
+
+def _sum_plane_cores(load: MachineLoad) -> float:
+    return sum(cores for cores in load.control_plane_cores.values() if cores is not None)
 
 
 @contextmanager
@@ -159,10 +197,21 @@ def _read_host_load(node: Node) -> dict[str, Any]:
 
 def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:
     """Return a ``cpu`` line of /proc/stat for these CPUs. If a container renumbers them, it covers all."""
-    lines = {name: ticks for name, *ticks in map(str.split, stat.splitlines())}
+    ticks_by_name = {}
+    for line in stat.splitlines():
+        name, *ticks = line.split()
+        ticks_by_name[name] = ticks
     names = [f"cpu{cpu}" for cpu in cpus]
-    rows = [lines[name] for name in (names if lines.keys() >= set(names) else ["cpu"])]
-    return " ".join(["cpu", *(str(sum(map(int, column))) for column in zip(*rows, strict=True))])
+    if any(name not in ticks_by_name for name in names):
+        names = ["cpu"]
+    rows = [ticks_by_name[name] for name in names]
+    totals = [sum(map(int, column)) for column in zip(*rows, strict=True)]
+    return " ".join(["cpu", *map(str, totals)])
+
+
+def count_neighbour_processes(node: Node) -> int:
+    """Return the number of busy processes that the neighbour runs on a node."""
+    return max(NEIGHBOURS, int(node.facts["vcpus"]))
 
 
 def order_pods(names: Sequence[str], pair: int, mode: str, seed: int) -> list[str]:

@@ -111,17 +111,20 @@ class StageContext:
 
     def measure(self, name: str, save_as: str, *args: str, timeout_s: float) -> tuple[str, str]:
         """Run a node script in isolation and save its output. Return the output and an error message, if any."""
-        wrapper_args = (f"{PROJECT_FOLDER}/out/{save_as}", str(int(timeout_s)), f"{PROJECT_FOLDER}/node-scripts/{name}")
-        argv = ("sh", "-c", MEASURE, "sh", *wrapper_args, *args)
+        output = f"{PROJECT_FOLDER}/out/{save_as}"
+        script = f"{PROJECT_FOLDER}/node-scripts/{name}"
+        argv = ("sh", "-c", MEASURE, "sh", output, str(int(timeout_s)), script, *args)
         result = self.host.run(Command(argv=argv, timeout_s=timeout_s + 60, check=False))
         self.save(save_as, result.stdout)
         if result.exit_status == 0:
             return result.stdout, ""
-        return result.stdout, f"{name} exited with status {result.exit_status}: {result.stderr.strip()[-400:]}"
+        detail = result.stderr.strip()[-400:]
+        return result.stdout, f"{name} exited with status {result.exit_status}: {detail}"
 
     def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
         """Return the pods of a namespace by name."""
-        return {pod["metadata"]["name"]: pod for pod in self.kubectl.get("pods", "-n", namespace)["items"]}
+        items = self.kubectl.get("pods", "-n", namespace)["items"]
+        return {pod["metadata"]["name"]: pod for pod in items}
 
     def ensure_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, RunningPod]:
         """Create and delete pods until exactly these are running in the lab's namespace, or raise NodeError."""
@@ -140,22 +143,21 @@ class StageContext:
 
     def delete_other_pods(self, cases: Sequence[str]) -> None:
         """Delete the pods of the lab's namespace, except those of these cases that are running."""
-        pods = self.list_pods()
-        self.delete_pods([name for name in pods if name not in cases or not read_status(pods[name]).is_running])
+        others = []
+        for name, pod in self.list_pods().items():
+            if name not in cases or not read_status(pod).is_running:
+                others.append(name)
+        self.delete_pods(others)
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
-        failures, existing = {}, self.find_pods(cases)
-        # An earlier stage may have left a pod of the same name with another load.
-        stale = [
-            name
-            for name, pod in existing.items()
-            if self.experiment.cases[name].namespace == NAMESPACE
-            and _get_command(pod["spec"]) != _get_command(self.experiment.render_spec(name, **changes))
-        ]
+        existing = self.find_pods(cases)
+        stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
         self.delete_pods(stale)
         homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
-        for name in (name for name in cases if name in stale or name not in existing):
+        missing = [name for name in cases if name in stale or name not in existing]
+        failures = {}
+        for name in missing:
             try:
                 if rejection := self._admit(name, changes):
                     failures[name] = REJECTED + admission.format_rejection(rejection.stderr)
@@ -164,9 +166,19 @@ class StageContext:
             except (admission.SubstitutionError, CommandError) as error:
                 failures[name] = str(error)
         for home in homes:
-            file = f"{quota_records.PREFIX}{next(self.dry_runs):03}.json"
+            file = self._name_next_file(quota_records.PREFIX)
             self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
         return failures
+
+    def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:
+        """Return whether an earlier stage has left this pod with another load."""
+        if self.experiment.cases[name].namespace != NAMESPACE:
+            return False
+        wanted = self.experiment.render_spec(name, **changes)
+        return _get_command(pod["spec"]) != _get_command(wanted)
+
+    def _name_next_file(self, prefix: str) -> str:
+        return f"{prefix}{next(self.dry_runs):03}.json"
 
     def _apply_pod(self, manifest: str) -> None:
         try:
@@ -181,18 +193,11 @@ class StageContext:
         """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
         failures = self.create_pods(cases, **changes)
         pods, stuck = self._wait_started([name for name in cases if name not in failures])
-        running = {
-            name: RunningPod(
-                name=name,
-                uid=pod["metadata"]["uid"],
-                container_id=read_status(pod).containers[pod["spec"]["containers"][0]["name"]].id,
-            )
-            for name, pod in pods.items()
-            if name not in stuck
-        }
+        running = {name: _read_running(name, pod) for name, pod in pods.items() if name not in stuck}
         engine = Engine.from_raw(self.cluster.texts)
         for name, reason in stuck.items():
-            causes = engine.explain(pods.get(name, {}).get("spec", {}), [reason])
+            spec = pods.get(name, {}).get("spec", {})
+            causes = engine.explain(spec, [reason])
             failures[name] = "; ".join([reason, *causes])
         return running, failures
 
@@ -210,8 +215,9 @@ class StageContext:
             return None
         if self.experiment.uses_services and not self.cluster.has_services:
             pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
-        file = f"{admission.PREFIX}{next(self.dry_runs):03}.json"
-        response = admission.check(self.kubectl, pod, self.experiment.cases[name], lambda text: self.save(file, text))
+        file = self._name_next_file(admission.PREFIX)
+        case = self.experiment.cases[name]
+        response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text))
         for warning in admission.list_warnings(response.stderr):
             self.progress(f"{name}: API server warning: {warning}")
         return response if response.exit_status else None
@@ -219,27 +225,43 @@ class StageContext:
     def record_static_pod(self, name: str) -> None:
         """Save what the lab changes in a static pod, if it comes from a manifest."""
         if pod := self.experiment.substitute(name):
-            file = f"{admission.STATIC_PREFIX}{next(self.dry_runs):03}.json"
+            file = self._name_next_file(admission.STATIC_PREFIX)
             self.save(file, admission.format_static_pod(pod))
 
     def find_pods(self, cases: Sequence[str]) -> dict[str, JSON]:
         """Return the existing pods of these cases, from any namespace."""
         items = self.kubectl.get("pods", "-A")["items"]
         pods = {(pod["metadata"]["namespace"], pod["metadata"]["name"]): pod for pod in items}
-        return {name: pods[key] for name in cases if (key := (self.experiment.cases[name].namespace, name)) in pods}
+        found = {}
+        for name in cases:
+            namespace = self.experiment.cases[name].namespace
+            if (namespace, name) in pods:
+                found[name] = pods[namespace, name]
+        return found
 
     def _wait_started(self, cases: Sequence[str]) -> tuple[dict[str, JSON], dict[str, str]]:
-        deadline, watch, reported = Deadline.after(POD_START_S), StartWatch(self.kubectl), set[str]()
+        """Return the existing pods, and the reasons why some do not run."""
+        deadline = Deadline.after(POD_START_S)
+        watch = StartWatch(self.kubectl)
+        reported: set[str] = set()
 
         def probe() -> tuple[tuple[dict[str, JSON], dict[str, str]] | None, str]:
             pods = self.find_pods(cases)
-            stuck = watch.find_stuck(pods) | {name: "was deleted or preempted" for name in cases if name not in pods}
+            absent = {name: "was deleted or preempted" for name in cases if name not in pods}
+            stuck = watch.find_stuck(pods) | absent
             for name in stuck.keys() - reported:
                 reported.add(name)
                 self.progress(f"{name}: {stuck[name]}")
-            states = {name: read_status(pod).summarize() for name, pod in pods.items() if name not in stuck}
-            late = {name: f"{state} after {POD_START_S:g} s" for name, state in states.items() if state != "Running"}
-            return (None if late and deadline.remaining_s() else (pods, stuck | late)), ""
+            late = {}
+            for name, pod in pods.items():
+                if name in stuck:
+                    continue
+                state = read_status(pod).summarize()
+                if state != "Running":
+                    late[name] = f"{state} after {POD_START_S:g} s"
+            if late and deadline.remaining_s():
+                return None, ""
+            return (pods, stuck | late), ""
 
         return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 
@@ -252,9 +274,7 @@ class StageContext:
         stale = [name for name in self.applied if name not in names]
         for name in stale:
             for manifest in self.applied[name]:
-                # Deleting a namespace would also delete what the next stage needs.
-                objects = [obj for obj in yaml.safe_load_all(manifest) if obj and obj["kind"] != "Namespace"]
-                self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+                self._delete_objects(manifest)
             del self.applied[name]
         rejections = []
         for name in names:
@@ -269,6 +289,11 @@ class StageContext:
             self.save(REJECTED_OBJECTS, "".join(f"{line}\n" for line in rejections))
         self.wait_for_policies([*stale, *names])
 
+    def _delete_objects(self, manifest: str) -> None:
+        # Deleting a namespace would also delete what the next stage needs.
+        objects = [obj for obj in yaml.safe_load_all(manifest) if obj and obj["kind"] != "Namespace"]
+        self.kubectl.call("delete", "--ignore-not-found", "-f", "-", stdin=yaml.safe_dump_all(objects))
+
     def _create_optional(self, manifest: str) -> str:
         """Create an object. Return the reason if the API server rejects it."""
         response = require_response(self.kubectl.create(manifest, check=False))
@@ -276,10 +301,10 @@ class StageContext:
 
     def wait_for_policies(self, names: Sequence[str]) -> None:
         """Sleep after a change to an admission policy, because the API does not report when it takes effect."""
-        if any(
-            "dmission" in str(obj.get("apiVersion")) for name in names for obj in self.experiment.cases[name].objects
-        ):
-            time.sleep(POLICY_S)
+        for name in names:
+            if any(_configures_admission(obj) for obj in self.experiment.cases[name].objects):
+                time.sleep(POLICY_S)
+                return
 
     def delete_pods(self, names: Sequence[str]) -> None:
         """Delete pods of the lab's namespace and wait until they are gone."""
@@ -289,9 +314,11 @@ class StageContext:
 
     def kill_pods(self, names: Sequence[str]) -> None:
         """Start the deletion of pods that are no longer measured, without waiting for it."""
-        uids = [pod["metadata"]["uid"].replace("-", "_") for name, pod in self.list_pods().items() if name in names]
+        pods = [pod for name, pod in self.list_pods().items() if name in names]
+        uids = [pod["metadata"]["uid"].replace("-", "_") for pod in pods]
         self.kubectl.request_deletion(NAMESPACE, names)
-        self.host.run(Command(argv=("sh", "-c", KILL_PODS, "sh", *uids), check=False, repeatable=True))
+        argv = ("sh", "-c", KILL_PODS, "sh", *uids)
+        self.host.run(Command(argv=argv, check=False, repeatable=True))
 
     def wait_deleted(self, names: Sequence[str], namespace: str = NAMESPACE, grace_s: float = 0) -> None:
         """Wait until these pods are gone."""
@@ -300,15 +327,18 @@ class StageContext:
             remaining = self.list_pods(namespace).keys() & set(names)
             return not remaining, f"remaining: {', '.join(sorted(remaining))}"
 
-        poll(self, "pods to be deleted", probe, Deadline.after(POD_STOP_S + grace_s), interval_s=0.2, trust_s=USUAL_S)
+        deadline = Deadline.after(POD_STOP_S + grace_s)
+        poll(self, "pods to be deleted", probe, deadline, interval_s=0.2, trust_s=USUAL_S)
 
     def wait_healthy(self) -> None:
         """Wait until the node is Ready and has neither memory pressure nor taints."""
 
         def probe() -> tuple[bool, str]:
             node = self.kubectl.get("nodes", "-A")["items"][0]
-            status, taints = read_status(node), [taint["key"] for taint in node["spec"].get("taints", [])]
-            return status.is_healthy and not taints, f"{status.summarize_conditions()}, taints {taints}"
+            status = read_status(node)
+            taints = [taint["key"] for taint in node["spec"].get("taints", [])]
+            is_healthy = status.is_healthy and not taints
+            return is_healthy, f"{status.summarize_conditions()}, taints {taints}"
 
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 
@@ -374,6 +404,18 @@ def poll(
 def describe_failures(failures: Mapping[str, str]) -> str:
     """Join the reasons why pods are not running."""
     return "; ".join(f"pod {name}: {reason}" for name, reason in failures.items())
+
+
+def _read_running(name: str, pod: JSON) -> RunningPod:
+    first_container = pod["spec"]["containers"][0]["name"]
+    status = read_status(pod).containers[first_container]
+    return RunningPod(name=name, uid=pod["metadata"]["uid"], container_id=status.id)
+
+
+def _configures_admission(obj: Mapping[str, Any]) -> bool:
+    """Return whether an object is of an API group such as ``admissionregistration.k8s.io``."""
+    api_version = str(obj.get("apiVersion"))
+    return "admission" in api_version.lower()
 
 
 def _get_last_object(manifest: str) -> str:

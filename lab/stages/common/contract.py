@@ -64,8 +64,8 @@ class Measurement:
 
     def format(self, values: Sequence[float]) -> str:
         """Format the range of several values of this quantity, such as ``0.06 to 0.08 cores``."""
-        ends = dict.fromkeys(self.template.format(value) for value in (min(values), max(values)))
-        return f"{' to '.join(ends)} {self.unit}".strip()
+        text = _join_ends(values, self.template, " to ")
+        return f"{text} {self.unit}".strip()
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,8 @@ class Entry:
         """Return the entry of a measurement, which is None if it is missing."""
         if measurement is None:
             return cls(row, UNKNOWN, column)
-        return cls(row, measurement.format([measurement.value]), column, tone, measurement=measurement)
+        text = measurement.format([measurement.value])
+        return cls(row, text, column, tone, measurement=measurement)
 
     @property
     def is_known(self) -> bool:
@@ -121,7 +122,8 @@ class Table:
     @classmethod
     def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:
         """Return a table of diagnostics with a row per key."""
-        return cls(("Diagnostic",), [Entry((name,), text) for name, text in texts.items()], section="diagnostics")
+        entries = [Entry((name,), text) for name, text in texts.items()]
+        return cls(("Diagnostic",), entries, section="diagnostics")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -177,7 +179,10 @@ class Stage(Generic[ObservationT]):
         replacements: Mapping[str, Sequence[str]] | None = None,
     ) -> Stamp:
         """Return the stamp of the stage's inputs. ``replacements`` maps a script to a distribution's own scripts."""
-        names = [name for script in self.scripts for name in (replacements or {}).get(script, (script,))]
+        replacements = replacements or {}
+        names: list[str] = []
+        for script in self.scripts:
+            names += replacements.get(script, [script])
         names += self.extra_scripts(experiment)
         inputs: dict[str, Any] = {"stage": self.name, "collect_version": self.version}
         inputs |= {f"script/{name}": sha256_text(scripts[name]) for name in names}
@@ -208,16 +213,31 @@ class Stage(Generic[ObservationT]):
 
 def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]:
     """Return the name and label of every pod in the experiment's order, with unknown pods last."""
-    names = [*(name for name in labels if name in pods), *(name for name in pods if name not in labels)]
-    return [(name, labels.get(name, name)) for name in names]
+    known = [(name, label) for name, label in labels.items() if name in pods]
+    unknown = [(name, name) for name in pods if name not in labels]
+    return known + unknown
 
 
 def format_known(value: object) -> str:
     """Format a value that is None if it was not measured."""
-    return UNKNOWN if value is None else f"{value:g}" if isinstance(value, float) else str(value)
+    if value is None:
+        return UNKNOWN
+    if isinstance(value, float):
+        return f"{value:g}"
+    return str(value)
 
 
 def format_range(samples: Sequence[float | None], template: str = "{:.1f}") -> str:
     """Format the lowest and the highest of the known samples, or one value if they look the same."""
     known = [value for value in samples if value is not None]
-    return "-".join(dict.fromkeys(map(template.format, (min(known), max(known))))) if known else UNKNOWN
+    if not known:
+        return UNKNOWN
+    return _join_ends(known, template, "-")
+
+
+def _join_ends(values: Sequence[float], template: str, separator: str) -> str:
+    lowest = template.format(min(values))
+    highest = template.format(max(values))
+    if lowest == highest:
+        return lowest
+    return f"{lowest}{separator}{highest}"

@@ -211,7 +211,7 @@ class Field(Declaration[T]):
             source = ""
             if value is not None:
                 source = leaf.source if isinstance(leaf, Sourced) else self.source(item)
-            number, unit = self.convert(value) if self.convert else (_to_scalar(value), self.unit)
+            number, unit = self._convert_for_reports(value)
             yield Value(
                 pod=place.pod,
                 quantity=f"{place.step}: {quantity}" if place.step else quantity,
@@ -227,6 +227,11 @@ class Field(Declaration[T]):
     def describe(self, keys: Keys) -> dict[str, Shape]:
         """Return its name."""
         return {self.name: self.shape(keys)} if self.name else {}
+
+    def _convert_for_reports(self, value: Any) -> tuple[Scalar, str]:
+        if self.convert:
+            return self.convert(value)
+        return _to_scalar(value), self.unit
 
     def _name_quantity(self, item: T, place: Place) -> str:
         if callable(self.quantity):
@@ -340,10 +345,12 @@ class Collection(Declaration[T]):
         """Return its name."""
         if not self.name:
             return {}
-        return {self.name: Each(self.record.describe(keys), self.kind, keys.get(self.kind))}
+        member = self.record.describe(keys)
+        return {self.name: Each(member, self.kind, keys.get(self.kind))}
 
     def _build_views(self, item: T) -> dict[Any, Any]:
-        return {key: self.record.build_view(member) for key, member in self.select(item).items()}
+        members = self.select(item)
+        return {key: self.record.build_view(member) for key, member in members.items()}
 
 
 @dataclass(frozen=True)
@@ -381,7 +388,10 @@ def locate_by_title(template: str) -> Callable[[Place, str, Any], Place]:
 
 
 def _list_names(declarations: Iterable[Declaration[Any]]) -> list[str]:
-    return [name for declaration in declarations for name in declaration.describe({})]
+    names: list[str] = []
+    for declaration in declarations:
+        names.extend(declaration.describe({}))
+    return names
 
 
 def _strip_sources(content: Any) -> Any:

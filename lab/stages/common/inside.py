@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Sequence
 
-from lab.core.model import UsageError
+from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.experiment.loads import find_write_error
 from lab.nodes.host import Deadline
@@ -18,7 +18,10 @@ SCRIPT = "pod_inside.py"
 
 def select_scripts(experiment: Experiment, pods: Iterable[str]) -> tuple[str, ...]:
     """Return the additional node scripts that these pods need."""
-    return (SCRIPT,) if any(inside.has_values(experiment.render_spec(name)) for name in pods) else ()
+    for name in pods:
+        if inside.has_values(experiment.render_spec(name)):
+            return (SCRIPT,)
+    return ()
 
 
 def validate_writes(experiment: Experiment) -> None:
@@ -29,14 +32,16 @@ def validate_writes(experiment: Experiment) -> None:
             load = case.get_load(container)
             if not load.write_mib:
                 continue
-            path, spec = load.write_path, experiment.render_spec(name)
+            path = load.write_path
+            spec = experiment.render_spec(name)
             if error := find_write_error(path, container, case.spec or spec, spec):
                 raise UsageError(f"cases.{name}: write_mib: container {container} cannot write to {path}: {error}")
 
 
 def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
     """Save the values of the pods in a raw pod list."""
-    if pods := [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]:
+    pods = [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]
+    if pods:
         ctx.save(prefix + inside.FILE, _read(ctx, pods))
 
 
@@ -44,20 +49,27 @@ def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:
     """Wait until every container that writes has finished doing so, or is reported as not running."""
 
     def probe() -> tuple[bool, str]:
-        pods = [pod for pod in parse_pod_list(ctx.kubectl.get_text("pods", "-A")) if inside.list_writers(pod.spec)]
+        listed = parse_pod_list(ctx.kubectl.get_text("pods", "-A"))
+        pods = [pod for pod in listed if inside.list_writers(pod.spec)]
         records = inside.parse_inside(_read(ctx, pods))
-        pending = [
-            f"{pod.name}/{container.name}"
-            for pod in pods
-            for name, outcome in inside.observe_inside(pod, records).writes.items()
-            for container in pod.containers
-            if container.name == name and container.status.is_running and outcome.value != "done"
-        ]
+        pending = []
+        for pod in pods:
+            running = {container.name for container in pod.containers if container.status.is_running}
+            for name, outcome in inside.observe_inside(pod, records).writes.items():
+                if name in running and outcome.value != "done":
+                    pending.append(f"{pod.name}/{name}")
         pending += [pod.name for pod in pods if _has_stale_phase(pod)]
         return not pending, f"still writing: {', '.join(pending)}"
 
-    if any(case.get_load(name).write_mib for case in ctx.experiment.cases.values() for name in case.containers):
+    if _has_writes(ctx.experiment):
         poll(ctx, "the containers to finish writing", probe, Deadline.after(deadline_s), interval_s=1.0)
+
+
+def _has_writes(experiment: Experiment) -> bool:
+    for case in experiment.cases.values():
+        if any(case.get_load(name).write_mib for name in case.containers):
+            return True
+    return False
 
 
 def _has_stale_phase(pod: ListedPod) -> bool:
@@ -68,17 +80,20 @@ def _has_stale_phase(pod: ListedPod) -> bool:
 
 
 def _read(ctx: StageContext, pods: Sequence[ListedPod]) -> str:
-    request = [
-        {
-            "name": pod.name,
-            "uid": pod.uid,
-            "volumes": inside.list_memory_volumes(pod.spec),
-            "containers": [
-                {"name": item.name, "id": item.status.id, "variables": inside.list_variables(pod.spec)[item.name]}
-                for item in pod.containers
-                if item.status.is_running and item.status.id
-            ],
-        }
-        for pod in pods
-    ]
+    request = [_build_request(pod) for pod in pods]
     return ctx.script(SCRIPT, json.dumps(request), repeatable=True).stdout
+
+
+def _build_request(pod: ListedPod) -> JSON:
+    """Return what the node script is to read in a pod."""
+    containers = []
+    for container in pod.containers:
+        if container.status.is_running and container.status.id:
+            variables = inside.list_variables(pod.spec)[container.name]
+            containers.append({"name": container.name, "id": container.status.id, "variables": variables})
+    return {
+        "name": pod.name,
+        "uid": pod.uid,
+        "volumes": inside.list_memory_volumes(pod.spec),
+        "containers": containers,
+    }

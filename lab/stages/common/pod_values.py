@@ -81,8 +81,12 @@ def convert_file(file: str, content: int | str | None) -> tuple[Scalar, str]:
         return content, ""
     if file == CPU_MAX:
         cpus = parse_cpus(content)
-        return (content.removesuffix(" 100000"), "") if cpus is None else (cpus, "CPUs")
-    return (int(content) / MIB, "MiB") if content.isdigit() else (content, "")
+        if cpus is None:
+            return content.removesuffix(" 100000"), ""
+        return cpus, "CPUs"
+    if content.isdigit():
+        return int(content) / MIB, "MiB"
+    return content, ""
 
 
 def name_file(file: str) -> str:
@@ -93,7 +97,11 @@ def name_file(file: str) -> str:
 def _declare_file(file: str) -> Field[Cgroup]:
     convert = partial(convert_file, file)
     return Field(
-        name_file(file), lambda cgroup: cgroup.observed.files[file], Cgroup.locate, quantity=file, convert=convert
+        name_file(file),
+        lambda cgroup: cgroup.observed.files[file],
+        Cgroup.locate,
+        quantity=file,
+        convert=convert,
     )
 
 
@@ -127,6 +135,14 @@ def _read_expected(pod: ObservedPod) -> dict[str, Any] | None:
         "container": _name_files({file: first[file] for file in COMPARED}),
         "oom_score_adj": first[OOM],
     }
+
+
+def _select_first_cgroup(pod: ObservedPod) -> Cgroup:
+    return Cgroup(pod.first.cgroup if pod.first else ObservedCgroup())
+
+
+def _list_first_oom_score_adjs(pod: ObservedPod) -> list[int]:
+    return list(pod.first.oom_score_adjs) if pod.first else []
 
 
 def select_containers(pod: ObservedPod) -> dict[str, PodContainer]:
@@ -208,8 +224,18 @@ CLASS_FIELDS: tuple[Field[ObservedPod], ...] = (
         lambda pod: pod.source("spec", "resources"),
         quantity="pod-level block",
     ),
-    Field("status_class", lambda pod: pod.status_class, lambda pod: pod.source("status", "qosClass"), quantity="class"),
-    Field("cgroup_class", lambda pod: pod.cgroup_class, lambda pod: pod.cgroup.source, quantity="class of the cgroup"),
+    Field(
+        "status_class",
+        lambda pod: pod.status_class,
+        lambda pod: pod.source("status", "qosClass"),
+        quantity="class",
+    ),
+    Field(
+        "cgroup_class",
+        lambda pod: pod.cgroup_class,
+        lambda pod: pod.cgroup.source,
+        quantity="class of the cgroup",
+    ),
 )
 
 POD_ITSELF = Record[ObservedPod](
@@ -221,8 +247,8 @@ POD_ITSELF = Record[ObservedPod](
         Alias(Field("path", lambda pod: pod.path)),
         Field("", lambda pod: pod.slice, lambda pod: pod.cgroup.source, quantity="slice"),
         Nested("pod", CGROUP, lambda pod: Cgroup(pod.cgroup)),
-        Alias(Nested("container", CGROUP, lambda pod: Cgroup(pod.first.cgroup if pod.first else ObservedCgroup()))),
-        Alias(Field("oom_score_adj_all", lambda pod: list(pod.first.oom_score_adjs) if pod.first else [])),
+        Alias(Nested("container", CGROUP, _select_first_cgroup)),
+        Alias(Field("oom_score_adj_all", _list_first_oom_score_adjs)),
         Alias(Field("oom_score_adj", lambda pod: pod.first.oom_score_adj if pod.first else None)),
         Alias(Field("oom_score", lambda pod: pod.first.oom_score if pod.first else None)),
         Field("expected", _read_expected, rule=NOT_COMPARED),

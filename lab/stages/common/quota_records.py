@@ -30,7 +30,8 @@ class Quota:
         """Leave out the usage of Services, claims and other objects, which the lab does not submit to the quota."""
         usage = obj.get("status", {}).get("used", {})
         used = {resource: value for resource, value in usage.items() if _is_used_by_pods(resource)}
-        return cls(name=obj["metadata"]["name"], hard=dict(obj.get("spec", {}).get("hard", {})), used=used)
+        hard = obj.get("spec", {}).get("hard", {})
+        return cls(name=obj["metadata"]["name"], hard=dict(hard), used=used)
 
 
 def _is_used_by_pods(resource: str) -> bool:
@@ -58,7 +59,8 @@ class Home:
 def read_homes(raw: Raw) -> dict[str, Home]:
     """Return the last record of every namespace. Unreadable records are skipped: no outcome needs them."""
     homes = {}
-    for name in sorted(name for name in raw if name.startswith(PREFIX)):
+    files = sorted(name for name in raw if name.startswith(PREFIX))
+    for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])
             homes[record["namespace"]] = Home(

@@ -59,11 +59,13 @@ def _list_pods(kubectl: Kubectl, home: str) -> set[str]:
 
 
 def _list_quotas(kubectl: Kubectl, home: str) -> list[JSON]:
-    return list(parse_object(kubectl.raw(f"/api/v1/namespaces/{home}/resourcequotas"))["items"])
+    response = kubectl.raw(f"/api/v1/namespaces/{home}/resourcequotas")
+    return list(parse_object(response)["items"])
 
 
 def _count_replicas(case: Case, residents: set[str]) -> int:
-    return len(residents.intersection(admission.name_copies(case.name, case.replicas)))
+    names = admission.name_copies(case.name, case.replicas)
+    return len(residents.intersection(names))
 
 
 def _explain_cap(cases: Sequence[Case], residents: set[str]) -> str:
@@ -79,7 +81,11 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
     if response.exit_status:
         return {"rejection": admission.format_rejection(response.stderr)}
     spec = parse_object(response.stdout)["spec"]
-    trial = {"replicas": spec["replicas"], "strategy": spec["strategy"], "existing": _count_replicas(case, residents)}
+    trial = {
+        "replicas": spec["replicas"],
+        "strategy": spec["strategy"],
+        "existing": _count_replicas(case, residents),
+    }
     surge = compute_bounds(spec["replicas"], spec["strategy"]).surge
     pod = experiment.substitute(name)
     if pod and surge and trial["existing"] == spec["replicas"]:
@@ -90,7 +96,10 @@ def _try_rollout(kubectl: Kubectl, experiment: Experiment, name: str, residents:
 def _build_deployment(case: Case) -> JSON:
     """Return a Deployment in which the API server defaults and validates only the replicas and the strategy."""
     labels = {"lab": "rollout"}
-    template = {"metadata": {"labels": labels}, "spec": {"containers": [{"name": "main", "image": IMAGE}]}}
+    template = {
+        "metadata": {"labels": labels},
+        "spec": {"containers": [{"name": "main", "image": IMAGE}]},
+    }
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
@@ -139,7 +148,10 @@ def _wait_for_release(kubectl: Kubectl, home: str, before: Usage) -> None:
 
     def probe() -> tuple[bool, str]:
         usage = _read_usage(kubectl, home)
-        held = [f"{resource} of {name}" for name, resource in before if usage[name, resource] > before[name, resource]]
+        held = []
+        for (name, resource), amount in before.items():
+            if usage[name, resource] > amount:
+                held.append(f"{resource} of {name}")
         return not held, f"they still use {', '.join(held)}"
 
     wait_until("the quotas to release the surge pods", probe, Deadline.after(RELEASE_S), interval_s=0.1)

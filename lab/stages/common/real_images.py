@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from lab.core.model import UsageError
+from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.experiment.loads import build_command
 from lab.experiment.render import render_objects
@@ -19,9 +19,11 @@ UNREPRESENTATIVE = (
 
 def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
     """Raise UsageError unless these pods can run their own programs."""
+    idle_command = build_command(Load())
     for name in names:
         case = experiment.cases[name]
-        if any(build_command(case.get_load(container)) != build_command(Load()) for container in case.containers):
+        commands = (build_command(case.get_load(container)) for container in case.containers)
+        if any(command != idle_command for command in commands):
             raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
     build_masker(experiment)
 
@@ -29,7 +31,10 @@ def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
 def build_masker(experiment: Experiment) -> Masker:
     """Return a masker for the Secrets of all namespaces. Raise UsageError if one is malformed."""
     namespaces = {experiment.cases[name].namespace for name in experiment.pods}
-    return Masker(obj for namespace in namespaces for obj in experiment.index_objects(namespace).values())
+    objects: list[JSON] = []
+    for namespace in namespaces:
+        objects += experiment.index_objects(namespace).values()
+    return Masker(objects)
 
 
 def mask_text(experiment: Experiment, text: str) -> str:

@@ -8,6 +8,7 @@ from lab.experiment import HELPERS, POD, Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.declarations import Keys, Shape
+from lab.stages.common.pod_values import name_file
 
 CONDITIONS = ("Ready", "MemoryPressure", "DiskPressure", "PIDPressure", "NetworkUnavailable")
 RESOURCES = ("cpu", "memory", "pods", "ephemeral-storage", "hugepages-2Mi", "hugepages-1Gi")
@@ -20,12 +21,18 @@ def describe_view(stage: str, experiment: Experiment) -> Mapping[str, Shape]:
 
 def _list_keys(stage: str, experiment: Experiment) -> Keys:
     # Unlike experiment.pods, this includes the pods that --path adds.
-    cases = {name: case for name, case in experiment.cases.items() if name not in HELPERS and case.template == POD}
+    pods = []
+    containers: list[str] = []
+    for name, case in experiment.cases.items():
+        if name not in HELPERS and case.template == POD:
+            pods.append(experiment.name_pod(name))
+            containers += case.containers
+    files = to_tuple(experiment.get_settings(stage).files)
     return {
-        "pod": [experiment.name_pod(name) for name in cases],
-        "container": list(dict.fromkeys(name for case in cases.values() for name in case.containers)),
+        "pod": pods,
+        "container": list(dict.fromkeys(containers)),
         "step": [step.name for step in experiment.steps],
-        "file": [name.replace(".", "_") for name in to_tuple(experiment.get_settings(stage).files)],
+        "file": [name_file(file) for file in files],
         "condition": CONDITIONS,
         "resource": RESOURCES,
     }

@@ -21,9 +21,16 @@ SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMoun
 HUGE_PAGES = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
 NO_SYSCTL = "the lab node's kernel lacks the sysctl"
 NODE_FAULTS = (
-    "ErrImage", "ImagePull", "ImageInspect", "DeadlineExceeded", "deadline exceeded", "timed out", "code = Unavailable",
-    "failed to setup network", NO_SYSCTL,
-)  # fmt: skip
+    "ErrImage",
+    "ImagePull",
+    "ImageInspect",
+    "DeadlineExceeded",
+    "deadline exceeded",
+    "timed out",
+    "code = Unavailable",
+    "failed to setup network",
+    NO_SYSCTL,
+)
 """Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
 """The runtime's wrappers and IDs in an event message."""
@@ -41,16 +48,20 @@ class StartWatch:
 
     def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, str]:
         """Return the lasting reasons by pod name. Call this in every poll."""
-        now, since, stuck = time.monotonic(), {}, {}
+        now = time.monotonic()
         if now - self._read_at >= 1:
-            self._events = parse_object(self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning"))["items"]
+            response = self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning")
+            self._events = parse_object(response)["items"]
             self._read_at = now
+        since = {}
+        stuck = {}
         for name, pod in pods.items():
             reason = explain_stuck(pod, self._events)
             if self._with_probes and not reason:
                 reason = explain_unready(pod, self._events)
             if reason:
-                delay = SLOW_CONFIRM_S if any(text in reason for text in SLOW_TO_CLEAR) else CONFIRM_S
+                is_slow = any(text in reason for text in SLOW_TO_CLEAR)
+                delay = SLOW_CONFIRM_S if is_slow else CONFIRM_S
                 since[name, delay] = self._since.get((name, delay), now)
                 if now - since[name, delay] >= delay:
                     stuck[name] = reason
@@ -63,22 +74,42 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
     status = read_status(pod)
     if status.is_running:
         return ""
-    if status.phase == "Failed" and (text := status.message or status.reason):
-        return f"failed: {text}"
-    if (text := status.find("PodScheduled").message) and not status.nominated_node_name:
-        text = text.partition(" no new claims to deallocate")[0].partition(" preemption:")[0]
-        return f"cannot be scheduled: {text}{HUGE_PAGES if 'Insufficient hugepages' in text else ''}"
+    failure = status.message or status.reason
+    if status.phase == "Failed" and failure:
+        return f"failed: {failure}"
+    scheduler_message = status.find("PodScheduled").message
+    if scheduler_message and not status.nominated_node_name:
+        return _explain_unschedulable(scheduler_message)
     for name, container in status.containers.items():
-        if text := _explain_container(container, may_exit=container in status.init_container_statuses):
+        may_exit = container in status.init_container_statuses
+        if text := _explain_container(container, may_exit=may_exit):
             return f"container {name} {text}"
-    if status.find("PodReadyToStartContainers").status != "True":
-        for event in reversed(events):
-            is_failure = event["reason"].startswith("Failed") and event["reason"] != "FailedScheduling"
-            if is_failure and event["involvedObject"].get("uid") == pod["metadata"]["uid"]:
-                if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
-                    return f"does not start: {NO_SYSCTL} {match[1]}; try without it"
-                return f"does not start: {event['reason']}: {_NOISE.sub('', event['message'])}{_hint_units(pod)}"
+    has_sandbox = status.find("PodReadyToStartContainers").status == "True"
+    if not has_sandbox and (text := _explain_failure_event(pod, events)):
+        return f"does not start: {text}"
     return "failed: no reason given" if status.phase == "Failed" else ""
+
+
+def _explain_unschedulable(message: str) -> str:
+    reason, _, _ = message.partition(" no new claims to deallocate")
+    reason, _, _ = reason.partition(" preemption:")
+    if "Insufficient hugepages" in reason:
+        reason += HUGE_PAGES
+    return f"cannot be scheduled: {reason}"
+
+
+def _explain_failure_event(pod: JSON, events: Sequence[JSON]) -> str:
+    """Return the newest failure that the kubelet has reported for a pod, if any."""
+    for event in reversed(events):
+        reason = event["reason"]
+        is_failure = reason.startswith("Failed") and reason != "FailedScheduling"
+        if not is_failure or event["involvedObject"].get("uid") != pod["metadata"]["uid"]:
+            continue
+        if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
+            return f"{NO_SYSCTL} {match[1]}; try without it"
+        message = _NOISE.sub("", event["message"])
+        return f"{reason}: {message}{_hint_units(pod)}"
+    return ""
 
 
 def explain_unready(pod: JSON, events: Sequence[JSON]) -> str:
@@ -103,8 +134,12 @@ def _hint_units(pod: JSON) -> str:
 
 def _explain_container(status: ContainerStatus, *, may_exit: bool) -> str:
     waiting = status.state.waiting or StateDetails()
-    terminated = (status.last_state if waiting.reason == "CrashLoopBackOff" else status.state).terminated
+    state = status.last_state if waiting.reason == "CrashLoopBackOff" else status.state
+    terminated = state.terminated
     if terminated and (terminated.exit_code or not may_exit):
-        detail = terminated.message if terminated.reason == "StartError" else None
-        return f"terminated: {terminated.reason}: {detail or f'exit code {terminated.exit_code}'}"
-    return "" if waiting.reason in STARTING else f"does not start: {waiting.reason}: {waiting.message}"
+        if terminated.reason == "StartError" and terminated.message:
+            return f"terminated: {terminated.reason}: {terminated.message}"
+        return f"terminated: {terminated.reason}: exit code {terminated.exit_code}"
+    if waiting.reason in STARTING:
+        return ""
+    return f"does not start: {waiting.reason}: {waiting.message}"

@@ -44,11 +44,17 @@ class Cluster:
     """Answers kubectl's dry runs with the given responses, and records all requests."""
 
     def __init__(self, *responses, residents=(), created=CREATED):
-        self.responses, self.residents, self.created = list(responses), residents, created
-        self.dry_runs, self.applied, self.replicas, self.raw = [], [], [], {}
+        self.responses = list(responses)
+        self.residents = residents
+        self.created = created
+        self.dry_runs = []
+        self.applied = []
+        self.replicas = []
+        self.raw = {}
 
     def run(self, command):
-        line, body = " ".join(command.argv), json.loads(command.stdin or "null")
+        line = " ".join(command.argv)
+        body = json.loads(command.stdin or "null")
         if " get pods " in line:
             names = self.residents if " -n home " in line else []
             stdout = json.dumps({"items": [{"metadata": {"name": name}} for name in names]})
@@ -56,7 +62,8 @@ class Cluster:
         if " apply " in line:
             self.applied.append(body["kind"])
             return Completed(exit_status=0, stdout="", stderr="", seconds=0)
-        if f"create --raw /api/v1/namespaces/{body.get('metadata', {}).get('namespace')}/pods?dryRun=All" in line:
+        namespace = body.get("metadata", {}).get("namespace")
+        if f"create --raw /api/v1/namespaces/{namespace}/pods?dryRun=All" in line:
             assert line.endswith(" -f -")
             assert command.repeatable
             self.dry_runs.append(body)
@@ -87,9 +94,11 @@ def accept(name, **options):
 def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fields):
     cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
     assert replace(cluster.check(name, **fields), seconds=0) == replace(respond(name), seconds=0)
-    [stored] = admission.read_admissions(cluster.raw).items()
-    assert stored == (name, replace(admission.read_admissions(RAW)[name], substitutions=stored[1].substitutions))
-    assert stored[1].substitutions
+    admissions = admission.read_admissions(cluster.raw)
+    substitutions = admissions[name].substitutions
+    captured = admission.read_admissions(RAW)[name]
+    assert admissions == {name: replace(captured, substitutions=substitutions)}
+    assert substitutions
     assert cluster.responses == []
 
 
@@ -186,7 +195,8 @@ def test_the_original_and_its_replicas_are_admitted_once_in_their_home(residents
 def test_the_remarks_count_the_replicas_that_fit(wanted, created, pattern):
     cluster = accept("web-1", created=created)
     cluster.check("web-1", home="home", replicas=wanted)
-    assert re.fullmatch(pattern, "".join(admission.read_admissions(cluster.raw)["web-1"].remarks[1:]))
+    remarks = admission.read_admissions(cluster.raw)["web-1"].remarks
+    assert re.fullmatch(pattern, "".join(remarks[1:]))
 
 
 @pytest.mark.parametrize(
@@ -228,9 +238,8 @@ def test_an_accepted_pod_has_both_specs_and_its_rows():
     edited = admissions["scratch"].edited
 
     assert (edited.original["restartPolicy"], edited.substituted["restartPolicy"]) == ("Always", "Never")
-    assert [name for name, pod in admissions.items() if pod.edited and "restart policy" in pod.edited.rows] == [
-        "scratch"
-    ]
+    changed = [name for name, pod in admissions.items() if pod.edited and "restart policy" in pod.edited.rows]
+    assert changed == ["scratch"]
     assert admissions["large-2"].edited is None
 
 
@@ -243,7 +252,8 @@ def test_notes_have_the_warnings_and_group_the_substitutions():
         ".* in gpu-4: placement.*",
         ".* in gpu-4: devices.*",
     ]
-    assert re.fullmatch("\n".join(patterns), "\n".join(admission.list_notes(RAW, {"web-1": "shop"})))
+    notes = admission.list_notes(RAW, {"web-1": "shop"})
+    assert re.fullmatch("\n".join(patterns), "\n".join(notes))
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,8 @@ from tests.conftest import ROOT
 
 def make_cluster(*pods):
     """Return a cluster that lists these pods until their deletion is requested."""
-    cluster, items = Mock(), list(pods)
+    cluster = Mock()
+    items = list(pods)
     cluster.kubectl.get.return_value = {"items": items}
     cluster.kubectl.request_deletion.side_effect = lambda namespace, names: items.clear()
     return cluster
@@ -24,7 +25,8 @@ def make_cluster(*pods):
 
 def test_the_policy_of_an_earlier_stage_is_deleted_with_its_pods(monkeypatch):
     monkeypatch.setattr(context, "POLICY_S", 0)
-    cluster, experiment = make_cluster(), Experiment.load(ROOT / "experiments" / "cure")
+    cluster = make_cluster()
+    experiment = Experiment.load(ROOT / "experiments" / "cure")
     ctx = context.StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
     ctx.apply_objects("cpu")
     cluster.reset_mock()
@@ -66,7 +68,8 @@ def test_a_pod_is_not_created_if_the_api_server_rejects_its_original(tmp_path):
     ("error", "is_created"), [('env: duplicate entries for key [name="A"]', True), ("other", False)]
 )
 def test_a_pod_that_only_server_side_apply_rejects_is_created(tmp_path, error, is_created):
-    cluster, experiment = make_cluster(), Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
+    cluster = make_cluster()
+    experiment = Experiment.from_cases(tmp_path, {"cases": {"b": {}}}, {})
     cluster.kubectl.apply.side_effect = CommandError(error)
     ctx = StageContext(cluster=cluster, experiment=experiment, save=Mock(), params={}, seed=0, progress=print)
 

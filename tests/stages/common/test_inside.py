@@ -34,7 +34,8 @@ def make(load, volume=None, **container):
 
 def read_raw(name):
     attempts = Store(ROOT / "experiments" / name / "results").attempts(stage="steps")
-    return dict([attempt for attempt in attempts if attempt.cell.minor == 36][-1].raw())
+    on_1_36 = [attempt for attempt in attempts if attempt.cell.minor == 36]
+    return dict(on_1_36[-1].raw())
 
 
 @pytest.mark.parametrize(
@@ -78,7 +79,8 @@ def test_file_mib_is_sparse_only_without_a_storage_limit():
 def test_the_command_reports_its_write(tmp_path, full):
     if full:
         (tmp_path / "written").symlink_to("/dev/full")
-    script = make({"write_mib": 2, "write_path": str(tmp_path)}).render_spec("web")["containers"][0]["command"][2]
+    spec = make({"write_mib": 2, "write_path": str(tmp_path)}).render_spec("web")
+    script = spec["containers"][0]["command"][2]
     script = script.replace("/dev/termination-log", "log").replace("busybox ", "").rpartition("sleep")[0]
     assert subprocess.run(["sh", "-c", script], cwd=tmp_path, timeout=30, check=False).returncode == int(full)
     assert (tmp_path / "log").read_text().startswith("lab-write dd: " if full else "lab-write done")
@@ -94,7 +96,12 @@ def test_only_a_privileged_init_container_looks_up_its_cgroup():
 def test_the_script_is_stamped_only_if_it_is_needed(stage):
     scripts = {path.name: "" for path in SCRIPTS.iterdir()}
     env = [{"name": "A", "valueFrom": {"resourceFieldRef": {"resource": "limits.cpu"}}}]
-    experiments = [make({}), make({"write_mib": 1}), make({}, {"emptyDir": {"medium": "Memory"}}), make({}, env=env)]
+    experiments = [
+        make({}),
+        make({"write_mib": 1}),
+        make({}, {"emptyDir": {"medium": "Memory"}}),
+        make({}, env=env),
+    ]
     stamps = [by_name[stage].stamp(experiment, scripts, Options()) for experiment in experiments]
     assert ["script/pod_inside.py" in stamp.inputs for stamp in stamps] == [False, True, True, True]
 
@@ -106,7 +113,8 @@ def test_a_value_has_its_source_line_and_is_none_if_it_was_not_read():
     size = values["start: volume cache size_mib"]
     file, line = size.source.split(":")
     assert size.value == 256
-    assert json.loads(raw[file].splitlines()[int(line) - 1])["size"] == 256 << 20
+    text = raw[file].splitlines()[int(line) - 1]
+    assert json.loads(text)["size"] == 256 << 20
     assert values["fill: volume cache size_mib"].value is None
 
 
