@@ -10,6 +10,7 @@ from lab.observe.node import NodeSnapshot
 from lab.stages import kernel, qos_class, quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import stage as cpu
+from lab.stages.cpu.observation import Shares
 from lab.stages.eviction import stage as eviction
 from lab.stages.eviction.observation import Evictions
 from lab.stages.steps import stage as steps
@@ -17,7 +18,7 @@ from lab.stages.steps.observation import StepResults
 from lab.stages.watch import stage as watch
 from lab.stages.watch.observation import Watched
 
-Observation = NodeSnapshot | quota.Answers | cpu.Shares | Evictions | StepResults | Watched
+Observation = NodeSnapshot | quota.Answers | Shares | Evictions | StepResults | Watched
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,
@@ -40,14 +41,28 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
     The default is ``[stages]``, or else the stages of the claims plus steps, watch, or class and kernel.
     """
     if names is None:
-        usual = ["watch"] if experiment.node.real_images else ["class", "kernel"]
-        names = list(experiment.stages) or [*claimed, *(["steps"] if experiment.steps else usual)]
+        names = _list_default_names(experiment, claimed)
     unknown = sorted(set(names) - set(by_name))
     if unknown:
         raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
     selected = tuple(stage for stage in STAGES if stage.name in names)
     if not experiment.node.real_images:
         return selected
-    if others := ", ".join(stage.name for stage in selected if stage.name not in ("steps", "watch")):
+    others = ", ".join(stage.name for stage in selected if stage.name not in ("steps", "watch"))
+    if others:
         raise UsageError(f"real_images works only with the steps and watch stages: move {others} to another experiment")
-    return tuple(watch.configure(experiment) if stage.name == "watch" else stage for stage in selected)
+    return tuple(_configure(stage, experiment) for stage in selected)
+
+
+def _list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
+    if experiment.stages:
+        return list(experiment.stages)
+    if experiment.steps:
+        return [*claimed, "steps"]
+    if experiment.node.real_images:
+        return [*claimed, "watch"]
+    return [*claimed, "class", "kernel"]
+
+
+def _configure(stage: Stage, experiment: Experiment) -> Stage:
+    return watch.configure(experiment) if stage.name == "watch" else stage

@@ -11,7 +11,17 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import NEIGHBOURS, TICKS, MachineLoad, compute_load, find_load_problems
+from lab.stages.common.contention import (
+    IDLE,
+    IOWAIT,
+    NEIGHBOURS,
+    STEAL,
+    TICKS,
+    MachineLoad,
+    compute_load,
+    count_ticks,
+    find_load_problems,
+)
 
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""
@@ -63,10 +73,12 @@ def parse_window(
     """
     try:
         entries = parse_records(text, "cpu-window", 2)
-        if not entries[-1]["ok"]:
-            return None, (entries[-1]["reason"],)
-        if target not in (None, entries[0]["options"]["target"]):
-            return None, (f"the window belongs to another pod, {entries[0]['options']['target']}",)
+        end = entries[-1]
+        if not end["ok"]:
+            return None, (end["reason"],)
+        measured = entries[0]["options"]["target"]
+        if target not in (None, measured):
+            return None, (f"the window belongs to another pod, {measured}",)
         if len(filter_by_kind(entries, "sample")) < 2:
             return None, ("fewer than two samples",)
         record = json.loads(load or "")
@@ -77,67 +89,93 @@ def parse_window(
 
 
 def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> Usage:
-    samples, before, after = (
-        filter_by_kind(entries, "sample"),
-        filter_by_kind(entries, "before")[0],
-        filter_by_kind(entries, "after")[0],
-    )
-    first, last = samples[0], samples[-1]
+    samples = filter_by_kind(entries, "sample")
+    before = filter_by_kind(entries, "before")[0]
+    after = filter_by_kind(entries, "after")[0]
+    first = samples[0]
+    last = samples[-1]
     seconds = last["mono"] - first["mono"]
-    # Assume the smallest clock offset between the node and this machine that the snapshots allow.
-    min_offset, max_offset = snapshots[0]["wall"] - entries[0]["t"], snapshots[-1]["wall"] - entries[-1]["t"]
-    offset = min(max(0.0, min_offset), max_offset)
+    offset = _estimate_clock_offset(entries, snapshots)
     busy, steal, working_s = _split_cpu_time(first["stat"], last["stat"])
-    cores = {
-        name: _to_cores(start, last["usage_usec"].get(name), seconds) for name, start in first["usage_usec"].items()
-    }
-    in_pods = cores.get("kubepods")
+    cores = {}
+    for name, start in first["usage_usec"].items():
+        cores[name] = _to_cores(start, last["usage_usec"].get(name), seconds)
     return Usage(
         cores=cores,
         line=last["line"],
         seconds=round(seconds, 3),
         samples=len(samples),
-        longest_gap_s=round(max(b["mono"] - a["mono"] for a, b in itertools.pairwise(samples)), 3),
+        longest_gap_s=_find_longest_gap(samples),
         target_class=cgroups.parse_qos_from_path(before["paths"]["target-pod"]),
         weights=before["weights"],
         weights_after=after["weights"],
         pods=after["pods"],
         busy=busy,
         steal=steal,
-        outside_pods=None if in_pods is None else round(max(0.0, working_s / seconds - in_pods), 4),
+        outside_pods=_compute_outside_pods(working_s, seconds, cores.get("kubepods")),
         running={
-            name: round(sum(record["running"][name] >= wanted for record in samples) / len(samples), 4)
-            for name, wanted in (("target", 1), ("neighbour", NEIGHBOURS))
+            "target": _compute_running_fraction(samples, "target", 1),
+            "neighbour": _compute_running_fraction(samples, "neighbour", NEIGHBOURS),
         },
         controller=compute_load(snapshots, first["t"] + offset, last["t"] + offset),
     )
 
 
+def _estimate_clock_offset(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> float:
+    """Assume the smallest clock offset between the node and this machine that the snapshots allow."""
+    min_offset: float = snapshots[0]["wall"] - entries[0]["t"]
+    max_offset: float = snapshots[-1]["wall"] - entries[-1]["t"]
+    return min(max(0.0, min_offset), max_offset)
+
+
+def _find_longest_gap(samples: Sequence[Record]) -> float:
+    gaps_s: list[float] = [later["mono"] - earlier["mono"] for earlier, later in itertools.pairwise(samples)]
+    return round(max(gaps_s), 3)
+
+
+def _compute_outside_pods(working_s: float, seconds: float, in_pods: float | None) -> float | None:
+    if in_pods is None:
+        return None
+    outside = working_s / seconds - in_pods
+    return round(max(0.0, outside), 4)
+
+
+def _compute_running_fraction(samples: Sequence[Record], name: str, processes: int) -> float:
+    """Return the fraction of the samples in which a pod has at least this many runnable processes."""
+    running = [sample for sample in samples if sample["running"][name] >= processes]
+    return round(len(running) / len(samples), 4)
+
+
 def _to_cores(start: int | None, end: int | None, seconds: float) -> float | None:
-    return None if start is None or end is None else round((end - start) / 1e6 / seconds, 4)
+    if start is None or end is None:
+        return None
+    return round((end - start) / 1e6 / seconds, 4)
 
 
 def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
     """Return the busy and steal fractions, and the CPU seconds of work, between two ``cpu`` lines of /proc/stat."""
-    begin, end = ([int(ticks) for ticks in line.split()[1:9]] for line in (first, last))
-    spent = [after - before for before, after in zip(begin, end, strict=True)]
-    total, idle, stolen = sum(spent), spent[3] + spent[4], spent[7]
-    return round(1 - idle / total, 4), round(stolen / total, 4), (total - idle - stolen) / TICKS
+    spent = count_ticks(first, last)
+    total = sum(spent)
+    idle = spent[IDLE] + spent[IOWAIT]
+    stolen = spent[STEAL]
+    busy = round(1 - idle / total, 4)
+    steal = round(stolen / total, 4)
+    working_s = (total - idle - stolen) / TICKS
+    return busy, steal, working_s
 
 
 def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: float | None = None) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
-    cores = {name: used for name in USED if (used := usage.cores.get(name)) is not None}
-    if unread := [name for name in USED if name not in cores]:
+    cores = {name: used for name, used in usage.cores.items() if used is not None}
+    unread = [name for name in USED if name not in cores]
+    if unread:
         return (f"usage was not read: {', '.join(unread)}",)
     reasons = [f"the usage of {name} decreased" for name in USED if cores[name] < 0]
     if usage.busy < MIN_BUSY:
         reasons.append(f"CPU was busy only {usage.busy:.0%} of the window")
-    reasons += [
-        f"the {name} was runnable in only {fraction:.0%} of the samples"
-        for name, fraction in usage.running.items()
-        if fraction < MIN_RUNNING
-    ]
+    for name, fraction in usage.running.items():
+        if fraction < MIN_RUNNING:
+            reasons.append(f"the {name} was runnable in only {fraction:.0%} of the samples")
     if usage.steal > MAX_STEAL:
         reason = f"CPU steal time was {usage.steal:.1%}"
         # Only a remote node has this limit.

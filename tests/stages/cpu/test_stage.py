@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import itertools
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
+from lab.stages.common.contention import order_pods
 from lab.stages.cpu import stage as cpu
 from tests import captures_helper
 from tests.captures_helper import (
@@ -27,7 +30,8 @@ from tests.captures_helper import (
 
 STAGE = "cpu"
 CLAIMS = ("cpu-starved", "cpu-equal")
-CTL, EMP = "cpu-ctl", "cpu-emp"
+CTL = "cpu-ctl"
+EMP = "cpu-emp"
 VERSIONS = ("v1.36.5", "v1.37.1")
 
 
@@ -47,7 +51,7 @@ def load(version: str) -> Raw:
 def test_windows_on_a_busy_machine_are_invalid(version):
     windows = observation_of(STAGE, version, captures_helper.load(version, STAGE)).windows
 
-    assert any("other work" in reason for window in windows for reason in window.problems)
+    assert any("other work" in "; ".join(window.problems) for window in windows)
 
 
 # --- mutants ----------------------------------------------------------------------------------------------------------
@@ -68,14 +72,17 @@ def in_window(pod: str, kind: str, edit):
 def grow(pod: str, edit):
     """Change the samples of every window of a pod; ``edit(record, step)`` gets the sample's number from 0."""
 
+    def change_window(raw: Raw, file: str) -> None:
+        steps = itertools.count()
+
+        def edit_sample(record: Record) -> Record | None:
+            return edit(record, next(steps)) if record["kind"] == "sample" else record
+
+        edit_records(raw, file, edit_sample)
+
     def change(raw: Raw) -> None:
         for label in labels(raw, pod):
-            steps = iter(range(10_000))
-            edit_records(
-                raw,
-                f"window-{label}.jsonl",
-                lambda record, steps=steps: edit(record, next(steps)) if record["kind"] == "sample" else record,
-            )
+            change_window(raw, f"window-{label}.jsonl")
 
     return change
 
@@ -137,15 +144,13 @@ def without_counter(record: Record, step: int) -> Record:
 def snapshots(pod: str, edit):
     """Change every snapshot of the controller in a pod's windows; ``edit(snapshot, number, count)``."""
 
+    def edit_all(data: Record) -> None:
+        items = data["snapshots"]
+        data["snapshots"] = [edit(item, number, len(items)) for number, item in enumerate(items)]
+
     def change(raw: Raw) -> None:
         for label in labels(raw, pod):
-            edit_json(
-                raw,
-                f"controller-{label}.json",
-                lambda data: data.update(
-                    snapshots=[edit(item, n, len(data["snapshots"])) for n, item in enumerate(data["snapshots"])]
-                ),
-            )
+            edit_json(raw, f"controller-{label}.json", edit_all)
 
     return change
 
@@ -174,8 +179,9 @@ def exchanged_windows(raw: Raw) -> None:
     for pair in {window.pair for window in valid}:
         one, other = (f"{pair}-{window.pod}-{window.number}" for window in valid if window.pair == pair)
         for form in ("window-{}.jsonl", "controller-{}.json"):
-            first, second = form.format(one), form.format(other)
-            raw[first], raw[second] = raw[second], raw[first]
+            first = form.format(one)
+            second = form.format(other)
+            raw.update({first: raw[second], second: raw[first]})
 
 
 def every_window(edit):
@@ -213,14 +219,19 @@ MUTANTS = [
     Mutant(name="no window of ctl", change=drop("window-{}.jsonl", CTL), verdicts=UNKNOWN),
     Mutant(name="windows cut", change=cut_windows(EMP), verdicts=UNKNOWN),
     Mutant(name="windows without their end", change=in_window(CTL, "end", lambda record: None), verdicts=UNKNOWN),
-    Mutant(name="windows that failed",
-           change=in_window(EMP, "end", lambda record: {**record, "ok": False, "reason": "no cgroup"}),
-           verdicts=UNKNOWN),
+    Mutant(
+        name="windows that failed",
+        change=in_window(EMP, "end", lambda record: {**record, "ok": False, "reason": "no cgroup"}),
+        verdicts=UNKNOWN,
+    ),
     Mutant(name="target dead", change=grow(EMP, dead_target), verdicts=UNKNOWN),
     Mutant(name="target not runnable", change=grow(CTL, not_running("target", 0)), verdicts=UNKNOWN),
     Mutant(name="neighbour stopped", change=grow(EMP, not_running("neighbour", 0)), verdicts=UNKNOWN),
-    Mutant(name="one of the neighbour's two processes gone", change=grow(CTL, not_running("neighbour", 1)),
-           verdicts=UNKNOWN),
+    Mutant(
+        name="one of the neighbour's two processes gone",
+        change=grow(CTL, not_running("neighbour", 1)),
+        verdicts=UNKNOWN,
+    ),
     Mutant(name="CPU idle", change=grow(EMP, add_jiffies(3, 20)), verdicts=UNKNOWN),
     Mutant(name="CPU waits for a disk", change=grow(EMP, add_jiffies(4, 20)), verdicts=UNKNOWN),
     Mutant(name="steal", change=grow(CTL, add_jiffies(7, 30)), verdicts=UNKNOWN),
@@ -236,22 +247,26 @@ MUTANTS = [
     Mutant(name="other work on this machine", change=snapshots(EMP, busy_machine), verdicts=UNKNOWN),
     Mutant(name="etcd ended in the window", change=snapshots(CTL, etcd_gone), verdicts=UNKNOWN),
     Mutant(name="plan missing", change=lambda raw: raw.pop("plan.json"), verdicts=UNKNOWN),
-    Mutant(name="a pair that was not run",
-           change=lambda raw: edit_json(raw, "plan.json", lambda plan: plan["orders"].append([EMP, CTL])),
-           verdicts=UNKNOWN),
+    Mutant(
+        name="a pair that was not run",
+        change=lambda raw: edit_json(raw, "plan.json", lambda plan: plan["orders"].append([EMP, CTL])),
+        verdicts=UNKNOWN,
+    ),
     *nothing_shows_the_cell(CLAIMS),
-]  # fmt: skip
-
-
-CASES = [
-    pytest.param(version, mutant, id=f"{version}-{mutant.name}")
-    for version in VERSIONS
-    for mutant in MUTANTS
-    if mutant.fits(applicable(STAGE, version))
 ]
 
 
-@pytest.mark.parametrize(("version", "mutant"), CASES)
+def list_cases():
+    cases = []
+    for version in VERSIONS:
+        claims = applicable(STAGE, version)
+        for mutant in MUTANTS:
+            if mutant.fits(claims):
+                cases.append(pytest.param(version, mutant, id=f"{version}-{mutant.name}"))
+    return cases
+
+
+@pytest.mark.parametrize(("version", "mutant"), list_cases())
 def test_mutant_is_noticed(version, mutant):
     check_mutant(STAGE, version, mutant, load(version))
 
@@ -267,14 +282,20 @@ def test_a_decreasing_counter_makes_the_claims_unknown(version):
 # --- collect ----------------------------------------------------------------------------------------------------------
 
 
-def test_random_order_follows_the_seed_and_both_orders_occur():
-    orders = [tuple(cpu.order_pods([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)]
+def list_random_orders() -> list[list[str]]:
+    orders = []
+    for seed in range(40):
+        orders += [order_pods([CTL, EMP], pair, "random", seed) for pair in range(3)]
+    return orders
 
-    assert orders == [
-        tuple(cpu.order_pods([CTL, EMP], pair, "random", seed)) for seed in range(40) for pair in range(3)
-    ]
-    assert 40 <= orders.count((CTL, EMP)) <= 80
-    assert [cpu.order_pods([CTL, EMP], pair, "alternate", 9) for pair in range(2)] == [[CTL, EMP], [EMP, CTL]]
+
+def test_random_order_follows_the_seed_and_both_orders_occur():
+    orders = list_random_orders()
+
+    assert orders == list_random_orders()
+    assert 40 <= orders.count([CTL, EMP]) <= 80
+    assert order_pods([CTL, EMP], 0, "alternate", 9) == [CTL, EMP]
+    assert order_pods([CTL, EMP], 1, "alternate", 9) == [EMP, CTL]
 
 
 def test_an_invalid_window_is_tried_at_most_three_times(monkeypatch):
@@ -287,14 +308,9 @@ def test_an_invalid_window_is_tried_at_most_three_times(monkeypatch):
         return answers.get(label, ["steal"])
 
     monkeypatch.setattr(cpu, "_run_window", window)
-    context = SimpleNamespace(
-        experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1,
-        kubectl=SimpleNamespace(get_text=lambda *fields: ""), get_node_json=lambda: "",
-        cluster=SimpleNamespace(node=SimpleNamespace(facts={"vcpus": "2"})),
-        ensure_pods=lambda names, **changes: dict.fromkeys(names, pod), add_pod=lambda name, **changes: pod,
-        **{name: lambda *args, **options: None for name in (
-            "ensure_critical", "apply_objects", "save", "script", "progress", "status", "kill_pods", "wait_deleted")},
-    )  # fmt: skip
-    cpu.collect(context)  # type: ignore[arg-type]
+    context = Mock(experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1)
+    context.cluster.node.facts = {"vcpus": "2"}
+    context.ensure_pods = lambda names, **changes: dict.fromkeys(names, pod)
+    cpu.collect(context)
 
     assert ran == ["1-cpu-ctl-1", "1-cpu-ctl-2", "1-cpu-emp-1", "1-cpu-emp-2", "1-cpu-emp-3"]

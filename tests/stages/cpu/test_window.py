@@ -59,7 +59,8 @@ def make_files(samples: int = 5, **changed: Any) -> tuple[str, str]:
         for wall in range(9)
     ]
 
-    return "".join(json.dumps(line) + "\n" for line in lines), json.dumps({"snapshots": snapshots})
+    text = "".join(json.dumps(line) + "\n" for line in lines)
+    return text, json.dumps({"snapshots": snapshots})
 
 
 def measured(**changed: Any) -> Usage:
@@ -82,10 +83,10 @@ def load(**changed: Any) -> MachineLoad:
 def read_real_window(release: str, version: str) -> tuple[str, str, dict[str, Any]]:
     """Return the output, the snapshots and the parameters of a valid window that a release measured."""
     (folder,) = (ROOT / "tests/released" / release).glob(f"results/upstream-{version}/cpu/*/raw")
-    text, snapshots, plan = (
-        (folder / name).read_text() for name in ("window-1-cpu-ctl-1.jsonl", "controller-1-cpu-ctl-1.json", "plan.json")
-    )
-    return text, snapshots, json.loads(plan)["params"]
+    text = (folder / "window-1-cpu-ctl-1.jsonl").read_text()
+    snapshots = (folder / "controller-1-cpu-ctl-1.json").read_text()
+    plan = json.loads((folder / "plan.json").read_text())
+    return text, snapshots, plan["params"]
 
 
 VALID = measured()
@@ -126,7 +127,9 @@ def test_idle_iowait_and_steal_time_are_not_work():
 
 
 def test_a_window_without_pressure_information_is_valid():
-    assert parse_window(*make_files(records={2: {"pressure": ""}, 6: {"pressure": ""}}), PARAMS)[1] == ()
+    text, load = make_files(records={2: {"pressure": ""}, 6: {"pressure": ""}})
+    _, problems = parse_window(text, load, PARAMS)
+    assert problems == ()
 
 
 @pytest.mark.parametrize("name", ["target-container", "kubepods"])
@@ -291,7 +294,9 @@ def test_a_truncated_window_is_invalid(part):
     whole = text.rstrip("\n")
 
     assert parse_window(whole, controller, PARAMS)[1] == ()
-    assert parse_window(whole[: int(len(whole) * part)], controller, PARAMS)[1] != ()
+    truncated = whole[: int(len(whole) * part)]
+    _, problems = parse_window(truncated, controller, PARAMS)
+    assert problems != ()
 
 
 @settings(max_examples=60)
@@ -399,7 +404,9 @@ def test_other_work_may_use_half_of_the_recorded_free_cores(recorded, is_valid):
 @pytest.mark.parametrize(("node_s", "is_valid"), [(None, True), (1.0, False)], ids=["remote", "local"])
 def test_only_a_local_node_needs_the_load_of_this_machine(node_s, is_valid):
     snapshots = [{"wall": 1000.0 + wall, "control_plane_s": {}, "node_s": node_s} for wall in range(9)]
-    assert (parse_window(make_files()[0], json.dumps({"snapshots": snapshots}), PARAMS)[1] == ()) == is_valid
+    text, _ = make_files()
+    _, problems = parse_window(text, json.dumps({"snapshots": snapshots}), PARAMS)
+    assert (problems == ()) == is_valid
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,142 @@
+"""Parse the raw output of the cpu stage, and select the windows that count."""
+
+from __future__ import annotations
+
+import json
+import statistics
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from lab.core.model import Raw
+from lab.kubernetes.node_facts import parse_node_facts
+from lab.observe.pods import parse_lab_pods
+from lab.stages.cpu.window import Usage, parse_window
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Window:
+    """One try of a pod in a pair. ``number`` is None if it never ran, and ``usage`` if its output is unreadable."""
+
+    pair: int
+    pod: str
+    position: int
+    number: int | None
+    usage: Usage | None
+    problems: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Shares:
+    """All windows. ``slots`` lists (pair, pod) in execution order; the first pod of ``compare`` is the baseline.
+
+    ``specs`` has the stored spec of every pod that ran.
+    """
+
+    seed: int
+    order: str
+    compare: tuple[str, ...]
+    cpus: int
+    slots: tuple[tuple[int, str], ...]
+    windows: tuple[Window, ...]
+    specs: Mapping[str, Mapping[str, Any]]
+
+
+def parse(raw: Raw) -> Shares:
+    """Parse and validate every window."""
+    plan = json.loads(raw["plan.json"])
+    slots = list_slots(plan["orders"])
+    windows: list[Window] = []
+    specs = {}
+    for pair, name in slots:
+        position = plan["orders"][pair - 1].index(name) + 1
+        tries = _find_tries(raw, pair, name, plan["params"]["tries"])
+        if not tries:
+            never = ("the window was not run",)
+            windows.append(Window(pair=pair, pod=name, position=position, number=None, usage=None, problems=never))
+            continue
+        pod = parse_lab_pods(raw[f"pods-{pair}-{name}.json"])[name]
+        specs[name] = pod.spec
+        for number, label in tries.items():
+            load = raw.get(f"controller-{label}.json")
+            usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
+            windows.append(Window(pair=pair, pod=name, position=position, number=number, usage=usage, problems=reasons))
+    # Legacy plans do not name the baseline: it was the first pod in alphabetical order.
+    compare = plan.get("compare") or sorted({name for _, name in slots})
+    return Shares(
+        seed=plan["seed"],
+        order=plan["params"]["order"],
+        compare=tuple(compare),
+        cpus=parse_node_facts(raw["node-facts.txt"]).cpus,
+        slots=tuple(slots),
+        windows=tuple(windows),
+        specs=specs,
+    )
+
+
+def list_slots(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
+    """Return (pair, pod) in execution order, from the order of the pods in each pair."""
+    slots = []
+    for pair, names in enumerate(orders, start=1):
+        slots += [(pair, str(name)) for name in names]
+    return slots
+
+
+def _find_tries(raw: Raw, pair: int, pod: str, most: int) -> dict[int, str]:
+    """Return the labels of a slot's stored windows, by the number of the try."""
+    tries = {}
+    for number in range(1, most + 1):
+        label = f"{pair}-{pod}-{number}"
+        if f"window-{label}.jsonl" in raw:
+            tries[number] = label
+    return tries
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ValidWindow:
+    """A valid window, with the cores that the pod received and the source line of that value."""
+
+    pod: str
+    cores: float
+    usage: Usage
+    source: str
+
+
+def select_valid(shares: Shares) -> list[ValidWindow | None]:
+    """Return the last valid window of every slot, or None. It is the one that ended the tries when it was measured."""
+    last = {(window.pair, window.pod): window for window in shares.windows if not window.problems}
+    valid = {slot: _to_valid(window) for slot, window in last.items()}
+    return [valid.get(slot) for slot in shares.slots]
+
+
+def _to_valid(window: Window) -> ValidWindow:
+    usage = window.usage
+    cores = None if usage is None else usage.cores["target-container"]
+    if usage is None or cores is None:
+        raise ValueError(f"a valid window has no usage: {window}")
+    source = f"window-{window.pair}-{window.pod}-{window.number}.jsonl:{usage.line}"
+    return ValidWindow(pod=window.pod, cores=cores, usage=usage, source=source)
+
+
+def group_cores(shares: Shares) -> dict[str, list[float]]:
+    """Return the cores that every pod received in its valid windows."""
+    windows = [window for window in select_valid(shares) if window]
+    cores = {}
+    for name in shares.compare:
+        cores[name] = [window.cores for window in windows if window.pod == name]
+    return cores
+
+
+def is_complete(shares: Shares) -> bool:
+    """Return whether every slot has a valid window, which a comparison requires."""
+    return None not in select_valid(shares) and all(group_cores(shares).values())
+
+
+def compute_ratio(shares: Shares) -> float | None:
+    """Return the median of the last pod divided by that of the baseline."""
+    received = group_cores(shares)
+    if not is_complete(shares):
+        return None
+    first = statistics.median(received[shares.compare[0]])
+    last = statistics.median(received[shares.compare[-1]])
+    return round(last / first, 4) if first else None

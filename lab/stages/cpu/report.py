@@ -1,0 +1,243 @@
+"""The tables, notes and chart of the cpu stage."""
+
+from __future__ import annotations
+
+import statistics
+from collections.abc import Sequence
+from typing import Any
+
+from lab.rules import cgroups
+from lab.rules.defaults import parse_resource_list, read_pod
+from lab.rules.pods import compute_pod_request
+from lab.stages.common.contention import NEIGHBOURS, summarize_load
+from lab.stages.common.contract import (
+    Columns,
+    Entry,
+    Labels,
+    Measurement,
+    Table,
+    Tone,
+    format_range,
+    label_pods,
+)
+from lab.stages.cpu.observation import (
+    Shares,
+    ValidWindow,
+    compute_ratio,
+    group_cores,
+    select_valid,
+)
+from lab.stages.cpu.window import Usage
+from lab.stages.qos_class import choose_tone
+
+RELATIVE_NOISE = 0.15
+LEAST_NOISE = 0.04
+"""Versions whose shares differ by at most the larger of these two are shown as one range."""
+MARKERS = "oDs^v"
+
+
+def tables(shares: Shares, labels: Labels) -> list[Table]:
+    """Return the requested and the received CPU, the numbers behind them, and the conditions of the windows."""
+    return [
+        _compare_with_requests(shares, labels),
+        _list_exact_shares(shares, labels),
+        Table.from_diagnostics(_summarize_windows(shares)),
+    ]
+
+
+def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
+    entries = []
+    for name, cores in group_cores(shares).items():
+        row = (labels.get(name, name),)
+        request = _read_request(shares, name)
+        received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if cores else None
+        entries += [
+            Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
+            Entry.from_measurement(row, received, "Received", _choose_tone(shares, name)),
+        ]
+    if len(shares.compare) > 1:
+        last = shares.compare[-1]
+        position = "second" if len(shares.compare) == 2 else "last"
+        row = (f"{position} pod relative to the first",)
+        ratio = compute_ratio(shares)
+        relative = None if ratio is None else _measure_share(ratio, "{:.0%}")
+        entries += [
+            Entry(row, "", "Requested"),
+            Entry.from_measurement(row, relative, "Received", _choose_tone(shares, last)),
+        ]
+    return Table(("Pod",), entries, caption="The received CPU is the median of a version's repetitions")
+
+
+def _measure_share(value: float, template: str, unit: str = "") -> Measurement:
+    tolerance = max(LEAST_NOISE, value * RELATIVE_NOISE)
+    return Measurement(value=value, tolerance=tolerance, template=template, unit=unit)
+
+
+def _read_request(shares: Shares, pod: str) -> float | None:
+    """Return the cores that a pod requests, or None if it never ran."""
+    spec = shares.specs.get(pod)
+    if spec is None:
+        return None
+    request = compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead"))
+    return float(request)
+
+
+def _choose_tone(shares: Shares, pod: str) -> Tone:
+    window = _find_first_valid(shares, pod)
+    return choose_tone(window.usage.target_class, shares.specs.get(pod)) if window else ""
+
+
+def _find_first_valid(shares: Shares, pod: str) -> ValidWindow | None:
+    for window in select_valid(shares):
+        if window and window.pod == pod:
+            return window
+    return None
+
+
+def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
+    entries = []
+    for name, cores in group_cores(shares).items():
+        median = statistics.median(cores) if cores else None
+        texts = {
+            "cores received, median": format_range([median], "{:.3f}"),
+            "cores received, range": format_range(cores, "{:.3f}"),
+            "cores by cpu.weight alone": format_range([compute_fair_share(shares, name)], "{:.3f}"),
+        }
+        if name == shares.compare[-1] and len(shares.compare) > 1:
+            texts["relative to the first pod"] = format_range([compute_ratio(shares)], "{:.1%}")
+        label = labels.get(name, name)
+        entries += [Entry((label, quantity), text) for quantity, text in texts.items()]
+    return Table(("Pod", "CPU"), entries, "details")
+
+
+def _summarize_windows(shares: Shares) -> dict[str, str]:
+    usages = [window.usage for window in select_valid(shares) if window is not None]
+    outside_pods = [usage.outside_pods for usage in usages]
+    steal = [usage.steal for usage in usages]
+    loads = [usage.controller for usage in usages if usage.controller is not None]
+    return {
+        "valid windows": f"{len(usages)} of {len(shares.slots)}",
+        "order of the pods": f"random, seed {shares.seed}" if shares.order == "random" else shares.order,
+        "neighbour (cores)": _format_cores(usages, ["neighbour-pod"]),
+        "node: system and user slices (cores)": _format_cores(usages, ["system", "user"]),
+        "node: all load outside the pods (cores)": format_range(outside_pods, "{:.2f}"),
+        "node: CPU steal time": format_range(steal, "{:.1%}"),
+        **summarize_load(loads),
+    }
+
+
+def _format_cores(usages: Sequence[Usage], names: Sequence[str]) -> str:
+    """Format the range of the cores that these cgroups used together."""
+    totals = []
+    for usage in usages:
+        readings = [usage.cores.get(name) for name in names]
+        known = [cores for cores in readings if cores is not None]
+        if known:
+            totals.append(sum(known))
+    return format_range(totals, "{:.2f}")
+
+
+def compute_fair_share(shares: Shares, pod: str) -> float | None:
+    """Return the cores that an ideal scheduler would give the pod, from the weights in its first valid window."""
+    window = _find_first_valid(shares, pod)
+    if window is None or window.usage.target_class is None:
+        return None
+    names = ("burstable", "besteffort", "target-pod", "neighbour-pod")
+    weight = {}
+    for name in names:
+        text = window.usage.weights.get(name)
+        if text is not None:
+            weight[name] = float(text)
+    if len(weight) < len(names):
+        return None
+    cpus = float(shares.cpus)
+    target = {"target": (weight["target-pod"], 1.0)}
+    neighbour = {"neighbour": (weight["neighbour-pod"], max(float(NEIGHBOURS), cpus))}
+    trees = {
+        cgroups.BURSTABLE: {"burstable": (weight["burstable"], {**neighbour, **target})},
+        cgroups.BEST_EFFORT: {
+            "burstable": (weight["burstable"], neighbour),
+            "besteffort": (weight["besteffort"], target),
+        },
+        cgroups.GUARANTEED: {
+            "burstable": (weight["burstable"], neighbour),
+            "own": (weight["target-pod"], target),
+        },
+    }
+    parts = cgroups.compute_fair_share(cpus, trees[window.usage.target_class])
+    return next(pods["target"] for pods in parts.values() if "target" in pods)
+
+
+def notes(shares: Shares, labels: Labels) -> list[str]:
+    """List the invalid windows."""
+    lines = []
+    for window in shares.windows:
+        if window.problems:
+            label = labels.get(window.pod, window.pod)
+            number = window.number or 1
+            problems = "; ".join(window.problems)
+            lines.append(f"{label}, repetition {window.pair}: try {number} is invalid: {problems}")
+    return lines
+
+
+def draw(axes: Any, columns: Columns, labels: Labels) -> None:
+    """Draw one line per cell, with a point for every window and the ratio on the right, and mark the requests."""
+    cells = [shares for _, shares in columns]
+    pods = _label_compared_pods(cells, labels)
+    requests = _list_requests(cells)
+    for request in requests:
+        axes.axvline(request, color="C6", linestyle="--", linewidth=1, zorder=0)
+    right = max(requests, default=0.0)
+    for y, shares in enumerate(cells):
+        _draw_cell(axes, y, shares, pods)
+        right = max([right, *_list_points(shares)])
+    axes.set_yticks(range(len(columns)), [label for label, _ in columns])
+    caption = "CPU cores received, one point per repetition"
+    if requests:
+        caption += "; dashed: requested"
+    if len(pods) > 1:
+        caption += "; on the right: the ratio to the first pod"
+    width = right * 1.05 if right else 1
+    axes.set(xlim=(0, width), ylim=(len(columns) - 0.5, -0.5), xlabel=caption)
+    axes.spines[["top", "right"]].set_visible(False)
+    axes.grid(axis="x", alpha=0.3)
+    axes.legend(loc="lower center", bbox_to_anchor=(0.5, 1.0), ncols=len(pods), frameon=False)
+
+
+def _label_compared_pods(cells: Sequence[Shares], labels: Labels) -> Labels:
+    names: list[str] = []
+    for shares in cells:
+        names += shares.compare
+    return dict(label_pods(dict.fromkeys(names), labels))
+
+
+def _list_requests(cells: Sequence[Shares]) -> list[float]:
+    """Return the different CPU requests in ascending order."""
+    requests = set()
+    for shares in cells:
+        for name in shares.compare:
+            if request := _read_request(shares, name):
+                requests.add(request)
+    return sorted(requests)
+
+
+def _list_points(shares: Shares) -> list[float]:
+    points = []
+    for cores in group_cores(shares).values():
+        points += cores
+    return points
+
+
+def _draw_cell(axes: Any, y: int, shares: Shares, pods: Labels) -> None:
+    if points := _list_points(shares):
+        axes.plot([min(points), max(points)], [y, y], color="C7", alpha=0.4, lw=4, zorder=1)
+    received = group_cores(shares)
+    for name, cores in received.items():
+        # The baseline gets the first colour of the palette.
+        index = list(pods).index(name)
+        marker = MARKERS[index % len(MARKERS)]
+        label = pods[name] if y == 0 else None
+        axes.plot(cores, [y] * len(cores), linestyle="none", label=label, color=f"C{index}", marker=marker)
+    ratio = compute_ratio(shares)
+    if ratio is not None and len(received) > 1:
+        axes.annotate(f"{ratio:.0%}", (1.02, y), xycoords=("axes fraction", "data"), va="center")

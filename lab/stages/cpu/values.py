@@ -1,0 +1,89 @@
+"""The values of the cpu stage."""
+
+from __future__ import annotations
+
+import statistics
+from dataclasses import replace
+
+from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Place, Record, locate_pod
+from lab.stages.cpu.observation import (
+    Shares,
+    ValidWindow,
+    compute_ratio,
+    group_cores,
+    is_complete,
+    select_valid,
+)
+
+
+def _select_pod_cores(shares: Shares) -> dict[str, list[float] | None]:
+    """Return the cores of every pod in its windows. All are missing if a slot has no valid window."""
+    if not is_complete(shares):
+        return dict.fromkeys(shares.compare)
+    return dict(group_cores(shares))
+
+
+def _compute_median(cores: list[float] | None) -> float | None:
+    return statistics.median(cores) if cores else None
+
+
+def _read_cores(shares: Shares, position: int) -> list[float] | None:
+    return _select_pod_cores(shares)[shares.compare[position]]
+
+
+def _select_windows(shares: Shares) -> dict[tuple[int, str], ValidWindow | None]:
+    return dict(zip(shares.slots, select_valid(shares), strict=True))
+
+
+def _locate_window(place: Place, slot: tuple[int, str], window: object) -> Place:
+    pair, pod = slot
+    return replace(place, repetition=pair, pod=pod)
+
+
+def _select_compared_pod(shares: Shares) -> dict[str, Shares]:
+    if len(shares.compare) < 2:
+        return {}
+    return {shares.compare[-1]: shares}
+
+
+def _declare_usage(cgroup: str, quantity: str) -> Field[ValidWindow | None]:
+    return Field(
+        "",
+        lambda window: window.usage.cores[cgroup] if window else None,
+        lambda window: window.source if window else "",
+        quantity=quantity,
+        unit="cores",
+        rule=SAMPLED,
+    )
+
+
+WINDOW = Record[ValidWindow | None](
+    [
+        _declare_usage("target-container", "CPU received"),
+        _declare_usage("neighbour-pod", "CPU of the neighbour"),
+    ],
+    locate=_locate_window,
+)
+POD = Record[list[float] | None](
+    [
+        Field("cores", _compute_median, quantity="CPU received, median", unit="cores", rule=NOT_COMPARED),
+        Alias(Field("all", lambda cores: cores)),
+    ],
+    locate=locate_pod,
+)
+COMPARED_POD = Record[Shares](
+    [Field("", compute_ratio, quantity="CPU against the first pod", rule=SAMPLED)], locate=locate_pod
+)
+RECORD = Record[Shares](
+    [
+        Collection("", WINDOW, _select_windows),
+        Collection("", COMPARED_POD, _select_compared_pod),
+        Collection("pods", POD, _select_pod_cores, "pod"),
+        Alias(Field("ratio", compute_ratio)),
+        # The names of earlier releases.
+        Alias(Field("control", lambda shares: _compute_median(_read_cores(shares, 0)))),
+        Alias(Field("control_all", lambda shares: _read_cores(shares, 0))),
+        Alias(Field("empty", lambda shares: _compute_median(_read_cores(shares, -1)))),
+        Alias(Field("empty_all", lambda shares: _read_cores(shares, -1))),
+    ]
+)
