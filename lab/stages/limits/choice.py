@@ -108,7 +108,8 @@ def find_need(trials: Sequence[Trial]) -> Need | None:
 
 def _narrow_down(trials: Sequence[Trial], floor_mib: float) -> float:
     """Double the limit until it is enough, then bisect."""
-    enough_mib = min((trial.limit_mib for trial in _list_survivors(trials, floor_mib)), default=NO_LIMIT)
+    survivors = _list_survivors(trials, floor_mib)
+    enough_mib = min((trial.limit_mib for trial in survivors), default=NO_LIMIT)
     if enough_mib == NO_LIMIT:
         return 2 * floor_mib
     return (floor_mib + enough_mib) / 2

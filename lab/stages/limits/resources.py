@@ -9,10 +9,9 @@ from collections.abc import Mapping
 from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.limits.choice import NO_LIMIT
 from lab.stages.limits.rounds import POD_LEVEL, Round
 from lab.stages.limits.search import Search
-from lab.stages.limits.trials import Target, read_mib
+from lab.stages.limits.trials import Target, read_limit_mib, read_mib
 
 
 def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
@@ -20,21 +19,24 @@ def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
     first = search.rounds[0]
     changes = {}
     for target, candidate in search.candidates.items():
-        is_container = target.pod == pod and target.container != POD_LEVEL
-        if is_container and candidate.limit_mib != (read_mib(first, target, "limits") or NO_LIMIT):
+        if target.pod != pod or target.container == POD_LEVEL:
+            continue
+        if candidate.limit_mib != read_limit_mib(first, target):
             changes[target.container] = _build_change(first, target, candidate.limit_mib)
     whole = Target(pod, POD_LEVEL)
     if whole not in search.candidates:
         return changes
     # The pod's values must leave the containers the room that they had.
-    written_mib = read_mib(first, whole, "limits") or NO_LIMIT
-    limit_mib = max(search.candidates[whole].limit_mib, written_mib + _sum_increases(first, pod, changes, "limits"))
+    written_mib = read_limit_mib(first, whole)
+    needed_mib = written_mib + _sum_increases(first, pod, changes, "limits")
+    limit_mib = max(search.candidates[whole].limit_mib, needed_mib)
     if limit_mib == written_mib:
         return changes
     change = _build_change(first, whole, limit_mib)
     added_mib = _sum_increases(first, pod, changes, "requests")
     if added_mib and change["requests"] != change["limits"]:
-        change["requests"] = f"{math.ceil((read_mib(first, whole, 'requests') or 0) + added_mib)}Mi"
+        request_mib = read_mib(first, whole, "requests") or 0
+        change["requests"] = f"{math.ceil(request_mib + added_mib)}Mi"
     return {**changes, POD_LEVEL: change}
 
 
@@ -55,7 +57,8 @@ def _build_change(first: Round, target: Target, limit_mib: float) -> dict[str, s
     request_mib = read_mib(first, target, "requests")
     if request_mib is None or request_mib == read_mib(first, target, "limits"):
         return {"requests": limit, "limits": limit}
-    return {"requests": first.get_resources(*target)["requests"]["memory"], "limits": limit}
+    written = first.get_resources(target.pod, target.container)
+    return {"requests": written["requests"]["memory"], "limits": limit}
 
 
 def apply_changes(spec: JSON, changes: Mapping[str, Mapping[str, str]]) -> JSON:

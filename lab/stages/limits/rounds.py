@@ -26,7 +26,7 @@ POD_LEVEL = ""
 
 _OUTPUT = "/run/lab-memory.jsonl"
 _MOST_SAMPLES = 240
-_LATER_ROUND = re.compile(r"round-(\d+)-(.+)")
+_LATER_ROUND = re.compile(r"round-(?P<number>\d+)-(?P<name>.+)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,7 +66,8 @@ class Round:
 
     def list_undersampled(self, pod: str) -> list[str]:
         """Return the running containers with too few samples to tell whether their memory is rising."""
-        return [name for name, samples in self.list_running(pod).items() if len(samples) < memory.LEAST_SAMPLES]
+        running = self.list_running(pod)
+        return [name for name, samples in running.items() if len(samples) < memory.LEAST_SAMPLES]
 
     def get_resources(self, pod: str, container: str) -> JSON:
         """Return the resources of a container or pod as the API server stored them, with all defaults."""
@@ -97,7 +98,8 @@ def sample_memory(ctx: StageContext) -> Iterator[None]:
     ctx.host.run(Command(argv=start, timeout_s=120))
     yield
     stop = ("sh", "-c", f"systemctl stop lab-memory; cat {_OUTPUT}")
-    ctx.save(SAMPLES_FILE, ctx.host.run(Command(argv=stop, timeout_s=150)).stdout)
+    result = ctx.host.run(Command(argv=stop, timeout_s=150))
+    ctx.save(SAMPLES_FILE, result.stdout)
 
 
 def _choose_interval(duration_s: float) -> float:
@@ -118,10 +120,12 @@ def split_raw(raw: Raw) -> list[Raw]:
     later: dict[int, dict[str, str]] = {}
     for name, text in raw.items():
         if match := _LATER_ROUND.fullmatch(name):
-            later.setdefault(int(match[1]), {})[match[2]] = text
+            files = later.setdefault(int(match["number"]), {})
+            files[match["name"]] = text
         else:
             first[name] = text
-    return [first, *(first | later[number] for number in sorted(later))]
+    later_rounds = [first | later[number] for number in sorted(later)]
+    return [first, *later_rounds]
 
 
 def parse_round(raw: Raw) -> Round:

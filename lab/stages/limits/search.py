@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from lab.core.model import Raw
 from lab.stages.limits.choice import NO_LIMIT, Outcome, Trial, choose_limit
 from lab.stages.limits.rounds import POD_LEVEL, Round, parse_round, split_raw
-from lab.stages.limits.trials import Target, read_mib, read_trial
+from lab.stages.limits.trials import Target, read_limit_mib, read_mib, read_trial
 
 BOUNDS_FILE = "search.json"
 EXTENSION = 3
@@ -62,14 +62,15 @@ class Search:
         self.duration_s = first.duration_s
         self.candidates: dict[Target, Candidate] = {}
         for target in _list_targets(first, bounds):
-            self.candidates[target] = Candidate(limit_mib=read_mib(first, target, "limits") or NO_LIMIT)
+            self.candidates[target] = Candidate(limit_mib=read_limit_mib(first, target))
         self.add(first)
 
     @classmethod
     def replay(cls, raw: Raw) -> Search:
         """Return the search that an attempt has stored."""
         first, *later = map(parse_round, split_raw(raw))
-        search = cls(Bounds(**json.loads(raw[BOUNDS_FILE])), first)
+        bounds = Bounds(**json.loads(raw[BOUNDS_FILE]))
+        search = cls(bounds, first)
         for watch in later:
             search.add(watch)
         return search
@@ -93,8 +94,9 @@ class Search:
             else:
                 self.candidates[target].trials.append(trial)
         for target in active:
-            self.candidates[target].deciding = self.candidates[target].trials[-1]
-            self.candidates[target].state = self._advance(target)
+            candidate = self.candidates[target]
+            candidate.deciding = candidate.trials[-1]
+            candidate.state = self._advance(target)
 
     def _read_trial(self, watch: Round, target: Target) -> Trial:
         """Return a trial in the light of the earlier ones."""
@@ -155,7 +157,8 @@ class Search:
             if candidate.limit_mib not in (NO_LIMIT, candidate.trials[0].limit_mib):
                 room_mib -= candidate.limit_mib
             else:
-                room_mib -= max(trial.peak_mib or 0, read_mib(self.rounds[-1], other, "requests") or 0)
+                request_mib = read_mib(self.rounds[-1], other, "requests") or 0
+                room_mib -= max(trial.peak_mib or 0, request_mib)
         return room_mib
 
 
@@ -174,4 +177,5 @@ def _list_targets(first: Round, bounds: Bounds) -> list[Target]:
 
 
 def _find_longest_heap_failure(trials: Sequence[Trial]) -> float:
-    return max((trial.run_s or 0 for trial in trials if trial.outcome is Outcome.OUT_OF_HEAP), default=0)
+    failures = [trial for trial in trials if trial.outcome is Outcome.OUT_OF_HEAP]
+    return max((trial.run_s or 0 for trial in failures), default=0)

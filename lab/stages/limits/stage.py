@@ -49,7 +49,8 @@ class EarlyEnd:
             return ended.reason == "OOMKilled"
         candidates = self._search.candidates
         candidate = candidates.get(target) or candidates[Target(target.pod, rounds.POD_LEVEL)]
-        if any(other.pod == target.pod and item.is_given_up for other, item in candidates.items()):
+        in_same_pod = [item for other, item in candidates.items() if other.pod == target.pod]
+        if any(item.is_given_up for item in in_same_pod):
             return False
         # A runtime that has run out of heap exits like any other program that fails.
         has_failed_again = candidate.trials[-1].outcome.is_out_of_memory and bool(ended.exit_code)
@@ -109,7 +110,8 @@ def _change_pods(experiment: Experiment, search: Search) -> Experiment:
 def _delete_pods(ctx: StageContext) -> None:
     by_namespace: dict[str, list[str]] = {}
     for name in ctx.experiment.pods:
-        by_namespace.setdefault(ctx.experiment.cases[name].namespace, []).append(name)
+        namespace = ctx.experiment.cases[name].namespace
+        by_namespace.setdefault(namespace, []).append(name)
     for namespace, names in by_namespace.items():
         ctx.kubectl.request_deletion(namespace, names)
     for namespace, names in by_namespace.items():
@@ -123,7 +125,8 @@ def _read_bounds(ctx: StageContext) -> Bounds:
     pod_level = []
     for name in ctx.experiment.pods:
         case = ctx.experiment.cases[name]
-        if "memory" in get_mapping(get_mapping(case.spec or {}, "resources"), "limits"):
+        resources = get_mapping(case.spec or {}, "resources")
+        if "memory" in get_mapping(resources, "limits"):
             pod_level.append(name)
         if maxima := _list_container_maxima(ctx.experiment, case.namespace):
             container_max_mib[name] = min(maxima)

@@ -34,8 +34,14 @@ class Target(NamedTuple):
 
 def read_mib(watch: Round, target: Target, kind: str) -> float | None:
     """Return the stored memory request or limit of a target, if it has one."""
-    quantity = watch.get_resources(*target).get(kind, {}).get("memory", "0")
+    resources = watch.get_resources(target.pod, target.container)
+    quantity = resources.get(kind, {}).get("memory", "0")
     return parse_memory_bytes(quantity) / MIB or None
+
+
+def read_limit_mib(watch: Round, target: Target) -> float:
+    """Return the stored memory limit of a target, or ``NO_LIMIT``."""
+    return read_mib(watch, target, "limits") or NO_LIMIT
 
 
 def is_out_of_heap(container: WatchedContainer) -> bool:
@@ -53,15 +59,17 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
         names = [target.container]
         usage = pod.containers[target.container].usage
     trial = Trial(
-        limit_mib=read_mib(watch, target, "limits") or NO_LIMIT,
+        limit_mib=read_limit_mib(watch, target),
         outcome=Outcome.SURVIVED,
         peak_mib=estimate_peak(usage.peak_mib, watch.list_samples(*target)),
     )
+    is_pod_target = target.container == POD_LEVEL
     for name in names:
-        shortage = _find_shortage(pod, pod.containers[name], trial.limit_mib)
-        is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, pod.containers[name])
-        if shortage and is_at_pod_level == (target.container == POD_LEVEL):
-            return replace(trial, outcome=shortage, run_s=pod.containers[name].run_s)
+        container = pod.containers[name]
+        shortage = _find_shortage(pod, container, trial.limit_mib)
+        is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, container)
+        if shortage and is_at_pod_level == is_pod_target:
+            return replace(trial, outcome=shortage, run_s=container.run_s)
     if pod.problem or not all(_is_healthy(pod.containers[name]) for name in names):
         return replace(trial, outcome=Outcome.BROKEN, detail=describe_outcome(pod))
     if detail := _explain_unsettled(watch, target.pod, names):

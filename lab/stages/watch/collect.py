@@ -11,7 +11,7 @@ from lab.experiment.secrets import Masker
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Deadline
-from lab.stages.common.contention import NEIGHBOURS, order_pods, sample_load
+from lab.stages.common.contention import count_neighbour_processes, order_pods, sample_load
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures, poll
 from lab.stages.common.contract import Setup
 from lab.stages.common.real_images import build_masker, validate_pods
@@ -32,7 +32,16 @@ ShouldStop = Callable[[Mapping[str, Status]], bool]
 def select_pods(experiment: Experiment) -> tuple[str, ...]:
     """Return the neighbour, if there is one, and the pods to watch."""
     neighbour = experiment.get_settings("watch").neighbour
-    return tuple(dict.fromkeys([*([neighbour] if neighbour else []), *experiment.select_pods("watch")]))
+    names = list(experiment.select_pods("watch"))
+    if neighbour:
+        names.insert(0, neighbour)
+    return tuple(dict.fromkeys(names))
+
+
+def select_watched(experiment: Experiment) -> list[str]:
+    """Return the pods to watch, without the neighbour."""
+    neighbour = experiment.get_settings("watch").neighbour
+    return [name for name in select_pods(experiment) if name != neighbour]
 
 
 def validate(setup: Setup) -> None:
@@ -40,7 +49,7 @@ def validate(setup: Setup) -> None:
     experiment = setup.experiment
     if not experiment.node.real_images:
         raise UsageError("the watch stage runs the pods' own images: set real_images = true under [node]")
-    if not set(select_pods(experiment)) - {experiment.get_settings("watch").neighbour}:
+    if not select_watched(experiment):
         raise UsageError("stages.watch.pods: name at least one pod besides the neighbour")
     names = [name for name in select_pods(experiment) if name != "neighbour"]
     for name in names:
@@ -52,13 +61,10 @@ def validate(setup: Setup) -> None:
 
 def collect(ctx: StageContext, should_stop: ShouldStop | None = None) -> None:
     """Start the neighbour, then run every window."""
-    settings, masker = ctx.experiment.get_settings("watch"), build_masker(ctx.experiment)
-    names = [name for name in select_pods(ctx.experiment) if name != settings.neighbour]
-    windows: list[JSON] = []
-    for index in range(ctx.params["repetitions"]):
-        order = order_pods(names, index, ctx.params["order"], ctx.seed)
-        groups = [[name] for name in order] if settings.sequential else [order]
-        windows += [{"repetition": index + 1, "pods": group} for group in groups]
+    settings = ctx.experiment.get_settings("watch")
+    masker = build_masker(ctx.experiment)
+    names = select_watched(ctx.experiment)
+    windows = _plan_windows(ctx, names, is_sequential=settings.sequential)
     plan = {
         "windows": windows,
         "containers": {name: list(ctx.experiment.cases[name].containers) for name in names},
@@ -70,15 +76,32 @@ def collect(ctx: StageContext, should_stop: ShouldStop | None = None) -> None:
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.apply_objects("watch")
     ctx.wait_healthy()
-    load = {"busy": max(NEIGHBOURS, int(ctx.cluster.node.facts["vcpus"]))} if settings.neighbour == "neighbour" else {}
-    if settings.neighbour and (failures := ctx.start_pods([settings.neighbour], **load)[1]):
-        raise CommandError(describe_failures(failures))
+    if settings.neighbour:
+        _start_neighbour(ctx, settings.neighbour)
     for number, window in enumerate(windows, start=1):
         ctx.status(", ".join(window["pods"]), (number - 1) / len(windows))
         run_window(ctx, number, window["pods"], masker, should_stop)
         if number < len(windows):
             ctx.delete_pods(window["pods"])
             ctx.wait_healthy()
+
+
+def _plan_windows(ctx: StageContext, names: Sequence[str], *, is_sequential: bool) -> list[JSON]:
+    windows: list[JSON] = []
+    for index in range(ctx.params["repetitions"]):
+        order = order_pods(names, index, ctx.params["order"], ctx.seed)
+        groups = [[name] for name in order] if is_sequential else [order]
+        windows += [{"repetition": index + 1, "pods": group} for group in groups]
+    return windows
+
+
+def _start_neighbour(ctx: StageContext, name: str) -> None:
+    load = {}
+    if name == "neighbour":
+        load["busy"] = count_neighbour_processes(ctx.cluster.node)
+    _, failures = ctx.start_pods([name], **load)
+    if failures:
+        raise CommandError(describe_failures(failures))
 
 
 def run_window(
@@ -94,9 +117,11 @@ def run_window(
     events = ctx.kubectl.raw("/api/v1/events?fieldSelector=involvedObject.kind%3DPod")
     ctx.save(f"pods-{number}.json", masker.mask_json(pods, "message", indent=1))
     ctx.save(f"events-{number}.json", masker.mask_json(events, "message"))
-    ctx.save(f"controller-{number}.json", json.dumps({"not_created": failures, "snapshots": snapshots}) + "\n")
+    controller = {"not_created": failures, "snapshots": snapshots}
+    ctx.save(f"controller-{number}.json", json.dumps(controller) + "\n")
     try:
-        ctx.save(f"watch-{number}.jsonl", "".join(masker.mask_json(line, "text") for line in output.splitlines()))
+        lines = [masker.mask_json(line, "text") for line in output.splitlines()]
+        ctx.save(f"watch-{number}.jsonl", "".join(lines))
     except ValueError as error:
         raise ParseError(f"the output of {SCRIPT} cannot be masked, so it is not stored", str(error)) from None
 
@@ -104,8 +129,10 @@ def run_window(
 def _wait(ctx: StageContext, names: Sequence[str], should_stop: ShouldStop | None = None) -> None:
     """Wait for the duration after the last container's first start, or until no pod can run any more."""
     duration_s = ctx.experiment.get_settings("watch").duration_s
-    startup, end = Deadline.after(POD_START_S), Deadline.after(0)
-    watch, known = StartWatch(ctx.kubectl), set[tuple[str, str]]()
+    startup = Deadline.after(POD_START_S)
+    end = Deadline.after(0)
+    watch = StartWatch(ctx.kubectl)
+    known: set[tuple[str, str]] = set()
 
     def probe() -> tuple[bool, str]:
         nonlocal end
@@ -114,20 +141,33 @@ def _wait(ctx: StageContext, names: Sequence[str], should_stop: ShouldStop | Non
         active = {name: status for name, status in statuses.items() if not status.is_finished}
         if active and should_stop and should_stop(statuses):
             return True, ""
-        started = {(name, key) for name in active for key, status in active[name].containers.items() if status.id}
+        started = _find_started(active)
         if started - known:
             known.update(started)
             end = Deadline.after(duration_s)
         starting = {name: pods[name] for name, status in active.items() if _is_starting(pods[name]["spec"], status)}
-        is_starting = starting and starting.keys() - watch.find_stuck(starting).keys() and startup.remaining_s()
-        return not is_starting and not (started and end.remaining_s()), ""
+        if starting:
+            stuck = watch.find_stuck(starting)
+            may_start = any(name not in stuck for name in starting)
+            if may_start and startup.remaining_s():
+                return False, ""
+        return not started or not end.remaining_s(), ""
 
     poll(ctx, "the end of the window", probe)
+
+
+def _find_started(statuses: Mapping[str, Status]) -> set[tuple[str, str]]:
+    """Return (pod, container) for every container that the runtime has created."""
+    started = set()
+    for pod, status in statuses.items():
+        for name, container in status.containers.items():
+            if container.id:
+                started.add((pod, name))
+    return started
 
 
 def _is_starting(spec: JSON, status: Status) -> bool:
     """Return whether the pod waits for the node, rather than for one of its init containers."""
     is_blocked = any(container.id and not container.ready for container in status.init_container_statuses)
-    return not is_blocked and sum(bool(container.id) for container in status.container_statuses) < len(
-        spec["containers"]
-    )
+    created = [container for container in status.container_statuses if container.id]
+    return not is_blocked and len(created) < len(spec["containers"])

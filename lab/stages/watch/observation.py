@@ -8,8 +8,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.model import Raw
-from lab.kubernetes.status import StateDetails
+from lab.core.model import JSON, Raw
+from lab.kubernetes.status import ContainerStatus, StateDetails
 from lab.observe.container_logs import ContainerLog
 from lab.observe.engine import Engine
 from lab.observe.lines import Record, filter_by_kind, parse_records
@@ -57,7 +57,10 @@ class WatchedContainer:
 
     def find(self, *kinds: Kind) -> Event | None:
         """Return its last event of these kinds."""
-        return next((event for event in reversed(self.events) if event.kind in kinds), None)
+        for event in reversed(self.events):
+            if event.kind in kinds:
+                return event
+        return None
 
     @property
     def was_created(self) -> bool:
@@ -68,7 +71,8 @@ class WatchedContainer:
     def has_failed(self) -> bool:
         """Whether it was killed, failed or restarted. A sidecar is killed whenever its pod completes."""
         is_killed = self.find(Kind.OOM_KILL, Kind.PROBE_KILL)
-        return bool(is_killed or self.restarts or (self.exit_code and self.kind != SIDECAR))
+        has_error_code = self.exit_code and self.kind != SIDECAR
+        return bool(is_killed or self.restarts or has_error_code)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -92,7 +96,11 @@ class WatchedPod:
     @property
     def has_trouble(self) -> bool:
         """Whether a container has failed, or is neither ready nor completed."""
-        return any(item.has_failed or not (item.ready or item.exit_code == 0) for item in self.containers.values())
+        for container in self.containers.values():
+            is_ready_or_completed = container.ready or container.exit_code == 0
+            if container.has_failed or not is_ready_or_completed:
+                return True
+        return False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -108,17 +116,26 @@ class Watched:
 
 def parse(raw: Raw) -> Watched:
     """Parse every window. A pod that was not measured has containers without values."""
-    plan, loads = json.loads(raw["plan.json"]), []
+    plan = json.loads(raw["plan.json"])
+    loads = []
     has_services = plan.get("services", False)
     runs: dict[int, dict[str, WatchedPod]] = {}
     for number, entry in enumerate(plan["windows"], start=1):
         run = runs.setdefault(entry["repetition"], {})
-        window = _Window(raw, number, plan["neighbour"]) if f"watch-{number}.jsonl" in raw else None
-        loads += [window.load] if window and window.load else []
+        window = None
+        if f"watch-{number}.jsonl" in raw:
+            window = _Window(raw, number, plan["neighbour"])
+            if window.load:
+                loads.append(window.load)
         for name in entry["pods"]:
-            problem = window.not_created.get(name, "was deleted or preempted") if window else "not measured"
-            absent = WatchedPod(containers=dict.fromkeys(plan["containers"][name], WatchedContainer()), problem=problem)
-            run[name] = window.read_pod(name, has_services) if window and name in window.pods else absent
+            containers = dict.fromkeys(plan["containers"][name], WatchedContainer())
+            if window is None:
+                run[name] = WatchedPod(containers=containers, problem="not measured")
+            elif name in window.pods:
+                run[name] = window.read_pod(name, has_services)
+            else:
+                problem = window.not_created.get(name, "was deleted or preempted")
+                run[name] = WatchedPod(containers=containers, problem=problem)
     is_user_mode = plan["engine"] == "user-mode"
     return Watched(
         runs=list(runs.values()),
@@ -131,44 +148,43 @@ def parse(raw: Raw) -> Watched:
 
 class _Window:
     def __init__(self, raw: Raw, number: int, neighbour: str | None) -> None:
-        self._file, pods_file = f"watch-{number}.jsonl", f"pods-{number}.json"
+        self._file = f"watch-{number}.jsonl"
+        pods_file = f"pods-{number}.json"
+        events_file = f"events-{number}.json"
         self._records = parse_records(raw[self._file], "pod-watch")
-        events = f"events-{number}.json", raw[f"events-{number}.json"]
-        self._warnings = [event for event in json.loads(events[1])["items"] if event.get("type") != "Normal"]
-        self._events = Timeline().add(Evidence(pods=(pods_file, raw[pods_file]), events=events))
-        self.pods = {pod.name: pod for pod in parse_pod_list(raw[pods_file], pods_file) if pod.is_measured}
+        events = json.loads(raw[events_file])["items"]
+        self._warnings = [event for event in events if event.get("type") != "Normal"]
+        evidence = Evidence(pods=(pods_file, raw[pods_file]), events=(events_file, raw[events_file]))
+        self._events = Timeline().add(evidence)
+        listed = parse_pod_list(raw[pods_file], pods_file)
+        self.pods = {pod.name: pod for pod in listed if pod.is_measured}
         controller = json.loads(raw[f"controller-{number}.json"])
-        self.not_created, snapshots = controller["not_created"], controller["snapshots"]
-        self.load = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"]) if neighbour else None
-        self._engine = Engine.from_raw(raw)
-        self._invalid = []
+        self.not_created = controller["not_created"]
+        snapshots = controller["snapshots"]
+        self.load: MachineLoad | None = None
+        self._invalid: list[str] = []
         if neighbour:
+            self.load = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
             self._invalid = find_load_problems(self.load)
-            pod = self.pods.get(neighbour)
-            statuses = [item.status for item in pod.containers if item.kind == CONTAINER] if pod else []
-            if not pod or pod.status.restarts or not all(status.is_running for status in statuses):
+            if not _has_run_throughout(self.pods.get(neighbour)):
                 self._invalid.append("the neighbour did not run throughout")
+        self._engine = Engine.from_raw(raw)
 
     def read_pod(self, name: str, has_services: bool) -> WatchedPod:
         pod = self.pods[name]
+        # Init containers and sidecars come first.
         ordered = sorted(pod.containers, key=lambda container: container.kind == CONTAINER)
         containers = {container.name: self._read_container(pod, container) for container in ordered}
-        problem = f"{pod.status.reason}: {pod.status.message}" if pod.status.reason else ""
-        if not problem and not any(container.status.id for container in pod.containers):
-            problem = explain_stuck(pod.item, self._warnings) or "did not start in time"
-        warnings = {
-            (event["reason"], event.get("message", "").partition(":")[0]): event.get("message", "").strip(": \n")
-            for event in self._warnings
-            if event["involvedObject"].get("uid") == pod.uid and event["reason"] not in _ROUTINE_EVENTS
-        }
+        problem = self._find_problem(pod)
+        warnings = self._summarize_warnings(pod)
         watched = WatchedPod(
             containers=containers,
             qos=pod.status.qos_class,
             qos_source=pod.source("status", "qosClass"),
-            is_cpu_shared="cpu" in pod.spec.get("resources", {}).get("limits", {}),
+            is_cpu_shared="cpu" in _get_limits(pod.spec),
             usage=self._read_usage(pod, pod.spec, 1),
             problem=problem,
-            warnings=list(warnings.values()),
+            warnings=warnings,
             events=[event for event in self._events if event.uid == pod.uid],
             invalid=self._invalid,
             has_services=has_services,
@@ -177,11 +193,30 @@ class _Window:
             return watched
         return replace(watched, node_causes=self._find_node_causes(pod, watched))
 
+    def _find_problem(self, pod: ListedPod) -> str:
+        if pod.status.reason:
+            return f"{pod.status.reason}: {pod.status.message}"
+        if any(container.status.id for container in pod.containers):
+            return ""
+        return explain_stuck(pod.item, self._warnings) or "did not start in time"
+
+    def _select_warnings(self, pod: ListedPod) -> list[JSON]:
+        return [event for event in self._warnings if event["involvedObject"].get("uid") == pod.uid]
+
+    def _summarize_warnings(self, pod: ListedPod) -> list[str]:
+        """Return the messages of unusual events. Of those with the same reason and beginning, the last one counts."""
+        messages = {}
+        for event in self._select_warnings(pod):
+            if event["reason"] in _ROUTINE_EVENTS:
+                continue
+            message = event.get("message", "")
+            beginning, _, _ = message.partition(":")
+            messages[event["reason"], beginning] = message.strip(": \n")
+        return list(messages.values())
+
     def _find_node_causes(self, pod: ListedPod, watched: WatchedPod) -> list[str]:
         messages = [watched.problem]
-        for event in self._warnings:
-            if event["involvedObject"].get("uid") == pod.uid:
-                messages.append(event.get("message", ""))
+        messages += [event.get("message", "") for event in self._select_warnings(pod)]
         log: list[str] = []
         for container in watched.containers.values():
             messages.append(container.message)
@@ -189,13 +224,14 @@ class _Window:
         return self._engine.explain(pod.spec, messages, log)
 
     def _select(self, kind: str, **fields: str) -> list[Record]:
-        return [record for record in filter_by_kind(self._records, kind) if fields.items() <= record.items()]
+        records = filter_by_kind(self._records, kind)
+        return [record for record in records if fields.items() <= record.items()]
 
     def _locate(self, record: Record) -> str:
         return f"{self._file}:{record['line']}"
 
     def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
-        limit = parse_memory_bytes(spec.get("resources", {}).get("limits", {}).get("memory", "0"))
+        limit = parse_memory_bytes(_get_limits(spec).get("memory", "0"))
         usage = Usage(limit_mib=round(limit / MIB, 1) if limit else None)
         cgroups = self._select("cgroup", uid=pod.uid, container=spec.get("name", ""))
         records = [record for record in cgroups if "peak" in record]
@@ -218,21 +254,48 @@ class _Window:
         )
 
     def _read_container(self, pod: ListedPod, container: Container) -> WatchedContainer:
-        status, path = container.status, container.path
-        if not path:
+        if not container.path:
             return WatchedContainer(kind=container.kind)
-        key = "state" if status.state.terminated else "lastState"
-        ended, waiting = status.last_termination, status.state.waiting or StateDetails()
+        status = container.status
+        ended = status.last_termination
+        waiting = status.state.waiting or StateDetails()
         state = "Running" if status.is_running else waiting.reason or "Terminated"
-        cgroups = self._select("cgroup", id=status.id)
-        # The status lags behind the exit of a container.
-        is_stale = status.is_running and any(not record.get("populated") for record in cgroups)
-        is_starting = state in STARTING and not any(item.status.ids for item in pod.containers)
-        waits_for_node = is_starting or any(fault in state for fault in NODE_FAULTS)
+        is_stale = self._is_stale(status)
         instance_id = ended.id if status.terminations else status.id
-        instance = next(iter(self._select("instance", id=instance_id)), None)
-        lines = self._select("log", id=instance_id)
+        instances = self._select("instance", id=instance_id)
+        instance = instances[0] if instances else None
         usage = self._read_usage(pod, container.spec, status.restart_count + 1)
+        log = ContainerLog.from_records(self._select("log", id=instance_id))
+        reason = ended.reason or None
+        if reason is None and status.ids and not is_stale:
+            reason = state
+        return WatchedContainer(
+            kind=container.kind,
+            state="exited, status pending" if is_stale else state,
+            ready=None if is_stale or _waits_for_node(pod, state) else status.ready,
+            # A container that never started must not satisfy `restarts == 0`.
+            restarts=status.restart_count if status.ids else None,
+            reason=reason,
+            exit_code=ended.exit_code,
+            message=ended.message if status.terminations else waiting.message,
+            run_s=_compute_run_s(instance) if status.terminations and instance else None,
+            usage=usage,
+            log=log.values if instance else None,
+            tail=log.tail if instance else None,
+            sources=self._locate_values(pod, container, instance, log),
+            events=self._list_events(pod, container.name, usage),
+        )
+
+    def _is_stale(self, status: ContainerStatus) -> bool:
+        """Return whether the status lags behind the exit of its container."""
+        cgroups = self._select("cgroup", id=status.id)
+        return status.is_running and any(not record.get("populated") for record in cgroups)
+
+    def _locate_values(
+        self, pod: ListedPod, container: Container, instance: Record | None, log: ContainerLog
+    ) -> dict[str, str]:
+        path = container.path
+        key = "state" if container.status.state.terminated else "lastState"
         sources = {
             "ready": pod.source(*path, "ready"),
             "restarts": pod.source(*path, "restartCount"),
@@ -240,31 +303,42 @@ class _Window:
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "run_s": self._locate(instance) if instance else "",
         }
-        log = ContainerLog.from_records(lines)
         for name, line in log.value_lines.items():
             sources[f"log {name}"] = f"{self._file}:{line}"
-        events = [event for event in self._events if (event.uid, event.container) == (pod.uid, container.name)]
+        return sources
+
+    def _list_events(self, pod: ListedPod, container: str, usage: Usage) -> list[Event]:
+        events = [event for event in self._events if event.uid == pod.uid and event.container == container]
         if usage.oom_kills and all(event.kind is not Kind.OOM_KILL for event in events):
             # The status does not show every kill that the cgroup counts.
-            events.insert(
-                0, Event(kind=Kind.OOM_KILL, time_s=None, pod=pod.name, uid=pod.uid, container=container.name)
-            )
-        run_s = None
-        if status.terminations and instance and 0 < (instance["started_ns"] or 0) < (instance["finished_ns"] or 0):
-            run_s = round((instance["finished_ns"] - instance["started_ns"]) / 1e9, 3)
-        return WatchedContainer(
-            kind=container.kind,
-            state="exited, status pending" if is_stale else state,
-            ready=None if is_stale or waits_for_node else status.ready,
-            # A container that never started must not satisfy `restarts == 0`.
-            restarts=status.restart_count if status.ids else None,
-            reason=ended.reason or (state if status.ids and not is_stale else None),
-            exit_code=ended.exit_code,
-            message=(ended if status.terminations else waiting).message,
-            run_s=run_s,
-            usage=usage,
-            log=log.values if instance else None,
-            tail=log.tail if instance else None,
-            sources=sources,
-            events=events,
-        )
+            kill = Event(kind=Kind.OOM_KILL, time_s=None, pod=pod.name, uid=pod.uid, container=container)
+            events.insert(0, kill)
+        return events
+
+
+def _has_run_throughout(pod: ListedPod | None) -> bool:
+    if pod is None or pod.status.restarts:
+        return False
+    return all(item.status.is_running for item in pod.containers if item.kind == CONTAINER)
+
+
+def _waits_for_node(pod: ListedPod, state: str) -> bool:
+    """Return whether it is up to the node, and not to the pod, that a container in this state does not run."""
+    if state in STARTING and not any(item.status.ids for item in pod.containers):
+        return True
+    return any(fault in state for fault in NODE_FAULTS)
+
+
+def _compute_run_s(instance: Record) -> float | None:
+    started_ns: int = instance["started_ns"] or 0
+    if started_ns <= 0:
+        return None
+    finished_ns: int = instance["finished_ns"] or 0
+    if finished_ns <= started_ns:
+        return None
+    return round((finished_ns - started_ns) / 1e9, 3)
+
+
+def _get_limits(spec: Mapping[str, Any]) -> JSON:
+    limits: JSON = spec.get("resources", {}).get("limits", {})
+    return limits

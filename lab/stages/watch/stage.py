@@ -13,7 +13,7 @@ from lab.rules.expected import INIT
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
-from lab.stages.watch.collect import SCRIPT, collect, select_pods, validate
+from lab.stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
@@ -27,7 +27,8 @@ _DNS_ERROR = re.compile(
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the inputs for the stamp, without the values of Secrets."""
-    settings, pods = experiment.get_settings("watch"), select_pods(experiment)
+    settings = experiment.get_settings("watch")
+    pods = select_pods(experiment)
     texts = strip_secrets(experiment, experiment.render_stage("watch", *pods))
     inputs = [pods, settings.neighbour, float(settings.duration_s), settings.sequential]
     return texts | {"[stages.watch]": canonical_json(inputs)}
@@ -46,8 +47,9 @@ def configure(experiment: Experiment) -> Stage:
 def estimate(experiment: Experiment, options: Options) -> float:
     """Estimate the duration of all windows."""
     settings = experiment.get_settings("watch")
-    windows = len(set(select_pods(experiment)) - {settings.neighbour}) if settings.sequential else 1
-    return float(windows * (settings.duration_s + WINDOW_OVERHEAD_S) * params(options)["repetitions"])
+    windows = len(select_watched(experiment)) if settings.sequential else 1
+    repetition_s = windows * (settings.duration_s + WINDOW_OVERHEAD_S)
+    return float(repetition_s * params(options)["repetitions"])
 
 
 def format_memory(usage: Usage) -> str:
@@ -55,7 +57,8 @@ def format_memory(usage: Usage) -> str:
     if usage.peak_mib is None:
         return "not measured"
     limit = f" of {usage.limit_mib:g}" if usage.limit_mib else ""
-    return f"{'' if usage.is_exact else 'at least '}{usage.peak_mib:g}{limit} MiB"
+    text = f"{usage.peak_mib:g}{limit} MiB"
+    return text if usage.is_exact else f"at least {text}"
 
 
 def format_throttling(usage: Usage) -> str:
@@ -75,19 +78,26 @@ def describe_outcome(pod: WatchedPod) -> str:
         has_started = any(event.kind is Kind.STARTED for event in pod.events)
         return pod.problem if has_started else f"never started: {pod.problem}"
     if failures:
-        return "; ".join([*filter(None, [pod.problem]), *failures])
-    waiting = {name: item for name, item in containers if not item.ready and item.exit_code is None}
-    if not waiting:
-        return _describe_success(pod)
-    name, container = next(iter(waiting.items()))
+        if pod.problem:
+            failures.insert(0, pod.problem)
+        return "; ".join(failures)
+    for name, container in containers:
+        if not container.ready and container.exit_code is None:
+            return _describe_waiting(pod, name, container)
+    return _describe_success(pod)
+
+
+def _describe_waiting(pod: WatchedPod, name: str, container: WatchedContainer) -> str:
     if not container.was_created:
-        return f"container {name} never started: {container.message or container.state or 'no status'}"
+        cause = container.message or container.state or "no status"
+        return f"container {name} never started: {cause}"
     if container.ready is None:
         return f"cannot tell: container {name} is {container.state}"
     if container.kind == INIT:
         return f"never started: init container {name} is still running"
-    was_ready = any(event.kind is Kind.UNREADY for event in pod.events)
-    return f"container {name} {'is no longer ready' if was_ready else 'never became ready'}"
+    if any(event.kind is Kind.UNREADY for event in pod.events):
+        return f"container {name} is no longer ready"
+    return f"container {name} never became ready"
 
 
 def _describe_success(pod: WatchedPod) -> str:
@@ -155,29 +165,41 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
     entries = []
     for (pod, quantity), texts in _collect_texts(watched).items():
         container, _, name = quantity.partition(" ")
-        mark = " (unrepresentative)" if watched.is_user_mode and name in ("run_s", "throttled_periods") else ""
-        containers = [run[pod].containers.get(container) for run in watched.runs if pod in run]
-        has_failed = any(item.has_failed for item in containers if item)
-        text, column = ", ".join(texts) if len(set(texts)) > 1 else texts[0], f"{labels.get(pod, pod)}: {container}"
-        shows_failure = has_failed and name in HEALTHY and text != HEALTHY[name]
-        entries.append(Entry((name + mark,), text, column, "bad" if shows_failure else ""))
+        row = name
+        if watched.is_user_mode and name in ("run_s", "throttled_periods"):
+            row += " (unrepresentative)"
+        text = ", ".join(texts) if len(set(texts)) > 1 else texts[0]
+        column = f"{labels.get(pod, pod)}: {container}"
+        is_unhealthy = name in HEALTHY and text != HEALTHY[name]
+        shows_failure = is_unhealthy and _has_ever_failed(watched, pod, container)
+        entries.append(Entry((row,), text, column, "bad" if shows_failure else ""))
     return [Table(("Value",), entries), Table.from_diagnostics(summarize_load(watched.loads))]
+
+
+def _has_ever_failed(watched: Watched, pod: str, name: str) -> bool:
+    containers = [run[pod].containers.get(name) for run in watched.runs if pod in run]
+    return any(container.has_failed for container in containers if container)
 
 
 def notes(watched: Watched, labels: Labels) -> list[str]:
     """List the limits of the measurement and the remarks on every pod."""
-    lines = [UNREPRESENTATIVE] * watched.is_user_mode
+    lines = []
+    if watched.is_user_mode:
+        lines.append(UNREPRESENTATIVE)
     for number, run in enumerate(watched.runs, start=1):
         for name, pod in run.items():
-            bounds = [
-                f"the peak of {key} was {format_memory(container.usage)}"
-                for key, container in pod.containers.items()
-                if container.usage.peak_mib is not None and not container.usage.is_exact
-            ]
-            lines += [f"{labels.get(name, name)}: {printable(describe_outcome(pod))}"]
-            lines += [
-                f"{labels.get(name, name)}, repetition {number}: {text}" for text in (*list_remarks(pod), *bounds)
-            ]
+            label = labels.get(name, name)
+            lines.append(f"{label}: {printable(describe_outcome(pod))}")
+            remarks = list_remarks(pod) + _list_lower_bounds(pod)
+            lines += [f"{label}, repetition {number}: {text}" for text in remarks]
+    return lines
+
+
+def _list_lower_bounds(pod: WatchedPod) -> list[str]:
+    lines = []
+    for name, container in pod.containers.items():
+        if container.usage.peak_mib is not None and not container.usage.is_exact:
+            lines.append(f"the peak of {name} was {format_memory(container.usage)}")
     return lines
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import statistics
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -38,7 +39,8 @@ class PodContainer:
     @property
     def oom_kills(self) -> int | None:
         """The pod's counter includes those of its containers and outlives them, so it can prove them complete."""
-        kills = sum(container.usage.oom_kills or 0 for container in self.pod.containers.values())
+        containers = self.pod.containers.values()
+        kills = sum(container.usage.oom_kills or 0 for container in containers)
         if self.pod.usage.is_exact and self.pod.usage.oom_kills == kills:
             return self.watched.usage.oom_kills
         return self.exact_usage.oom_kills
@@ -48,7 +50,8 @@ class PodContainer:
         """The values that it logged, which may be timings."""
         if self.pod.invalid or self.watched.log is None:
             return None
-        return {name: Sourced(value, self.watched.sources[f"log {name}"]) for name, value in self.watched.log.items()}
+        sources = self.watched.sources
+        return {name: Sourced(value, sources[f"log {name}"]) for name, value in self.watched.log.items()}
 
     def accept_timing(self, value: float | None) -> float | None:
         """Return a timing, or None if the window was invalid."""
@@ -74,10 +77,7 @@ def _combine_runs(watched: Watched) -> Any:
 def _combine(values: Sequence[Any], name: str = "") -> Any:
     """Return the median of quantities, and any other value only if all repetitions agree."""
     if all(isinstance(value, dict) for value in values):
-        keys = dict.fromkeys(key for value in values for key in value)
-        combined = {key: _combine([value.get(key) for value in values], key) for key in keys}
-        extras = [value.extras for value in values if isinstance(value, Extended)]
-        return Extended(combined, _combine(extras)) if extras else combined
+        return _combine_records(values)
     if all(value == values[0] for value in values):
         return values[0]
     # A median of 0 would hide the repetitions in which the container failed.
@@ -87,6 +87,16 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
     return statistics.median(values) if is_quantity else None
 
 
+def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
+    combined: dict[str, Any] = {}
+    for key in itertools.chain(*records):
+        if key not in combined:
+            values = [record.get(key) for record in records]
+            combined[key] = _combine(values, key)
+    extras = [record.extras for record in records if isinstance(record, Extended)]
+    return Extended(combined, _combine(extras)) if extras else combined
+
+
 CONTAINER = Record[PodContainer](
     [
         Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2),
@@ -94,7 +104,12 @@ CONTAINER = Record[PodContainer](
         Field("reason", lambda item: item.watched.reason, _locate("reason"), table_order=2),
         Field("exit_code", lambda item: item.watched.exit_code, _locate("exit_code"), table_order=2),
         Field(
-            "peak_mib", lambda item: item.exact_usage.peak_mib, _locate_usage, unit="MiB", rule=SAMPLED, table_order=2
+            "peak_mib",
+            lambda item: item.exact_usage.peak_mib,
+            _locate_usage,
+            unit="MiB",
+            rule=SAMPLED,
+            table_order=2,
         ),
         Field("oom_kills", lambda item: item.oom_kills, _locate_usage, table_order=2),
         Field(
@@ -133,7 +148,10 @@ POD = Record[WatchedPod](
     locate=lambda place, name, pod: replace(place, pod=name, title=POD_TITLE),
 )
 
-RUN = Record[Mapping[str, WatchedPod]]([Collection("pods", POD, lambda run: run, "pod")], locate=locate_repetition)
+RUN = Record[Mapping[str, WatchedPod]](
+    [Collection("pods", POD, lambda run: run, "pod")],
+    locate=locate_repetition,
+)
 
 RECORD = Record[Watched](
     [

@@ -36,10 +36,12 @@ def touched_heap(limit_mib):
 
 def search(run, limit_mib, least_mib=0, most_mib=NODE_MIB):
     trials = [run(limit_mib)]
-    while (limit_mib := choose_limit(trials, least_mib, most_mib)) != trials[-1].limit_mib:
+    while True:
+        next_mib = choose_limit(trials, least_mib, most_mib)
+        if next_mib == trials[-1].limit_mib:
+            return trials
         assert len(trials) < 20
-        trials.append(run(limit_mib))
-    return trials
+        trials.append(run(next_mib))
 
 
 @settings(derandomize=True, deadline=None)

@@ -122,7 +122,8 @@ def test_a_container_that_is_not_ready_gets_no_limit():
     ],
 )
 def test_without_the_flag_the_last_line_says_what_to_do(show, number, ending):
-    output = show(try_images, split_raw(read_rounds("cache", 3))[number - 1])[1]
+    rounds = split_raw(read_rounds("cache", 3))
+    _, output = show(try_images, rounds[number - 1])
     assert get_last_paragraph(output).endswith(ending)
     assert ("still rising" in output) == (number == 2)
 

@@ -11,14 +11,14 @@ from lab.experiment.secrets import Masker
 from lab.stages.watch import collect
 from tests.raw_helper import read_raw
 
-PODS = {
-    pod["metadata"]["name"]: pod for pod in json.loads(read_raw("tests/captures/watch/raw")["pods-1.json"])["items"]
-}
+POD_LIST = json.loads(read_raw("tests/captures/watch/raw")["pods-1.json"])
+PODS = {pod["metadata"]["name"]: pod for pod in POD_LIST["items"]}
 
 
 @pytest.mark.parametrize(("name", "end_s"), [("ready-1", 80), ("init-hangs-10", 80), ("sidecar-11", 50), ("oom-4", 50)])
 def test_the_duration_counts_from_the_start_and_ends_with_the_pod(monkeypatch, name, end_s):
-    sleeps, pending = [], PODS[name] | {"status": {"phase": "Pending"}}
+    sleeps = []
+    pending = PODS[name] | {"status": {"phase": "Pending"}}
     monkeypatch.setattr("time.sleep", sleeps.append)
     monkeypatch.setattr("time.monotonic", lambda: sum(sleeps))
     context = SimpleNamespace(
@@ -54,9 +54,11 @@ def test_the_password_in_a_connection_string_is_masked(value):
 def test_no_stored_file_has_the_value_of_a_secret(monkeypatch):
     monkeypatch.setattr(collect, "_wait", Mock())
     monkeypatch.setattr(collect, "sample_load", lambda cluster: nullcontext([]))
-    saved, message = {}, {"items": [{"message": "got hunter2"}]}
+    saved = {}
+    message = {"items": [{"message": "got hunter2"}]}
     context = Mock(save=saved.__setitem__, create_pods=lambda names: {})
-    context.kubectl.get.return_value, context.kubectl.raw.return_value = message, json.dumps(message)
+    context.kubectl.get.return_value = message
+    context.kubectl.raw.return_value = json.dumps(message)
     context.host.run.return_value.stdout = json.dumps({"kind": "log", "text": "got hunter2"})
     masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": {"key": "hunter2"}}])
 

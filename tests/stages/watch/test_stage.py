@@ -36,7 +36,9 @@ def set_line(line, number=1, **fields):
 
     def change(raw):
         records = list(map(json.loads, raw[f"watch-{number}.jsonl"].splitlines()))
-        set_fields(records, {f"{line - 1}.{key}": value for key, value in fields.items()} or {str(line - 1): ABSENT})
+        index = line - 1
+        changes = {f"{index}.{key}": value for key, value in fields.items()}
+        set_fields(records, changes or {str(index): ABSENT})
         raw[f"watch-{number}.jsonl"] = "".join(json.dumps(record) + "\n" for record in records)
 
     return change
@@ -57,7 +59,8 @@ def damage(raw, *changes):
 
 
 def read_container(raw, pod, container="app"):
-    return stage.STAGE.view(stage.parse(raw))["pods"][pod]["containers"][container]
+    pods = stage.STAGE.view(stage.parse(raw))["pods"]
+    return pods[pod]["containers"][container]
 
 
 def read_outcome(raw, name):
@@ -152,7 +155,8 @@ def test_notes_explain_a_failure(watched, pod, texts):
 
 
 def test_every_value_links_to_its_raw_line(watched):
-    values = {(value.pod, value.quantity): value for value in stage.STAGE.values(watched) if value.value is not None}
+    known = [value for value in stage.STAGE.values(watched) if value.value is not None]
+    values = {(value.pod, value.quantity): value for value in known}
     assert all(value.source for value in values.values())
     lines = {
         ("restarted-2", "app peak_mib"): 29,
@@ -160,20 +164,28 @@ def test_every_value_links_to_its_raw_line(watched):
         ("oom-4", "app run_s"): 42,
         ("sidecar-11", "(pod) peak_mib"): 11,
     }
-    assert {key: values[key].source for key in lines} == {key: f"watch-1.jsonl:{line}" for key, line in lines.items()}
-    for key, text in {
+    for key, line in lines.items():
+        assert values[key].source == f"watch-1.jsonl:{line}", key
+    texts = {
         ("crash-loop-3", "app restarts"): '"restartCount": 3',
         ("init-fails-9", "setup exit_code"): '"exitCode": 2',
         ("oom-4", "app reason"): '"reason": "OOMKilled"',
-    }.items():
+    }
+    for key, text in texts.items():
         file, line = values[key].source.split(":")
         assert text in RAW[file].splitlines()[int(line) - 1]
 
 
 def test_the_table_marks_failed_containers(watched):
     entries = stage.tables(watched, {})[0].entries
-    assert {entry.column for entry in entries if entry.tone == "bad"} - {"probe-once-6: app"} == {
-        *(f"{pod}: app" for pod in ("restarted-2", "crash-loop-3", "oom-4", "probe-5", "no-command-12", "evicted-14")),
+    marked = {entry.column for entry in entries if entry.tone == "bad"}
+    assert marked - {"probe-once-6: app"} == {
+        "restarted-2: app",
+        "crash-loop-3: app",
+        "oom-4: app",
+        "probe-5: app",
+        "no-command-12: app",
+        "evicted-14: app",
         "init-fails-9: setup",
     }
 
@@ -261,7 +273,8 @@ def test_the_outcome_of_a_damaged_copy(name, change, pattern, code):
 
 
 def test_true_claims_hold():
-    assert [verdict.reason for verdict in decide(stage.STAGE, RAW, *TRUE) if verdict.outcome is not Outcome.HELD] == []
+    for verdict in decide(stage.STAGE, RAW, *TRUE):
+        assert verdict.outcome is Outcome.HELD, verdict.reason
 
 
 @pytest.mark.parametrize("pod", ["init-hangs-10", "non-root-13", "rejected-15"])
@@ -302,7 +315,8 @@ def test_an_absent_field_makes_its_claim_unknown(index, change):
 
 def test_repetitions_are_combined_by_their_median():
     watched = stage.parse(BUILD)
-    builds = [stage.STAGE.view(watched)["pods"][pod]["containers"]["build"] for pod in ("plain", "empty-block")]
+    pods = stage.STAGE.view(watched)["pods"]
+    builds = [pods[name]["containers"]["build"] for name in ("plain", "empty-block")]
     assert [(build["log"]["compile_s"], build["run_s"]) for build in builds] == [(1.37, 1.374), (1.71, 1.872)]
     assert read_tables(stage, watched)["log compile_s", "plain: build"] == "1.21, 1.55, 1.37"
 
