@@ -26,7 +26,7 @@ from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.contract import UNKNOWN, Entry, Labels, Stage, Table, Tone, format_known, label_pods
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 
@@ -49,7 +49,8 @@ def save_extra_files(ctx: StageContext, stage: str, save_as: str) -> None:
     if files := list_extra_files(ctx.experiment, stage):
         names = (f"--include={name}" for name in files["files"].split())
         argv = ("grep", "--recursive", ".", f"{CGROUPS}/kubepods.slice", *names)
-        ctx.save(save_as, ctx.host.run(Command(argv=argv, repeatable=True)).stdout)
+        result = ctx.host.run(Command(argv=argv, repeatable=True))
+        ctx.save(save_as, result.stdout)
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
@@ -67,9 +68,10 @@ def collect(ctx: StageContext) -> None:
 
 def find_mismatches(node: NodeSnapshot) -> list[str] | None:
     """Describe the values that differ from the formulas, or return None unless all values were read."""
-    pods = node.pods.values()
-    is_complete = all(actual is not None for pod in pods for _, actual, _ in compare_with_expected(pod))
-    return list_mismatches(pods) if is_complete else None
+    for pod in node.pods.values():
+        if any(actual is None for _, actual, _ in compare_with_expected(pod)):
+            return None
+    return list_mismatches(node.pods.values())
 
 
 def _select_parents(node: NodeSnapshot) -> dict[str, Cgroup]:
@@ -77,7 +79,11 @@ def _select_parents(node: NodeSnapshot) -> dict[str, Cgroup]:
 
 
 RECORD = Record[NodeSnapshot](
-    [PODS, Collection("parents", CGROUP, _select_parents, "slice"), Field("mismatches", find_mismatches)]
+    [
+        PODS,
+        Collection("parents", CGROUP, _select_parents, "slice"),
+        Field("mismatches", find_mismatches),
+    ]
 )
 
 
@@ -89,27 +95,34 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
     scores = {}
     for name, label in label_pods(node.pods, labels):
         pod = node.pods[name]
-        settings += [replace(entry, column=label) for entry in _iter_settings(pod, names_containers=names_containers)]
+        for entry in _iter_settings(pod, names_containers=names_containers):
+            settings.append(replace(entry, column=label))
         for container in pod.containers:
             owner = f"{label}, container {container.name}" if names_containers else label
             scores[f"oom_score: {owner}"] = format_known(container.oom_score)
     weights = [Entry((name,), format_file(WEIGHT, cgroup), WEIGHT) for name, cgroup in node.parents.items()]
     weights.sort(key=lambda entry: entry.row)
-    return [Table(("Setting",), settings), Table(("Slice",), weights, "details"), Table.from_diagnostics(scores)]
+    return [
+        Table(("Setting",), settings),
+        Table(("Slice",), weights, "details"),
+        Table.from_diagnostics(scores),
+    ]
 
 
 def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entry]:
     """Yield every setting. If the pod has the wrong class, those that follow from the class are highlighted."""
-    has_wrong_class = qos_class.choose_tone(pod.cgroup_class, pod.listed.spec if pod.listed else None) == "bad"
+    spec = pod.listed.spec if pod.listed else None
+    has_wrong_class = qos_class.choose_tone(pod.cgroup_class, spec) == "bad"
     tone: Tone = "bad-if-changed" if has_wrong_class else ""
     yield Entry(("slice",), format_known(pod.slice), tone=tone)
     yield from _iter_files("pod", pod.cgroup, tone)
     for container in pod.containers:
         owner = f"container {container.name}" if names_containers else "container"
         yield from _iter_files(owner, container.cgroup, tone, independent=COMPARED)
-        adjustments = " or ".join(map(str, sorted(set(container.oom_score_adjs))))
+        adjustments = sorted(set(container.oom_score_adjs))
+        text = " or ".join(map(str, adjustments)) or UNKNOWN
         row = f"{owner} oom_score_adj" if names_containers else "oom_score_adj"
-        yield Entry((row,), format_known(adjustments or None), tone=tone)
+        yield Entry((row,), text, tone=tone)
     for value in POD.list_table_values(pod):
         yield Entry((value.quantity,), format_with_unit(value.value, value.unit))
 
@@ -126,7 +139,8 @@ def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Seq
 
 def format_file(file: str, cgroup: ObservedCgroup) -> str:
     """Format the value of a cgroup file, in CPUs or MiB where that applies."""
-    return format_with_unit(*convert_file(file, cgroup.files[file]))
+    value, unit = convert_file(file, cgroup.files[file])
+    return format_with_unit(value, unit)
 
 
 def format_with_unit(value: Scalar, unit: str) -> str:
@@ -138,16 +152,16 @@ def format_with_unit(value: Scalar, unit: str) -> str:
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     """List the formulas, and all values that differ from them."""
-    unexpected = [
-        labels.get(name, name) + text.removeprefix(name)
-        for name, pod in node.pods.items()
-        for text in list_mismatches([pod])
-    ]
-    unexpected += [
-        f"{name} cpu_weight: {node.parents[name].files[WEIGHT]}, formula gives {weight}"
-        for name, weight in node.parents_expected.items()
-        if name in node.parents and node.parents[name].files[WEIGHT] not in (None, weight)
-    ]
+    unexpected = []
+    for name, pod in node.pods.items():
+        label = labels.get(name, name)
+        unexpected += [label + text.removeprefix(name) for text in list_mismatches([pod])]
+    for name, expected in node.parents_expected.items():
+        if name not in node.parents:
+            continue
+        actual = node.parents[name].files[WEIGHT]
+        if actual is not None and actual != expected:
+            unexpected.append(f"{name} cpu_weight: {actual}, formula gives {expected}")
     return [
         f"cpu.weight from CPU requests: linear for pods and slices (kubelet), {node.container_formula} for containers",
         *(f"not explained: {text}" for text in unexpected),
@@ -174,7 +188,8 @@ STAGE = Stage(
 
 def collect_for_try(ctx: StageContext) -> None:
     """Read the cgroups of the pods that run, and record why the others do not."""
-    ctx.save(FAILURES_FILE, json.dumps(qos_class.measure_pods(ctx, "kernel"), indent=1) + "\n")
+    failures = qos_class.measure_pods(ctx, "kernel")
+    ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 
 
 def read_failures(raw: Raw) -> dict[str, str]:

@@ -19,6 +19,11 @@ from lab.stages.common.pod_values import PODS
 pods = partial(Experiment.select_pods, stage="class")
 
 
+def manifests(experiment: Experiment) -> dict[str, str]:
+    """Render the pods and the built-in cases that the stage needs."""
+    return experiment.render_stage("class", *pods(experiment), "critical", "namespace")
+
+
 def collect(ctx: StageContext, stage: str = "class") -> None:
     """Start the pods and save their API objects and cgroups."""
     ctx.ensure_critical()
@@ -38,9 +43,13 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
     ctx.save("pods.json", pod_list)
     if stage == "kernel":
         inside.save(ctx, pod_list)
-    # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
-    args = [f"{name}={running[name].uid if name in running else 'none'}" for name in names]
-    ctx.save("cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
+    args = []
+    for name in names:
+        # A pod that does not run is recorded as absent, so that claims about all pods are UNKNOWN.
+        uid = running[name].uid if name in running else "none"
+        args.append(f"{name}={uid}")
+    result = ctx.script("pod_cgroups.py", *args, repeatable=True)
+    ctx.save("cgroups.jsonl", result.stdout)
     return failures
 
 
@@ -66,7 +75,11 @@ def tables(node: NodeSnapshot, labels: Labels) -> list[Table]:
         entries += [
             Entry((label,), format_known(status), "status.qosClass", choose_tone(status, spec)),
             Entry(
-                (label,), format_known(path), "Class of the cgroup", choose_tone(path, spec), is_default=path == status
+                (label,),
+                format_known(path),
+                "Class of the cgroup",
+                choose_tone(path, spec),
+                is_default=path == status,
             ),
         ]
     return [Table(("Pod",), entries)]
@@ -81,11 +94,12 @@ def choose_tone(qos: str | None, spec: Mapping[str, Any] | None) -> Tone:
 
 def notes(node: NodeSnapshot, labels: Labels) -> list[str]:
     """List the pods whose class differs from the computed one."""
-    return [
-        f"{labels.get(name, name)}: status.qosClass is {pod.status_class}, expected {pod.expected.qos}"
-        for name, pod in node.pods.items()
-        if pod.expected and pod.expected.qos != pod.status_class
-    ]
+    lines = []
+    for name, pod in node.pods.items():
+        if pod.expected and pod.expected.qos != pod.status_class:
+            label = labels.get(name, name)
+            lines.append(f"{label}: status.qosClass is {pod.status_class}, expected {pod.expected.qos}")
+    return lines
 
 
 STAGE = Stage(
@@ -95,7 +109,7 @@ STAGE = Stage(
     version=1,
     scripts=("labnode.py", "pod_cgroups.py", "oci_image.py", "pause.py", "node_facts.sh"),
     pods=pods,
-    manifests=lambda experiment: experiment.render_stage("class", *pods(experiment), "critical", "namespace"),
+    manifests=manifests,
     seconds=lambda experiment, options: 2.0 + 3.0 * len(pods(experiment)),
     collect=collect,
     parse=parse_snapshot,

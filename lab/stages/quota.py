@@ -60,7 +60,8 @@ def _wait_for_quota(ctx: StageContext) -> None:
         account = ctx.kubectl.call("get", "serviceaccount", "default", "-n", NAMESPACE, check=False, repeatable=True)
         status = quota.get("status", {})
         ready = "pods" in status.get("used", {}) and account.exit_status == 0
-        return ready, f"status {status}, account {account.stderr.strip()[-100:]}"
+        error = account.stderr.strip()[-100:]
+        return ready, f"status {status}, account {error}"
 
     poll(ctx, "the quota's status", probe, Deadline.after(60))
 
@@ -85,8 +86,11 @@ class Admission:
     @property
     def answer(self) -> str | None:
         """The outcome, or None if the dry run, the creation and the pod list disagree."""
-        agree = self.dry_run.meaning == self.create.meaning and self.stored == (self.create.meaning == "admitted")
-        return self.create.meaning if agree else None
+        meaning = self.create.meaning
+        is_admitted = meaning == "admitted"
+        if self.dry_run.meaning != meaning or self.stored != is_admitted:
+            return None
+        return meaning
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,25 +104,30 @@ def parse(raw: Raw) -> Answers:
     """Parse the responses; raise ParseError unless the quota existed before and after them."""
     try:
         responses = {name: json.loads(text) for name, text in raw.items() if name.startswith("answer-")}
-        stored = {item["metadata"]["name"] for item in json.loads(raw["pods-after.json"])["items"]}
+        items = json.loads(raw["pods-after.json"])["items"]
+        stored = {item["metadata"]["name"] for item in items}
         quotas = [json.loads(raw[name]) for name in ("quota.json", "quota-after.json")]
         limits = [(quota["spec"]["scopes"], quota["status"]["hard"]["pods"]) for quota in quotas]
     except (ValueError, KeyError, TypeError) as error:
         raise ParseError("quota answers", str(error)) from error
-    if limits != [(["BestEffort"], "0")] * 2:
+    if any(scopes != ["BestEffort"] or most_pods != "0" for scopes, most_pods in limits):
         raise ParseError("not a quota that forbids BestEffort pods, before and after", str(limits))
-    names = [name.removeprefix("answer-").rpartition("-")[0] for name in responses]
-    return Answers(
-        pods={
-            name: Admission(
-                dry_run=parse_answer(responses.get(f"answer-{name}-dry_run.json")),
-                create=parse_answer(responses.get(f"answer-{name}-create.json")),
-                stored=name in stored,
-                source=f"answer-{name}-create.json:1",
-            )
-            for name in dict.fromkeys([*names, *sorted(stored)])
-        }
-    )
+    submitted = [_parse_pod_name(file) for file in responses]
+    admissions = {}
+    for name in dict.fromkeys(submitted + sorted(stored)):
+        admissions[name] = Admission(
+            dry_run=parse_answer(responses.get(f"answer-{name}-dry_run.json")),
+            create=parse_answer(responses.get(f"answer-{name}-create.json")),
+            stored=name in stored,
+            source=f"answer-{name}-create.json:1",
+        )
+    return Answers(pods=admissions)
+
+
+def _parse_pod_name(file: str) -> str:
+    """Return NAME from ``answer-NAME-MODE.json``."""
+    name, _, _ = file.removeprefix("answer-").rpartition("-")
+    return name
 
 
 def parse_answer(response: Mapping[str, Any] | None) -> Response:
@@ -133,7 +142,8 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
 
 
 POD = Record[Admission](
-    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota")], locate=locate_pod
+    [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota")],
+    locate=locate_pod,
 )
 RECORD = Record[Answers]([Collection("pods", POD, lambda answers: answers.pods, "pod")])
 
@@ -143,7 +153,8 @@ def tables(answers: Answers, labels: Labels) -> list[Table]:
     tones: dict[str | None, Tone] = {"refused": "bad-if-changed"}
     entries = []
     for name, label in label_pods(answers.pods, labels):
-        dry, real = answers.pods[name].dry_run.meaning, answers.pods[name].create.meaning
+        dry = answers.pods[name].dry_run.meaning
+        real = answers.pods[name].create.meaning
         entries += [
             Entry((label,), format_known(real), "Creation", tones.get(real, "")),
             Entry((label,), format_known(dry), "Dry run", tones.get(dry, ""), is_default=dry == real),

@@ -43,7 +43,8 @@ ALL = (*TWINS, LIMITS, FORMULAS)
 def test_numbers_of_a_capture():
     """The expected values were read by hand with `systemd-cgls` and `cat`."""
     pods = judged(STAGE, "v1.34.12", load("v1.34.12", STAGE)).view["pods"]
-    half, fifth = "50000 100000", "20000 100000"
+    half = "50000 100000"
+    fifth = "20000 100000"
     expected = {
         "be": (1, "max 100000", "max", 1, "max 100000", 1000),
         "ctl-burstable": (4, half, "536870912", 17, half, 937),
@@ -52,15 +53,17 @@ def test_numbers_of_a_capture():
         "emp-guaranteed": (1, "max 100000", "max", 29, fifth, 1000),
         "plr-burstable": (4, half, "536870912", 59, half, 937),
     }
-    assert expected == {
-        name: (
-            *(pod["pod"][file] for file in ("cpu_weight", "cpu_max", "memory_max")),
+    actual = {}
+    for name, pod in pods.items():
+        actual[name] = (
+            pod["pod"]["cpu_weight"],
+            pod["pod"]["cpu_max"],
+            pod["pod"]["memory_max"],
             pod["container"]["cpu_weight"],
             pod["containers"]["main"]["cpu_max"],
             pod["oom_score_adj"],
         )
-        for name, pod in pods.items()
-    }
+    assert actual == expected
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -148,15 +151,10 @@ def set_file(name: str, level: str, file: str, value: str | None):
 def exchange_formulas(raw: Raw) -> None:
     """Put the log-quadratic weight in the pod's cgroup and the linear one in its container's."""
     weights: dict[str, str] = {}
-    edit_records(
-        raw,
-        "cgroups.jsonl",
-        lambda record: (
-            weights.update({record["level"]: record["files"]["cpu.weight"]}) or record
-            if at(record, "ctl-burstable", "pod") or at(record, "ctl-burstable", "container")
-            else record
-        ),
-    )
+    for line in raw["cgroups.jsonl"].splitlines():
+        record = json.loads(line)
+        if at(record, "ctl-burstable", "pod") or at(record, "ctl-burstable", "container"):
+            weights[record["level"]] = record["files"]["cpu.weight"]
     set_file("ctl-burstable", "pod", "cpu.weight", weights["container"])(raw)
     set_file("ctl-burstable", "container", "cpu.weight", weights["pod"])(raw)
 
@@ -234,66 +232,129 @@ def falsified(*names: str) -> dict[str, str]:
 
 
 MUTANTS = [
-    Mutant(name="weights of the wrong formulas", change=exchange_formulas,
-           verdicts=falsified(FORMULAS, "kernel-fixed")),
-    Mutant(name="empty block with a weight", change=set_file("emp-burstable", "pod", "cpu.weight", "5"),
-           verdicts=falsified(*TWINS, FORMULAS)),
-    Mutant(name="empty block with another CPU limit", change=set_file("emp-guaranteed", "pod", "cpu.max", "1 100000"),
-           verdicts=falsified(*TWINS, FORMULAS)),
-    Mutant(name="empty block with another memory limit", change=set_file("emp-burstable", "pod", "memory.max", "4096"),
-           verdicts=falsified(*TWINS, FORMULAS)),
-    Mutant(name="container of an empty block without its limit",
-           change=set_file("emp-burstable", "container", "memory.max", "max"), verdicts=falsified(LIMITS, FORMULAS)),
-    Mutant(name="container weight of one more", change=set_file("plr-burstable", "container", "cpu.weight", "60"),
-           verdicts=falsified(FORMULAS)),
-    Mutant(name="oom_score_adj of emp edited", change=set_process("emp-guaranteed", "oom_score_adj", "934"),
-           verdicts=falsified(*TWINS, FORMULAS)),
-    Mutant(name="oom_score_adj of plr edited", change=set_process("plr-burstable", "oom_score_adj", "934"),
-           verdicts=falsified(FORMULAS)),
-    Mutant(name="oom_score_adj not read", change=set_process("emp-burstable", "oom_score_adj", None),
-           verdicts=unknown(*TWINS, FORMULAS)),
-    Mutant(name="processes that differ", change=second_process("emp-burstable", "0"),
-           verdicts=unknown(*TWINS, FORMULAS)),
+    Mutant(
+        name="weights of the wrong formulas", change=exchange_formulas, verdicts=falsified(FORMULAS, "kernel-fixed")
+    ),
+    Mutant(
+        name="empty block with a weight",
+        change=set_file("emp-burstable", "pod", "cpu.weight", "5"),
+        verdicts=falsified(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="empty block with another CPU limit",
+        change=set_file("emp-guaranteed", "pod", "cpu.max", "1 100000"),
+        verdicts=falsified(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="empty block with another memory limit",
+        change=set_file("emp-burstable", "pod", "memory.max", "4096"),
+        verdicts=falsified(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="container of an empty block without its limit",
+        change=set_file("emp-burstable", "container", "memory.max", "max"),
+        verdicts=falsified(LIMITS, FORMULAS),
+    ),
+    Mutant(
+        name="container weight of one more",
+        change=set_file("plr-burstable", "container", "cpu.weight", "60"),
+        verdicts=falsified(FORMULAS),
+    ),
+    Mutant(
+        name="oom_score_adj of emp edited",
+        change=set_process("emp-guaranteed", "oom_score_adj", "934"),
+        verdicts=falsified(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="oom_score_adj of plr edited",
+        change=set_process("plr-burstable", "oom_score_adj", "934"),
+        verdicts=falsified(FORMULAS),
+    ),
+    Mutant(
+        name="oom_score_adj not read",
+        change=set_process("emp-burstable", "oom_score_adj", None),
+        verdicts=unknown(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="processes that differ", change=second_process("emp-burstable", "0"), verdicts=unknown(*TWINS, FORMULAS)
+    ),
     Mutant(name="no process of emp", change=drop_processes("emp-burstable"), verdicts=unknown(*TWINS, FORMULAS)),
     Mutant(name="no process of be", change=drop_processes("be"), verdicts=unknown(FORMULAS)),
-    Mutant(name="pod weight not read", change=set_file("emp-guaranteed", "pod", "cpu.weight", None),
-           verdicts=unknown(*TWINS, FORMULAS)),
-    Mutant(name="container limit not read", change=set_file("ctl-guaranteed", "container", "memory.max", None),
-           verdicts=unknown(LIMITS, FORMULAS)),
-    Mutant(name="non-numeric weight", change=set_file("be", "pod", "cpu.weight", "many"),
-           verdicts=unknown(*ALL)),
-    Mutant(name="container level missing", change=drop_level("emp-guaranteed", "container"),
-           verdicts=unknown(LIMITS, FORMULAS)),
+    Mutant(
+        name="pod weight not read",
+        change=set_file("emp-guaranteed", "pod", "cpu.weight", None),
+        verdicts=unknown(*TWINS, FORMULAS),
+    ),
+    Mutant(
+        name="container limit not read",
+        change=set_file("ctl-guaranteed", "container", "memory.max", None),
+        verdicts=unknown(LIMITS, FORMULAS),
+    ),
+    Mutant(name="non-numeric weight", change=set_file("be", "pod", "cpu.weight", "many"), verdicts=unknown(*ALL)),
+    Mutant(
+        name="container level missing",
+        change=drop_level("emp-guaranteed", "container"),
+        verdicts=unknown(LIMITS, FORMULAS),
+    ),
     Mutant(name="pod level missing", change=drop_level("emp-burstable", "pod"), verdicts=unknown(*TWINS, FORMULAS)),
     Mutant(name="another container than the API server's", change=other_container, verdicts=unknown(FORMULAS)),
-    Mutant(name="emp missing in the pod list",
-           change=lambda raw: edit_json(raw, "pods.json", lambda data: data.update(
-               items=[item for item in data["items"] if item["metadata"]["name"] != "emp-burstable"])),
-           verdicts=unknown(*ALL)),
-    Mutant(name="emp and ctl of another class exchanged in both views",
-           change=exchange("emp-burstable", "ctl-guaranteed", "pods.json", "cgroups.jsonl"),
-           verdicts=falsified(*TWINS, LIMITS)),
-    Mutant(name="be and emp exchanged by the cgroup reader alone",
-           change=exchange("be", "emp-burstable", "cgroups.jsonl"),
-           verdicts=unknown("kernel-empty-block", LIMITS, FORMULAS), only_where="kernel-empty-block"),
-    Mutant(name="older runc", change=replaced("node-facts.txt", "runc version 1.3.6", "runc version 1.3.1"),
-           verdicts=falsified(FORMULAS)),
-    Mutant(name="runc without a version", change=replaced("node-facts.txt", "runc version", "runc"),
-           verdicts=unknown(*ALL)),
-    Mutant(name="runc that failed", change=replaced("node-facts.txt", "libseccomp: 2.6.1", "(exit 1)"),
-           verdicts=unknown(*ALL)),
-    Mutant(name="node of twice the memory", change=replaced("node-facts.txt", "== memory-kib\n", "== memory-kib\n2"),
-           verdicts=falsified(FORMULAS)),
-    Mutant(name="gate PodLevelResources off on the API server",
-           change=replaced("gates-apiserver.txt", 'Resources",stage="BETA"} 1', 'Resources",stage="BETA"} 0'),
-           verdicts=unknown(*ALL)),
+    Mutant(
+        name="emp missing in the pod list",
+        change=lambda raw: edit_json(
+            raw,
+            "pods.json",
+            lambda data: data.update(
+                items=[item for item in data["items"] if item["metadata"]["name"] != "emp-burstable"]
+            ),
+        ),
+        verdicts=unknown(*ALL),
+    ),
+    Mutant(
+        name="emp and ctl of another class exchanged in both views",
+        change=exchange("emp-burstable", "ctl-guaranteed", "pods.json", "cgroups.jsonl"),
+        verdicts=falsified(*TWINS, LIMITS),
+    ),
+    Mutant(
+        name="be and emp exchanged by the cgroup reader alone",
+        change=exchange("be", "emp-burstable", "cgroups.jsonl"),
+        verdicts=unknown("kernel-empty-block", LIMITS, FORMULAS),
+        only_where="kernel-empty-block",
+    ),
+    Mutant(
+        name="older runc",
+        change=replaced("node-facts.txt", "runc version 1.3.6", "runc version 1.3.1"),
+        verdicts=falsified(FORMULAS),
+    ),
+    Mutant(
+        name="runc without a version", change=replaced("node-facts.txt", "runc version", "runc"), verdicts=unknown(*ALL)
+    ),
+    Mutant(
+        name="runc that failed",
+        change=replaced("node-facts.txt", "libseccomp: 2.6.1", "(exit 1)"),
+        verdicts=unknown(*ALL),
+    ),
+    Mutant(
+        name="node of twice the memory",
+        change=replaced("node-facts.txt", "== memory-kib\n", "== memory-kib\n2"),
+        verdicts=falsified(FORMULAS),
+    ),
+    Mutant(
+        name="gate PodLevelResources off on the API server",
+        change=replaced("gates-apiserver.txt", 'Resources",stage="BETA"} 1', 'Resources",stage="BETA"} 0'),
+        verdicts=unknown(*ALL),
+    ),
     Mutant(name="cgroup records truncated", change=cut("cgroups.jsonl", 0.7), verdicts=unknown(*ALL)),
-    Mutant(name="cgroup records of a newer format", change=replaced("cgroups.jsonl", '"version": 1', '"version": 2'),
-           verdicts=unknown(*ALL)),
-    *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
-      for name in ("pods.json", "cgroups.jsonl")),
+    Mutant(
+        name="cgroup records of a newer format",
+        change=replaced("cgroups.jsonl", '"version": 1', '"version": 2'),
+        verdicts=unknown(*ALL),
+    ),
+    *(
+        Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
+        for name in ("pods.json", "cgroups.jsonl")
+    ),
     *nothing_shows_the_cell(ALL, "kernel-fixed"),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))

@@ -164,10 +164,12 @@ def test_pod_memory_of_an_existing_and_a_deleted_pod(scripts, tree):
 
 def summary(**pods: dict[str, Any] | None) -> dict[str, Any]:
     """Return a kubelet Summary API response (k8s.io/kubelet/pkg/apis/stats/v1alpha1)."""
-    entries = [
-        {"podRef": {"name": name, "namespace": "lab"}, **({} if memory is None else {"memory": memory})}
-        for name, memory in pods.items()
-    ]
+    entries = []
+    for name, memory in pods.items():
+        entry = {"podRef": {"name": name, "namespace": "lab"}}
+        if memory is not None:
+            entry["memory"] = memory
+        entries.append(entry)
     node = {"memory": {"time": "T0", "availableBytes": 7, "workingSetBytes": 8, "usageBytes": 9}}
     return {"node": node, "pods": entries}
 
@@ -212,7 +214,8 @@ def reader(scripts: SimpleNamespace, connection: Connection) -> Any:
 
 
 def test_the_summary_reader_returns_an_error_instead_of_statistics(scripts):
-    kept = reader(scripts, Connection((503, b"busy"), (200, json.dumps(summary(a={"workingSetBytes": 5})).encode())))
+    body = json.dumps(summary(a={"workingSetBytes": 5})).encode()
+    kept = reader(scripts, Connection((503, b"busy"), (200, body)))
 
     assert kept.read() == {"error": "status 503"}
     assert kept.read()["pods"] == {"lab/a": 5}
@@ -264,7 +267,8 @@ def test_the_images_are_an_oci_layout_whose_digests_and_sizes_match(scripts, arc
 
     def read_blob(entry: dict[str, Any]) -> bytes:
         blob = file_of(content, "blobs/" + entry["digest"].replace(":", "/"))
-        assert (f"sha256:{hashlib.sha256(blob).hexdigest()}", len(blob)) == (entry["digest"], entry["size"])
+        assert entry["digest"] == f"sha256:{hashlib.sha256(blob).hexdigest()}"
+        assert entry["size"] == len(blob)
         return blob
 
     assert json.loads(file_of(content, "oci-layout")) == {"imageLayoutVersion": "1.0.0"}
@@ -288,14 +292,17 @@ def test_the_layer_contains_the_program_and_a_link_for_each_of_its_commands(scri
     assert file_of(content, "bin/busybox") == BUSYBOX
     assert entries["bin/busybox"].mode == 0o755
     for applet in ("sh", "tar", "["):
-        assert (entries[f"bin/{applet}"].issym(), entries[f"bin/{applet}"].linkname) == (True, "busybox")
+        link = entries[f"bin/{applet}"]
+        assert link.issym()
+        assert link.linkname == "busybox"
     assert all(entries[name].isdir() for name in ("dev", "etc", "proc", "sys", "tmp"))
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 def test_the_sandbox_program_reaps_children_and_exits_on_a_signal(scripts, tmp_path, number):
     path = tmp_path / "pause"
-    path.write_bytes(scripts.pause.build_executable(scripts.oci_image.ARCHITECTURES[os.uname().machine]))
+    architecture = scripts.oci_image.ARCHITECTURES[os.uname().machine]
+    path.write_bytes(scripts.pause.build_executable(architecture))
     path.chmod(0o755)
 
     def wait_for(condition):

@@ -37,7 +37,8 @@ def test_running_parses_the_state_after_any_process_name(scripts, monkeypatch, s
 
 
 def test_folders_lists_existing_cgroups_and_the_containers_own(scripts, tree):
-    target, neighbour = tree(BURSTABLE), tree("kubepods.slice/kubepods-podbb.slice")
+    target = tree(BURSTABLE)
+    neighbour = tree("kubepods.slice/kubepods-podbb.slice")
     container = tree(f"{BURSTABLE}/cri-containerd-id2.scope")
     tree(f"{BURSTABLE}/cri-containerd-id1.scope")
     system = tree("system.slice")
@@ -58,7 +59,8 @@ def test_pod_processes_counts_every_pod_of_the_node(scripts, tree):
 
 
 def window_main(scripts: SimpleNamespace, monkeypatch: Any, *args: str) -> tuple[int, list[tuple[str, str]], Clock]:
-    clock, sent = Clock(), []
+    clock = Clock()
+    sent = []
     monkeypatch.setattr(scripts.cpu_window, "time", clock)
     monkeypatch.setattr(scripts.cpu_window, "send", lambda uid, name: sent.append((uid, name)))
     options = ["container=id2", "warmup_s=5", "window_s=20", "interval_s=1"]
@@ -171,11 +173,9 @@ def test_the_hog_does_not_allocate_when_a_pod_has_no_cgroup(scripts, tree, capsy
     assert scripts.hog.main() == 1
 
     records = parse_records(capsys.readouterr().out, "hog", 3)
-    assert (records[0]["missing"], records[-1]["ok"], records[-1]["reason"]) == (
-        ["evict-a"],
-        False,
-        "no cgroup of evict-a",
-    )
+    assert records[0]["missing"] == ["evict-a"]
+    assert records[-1]["ok"] is False
+    assert records[-1]["reason"] == "no cgroup of evict-a"
 
 
 # --- working_set ------------------------------------------------------------------------------------------------------
@@ -190,7 +190,8 @@ ERROR = {"error": "status 500"}
 
 def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[dict[str, Any]], *args: str):
     """Run the script on one response per second. Return the exit code, the number of polls and the last record."""
-    clock, left = Clock(), list(answers)
+    clock = Clock()
+    left = list(answers)
 
     class FakeSummary:
         def __init__(self, url: str, folder: str) -> None:
@@ -203,7 +204,8 @@ def wait(scripts: SimpleNamespace, monkeypatch: Any, capsys: Any, answers: list[
     monkeypatch.setattr(scripts.working_set, "pod_cgroup", lambda uid: None if uid == "evicted" else "/no/such/cgroup")
     monkeypatch.setattr(scripts.working_set, "time", clock)
     options = ["url=https://127.0.0.1:10250", "folder=/etc/lab", "deadline_s=10", "tolerance=5", "namespace=lab"]
-    monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *(args or ("a=uid-a:100",))])
+    pods = args or ["a=uid-a:100"]
+    monkeypatch.setattr(sys, "argv", ["working_set.py", *options, *pods])
     code = scripts.working_set.main()
     records = parse_records(capsys.readouterr().out, "working-set", 2)
     assert len(filter_by_kind(records, "poll")) == len(answers) - len(left)

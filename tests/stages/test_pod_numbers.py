@@ -46,9 +46,13 @@ def test_numbers_of_the_pod(name, weight, cpu_max, memory_mib):
 def test_every_container_is_read_including_terminated_ones():
     containers = PODS["with-sidecar"]["containers"]
 
-    assert {name: (part["kind"], part["cpu_weight"]) for name, part in containers.items()} == {
-        "web": ("container", 17), "log": ("container", 6), "setup": ("init", 40), "proxy": ("sidecar", 11),
-    }  # fmt: skip
+    weights = {name: (part["kind"], part["cpu_weight"]) for name, part in containers.items()}
+    assert weights == {
+        "web": ("container", 17),
+        "log": ("container", 6),
+        "setup": ("init", 40),
+        "proxy": ("sidecar", 11),
+    }
     assert all(part["oom_score_adj"] is not None for part in containers.values())
 
 

@@ -76,7 +76,7 @@ def test_the_table_shows_differing_and_missing_responses():
             "exceeded quota: no-besteffort, requested: pods=1, limited: pods=5",
         ),
     ],
-)  # fmt: skip
+)
 def test_only_a_rejection_by_this_quota_counts(answer, meaning, message):
     assert quota.parse_answer(answer) == quota.Response(meaning=meaning, message=message)
 
@@ -99,8 +99,9 @@ def copy_answer(source: str, target: str, *kinds: str):
 def exchange_answers(first_pod: str, second_pod: str):
     def change(raw: Raw) -> None:
         for kind in KINDS:
-            first, second = answer_file(first_pod, kind), answer_file(second_pod, kind)
-            raw[first], raw[second] = raw[second], raw[first]
+            first = answer_file(first_pod, kind)
+            second = answer_file(second_pod, kind)
+            raw.update({first: raw[second], second: raw[first]})
 
     return change
 
@@ -171,46 +172,92 @@ def falsified(*names: str) -> dict[str, str]:
 
 
 MUTANTS = [
-    Mutant(name="responses of be and ctl exchanged", change=exchange_answers("be", "ctl-burstable"),
-           verdicts=unknown(CONTROLS)),
-    Mutant(name="responses of emp and ctl exchanged", change=exchange_answers("emp-burstable", "ctl-burstable"),
-           verdicts=unknown("quota-empty-block", CONTROLS), only_where="quota-empty-block"),
-    Mutant(name="responses of emp and be exchanged", change=exchange_answers("emp-burstable", "be"),
-           verdicts=unknown("quota-fixed", CONTROLS), only_where="quota-fixed"),
-    Mutant(name="manifests of emp and ctl mixed up", change=exchange_everywhere("emp-guaranteed", "ctl-guaranteed"),
-           verdicts=falsified("quota-empty-block", CONTROLS), only_where="quota-empty-block"),
-    Mutant(name="manifests of be and ctl mixed up", change=exchange_everywhere("be", "ctl-guaranteed"),
-           verdicts=falsified(CONTROLS)),
-    Mutant(name="manifests of emp and be mixed up", change=exchange_everywhere("emp-burstable", "be"),
-           verdicts=falsified("quota-fixed", CONTROLS), only_where="quota-fixed"),
-    Mutant(name="responses of emp missing",
-           change=without(*(answer_file("emp-burstable", kind) for kind in KINDS)), verdicts=unknown(*EMPTY)),
-    *(Mutant(name=f"{kind} response of emp missing", change=without(answer_file("emp-guaranteed", kind)),
-             verdicts=unknown(*EMPTY)) for kind in KINDS),
+    Mutant(
+        name="responses of be and ctl exchanged",
+        change=exchange_answers("be", "ctl-burstable"),
+        verdicts=unknown(CONTROLS),
+    ),
+    Mutant(
+        name="responses of emp and ctl exchanged",
+        change=exchange_answers("emp-burstable", "ctl-burstable"),
+        verdicts=unknown("quota-empty-block", CONTROLS),
+        only_where="quota-empty-block",
+    ),
+    Mutant(
+        name="responses of emp and be exchanged",
+        change=exchange_answers("emp-burstable", "be"),
+        verdicts=unknown("quota-fixed", CONTROLS),
+        only_where="quota-fixed",
+    ),
+    Mutant(
+        name="manifests of emp and ctl mixed up",
+        change=exchange_everywhere("emp-guaranteed", "ctl-guaranteed"),
+        verdicts=falsified("quota-empty-block", CONTROLS),
+        only_where="quota-empty-block",
+    ),
+    Mutant(
+        name="manifests of be and ctl mixed up",
+        change=exchange_everywhere("be", "ctl-guaranteed"),
+        verdicts=falsified(CONTROLS),
+    ),
+    Mutant(
+        name="manifests of emp and be mixed up",
+        change=exchange_everywhere("emp-burstable", "be"),
+        verdicts=falsified("quota-fixed", CONTROLS),
+        only_where="quota-fixed",
+    ),
+    Mutant(
+        name="responses of emp missing",
+        change=without(*(answer_file("emp-burstable", kind) for kind in KINDS)),
+        verdicts=unknown(*EMPTY),
+    ),
+    *(
+        Mutant(
+            name=f"{kind} response of emp missing",
+            change=without(answer_file("emp-guaranteed", kind)),
+            verdicts=unknown(*EMPTY),
+        )
+        for kind in KINDS
+    ),
     Mutant(name="rejected by another quota", change=refuse_by("only-besteffort"), verdicts=unknown(CONTROLS)),
-    Mutant(name="rejected for another reason", change=set_answer("be", stderr="Error from server: etcdserver: timeout"),
-           verdicts=unknown(CONTROLS)),
-    Mutant(name="dry run admits what creation rejects", change=copy_answer("ctl-burstable", "be", "dry_run"),
-           verdicts=unknown(CONTROLS)),
-    Mutant(name="creation admits what dry run rejects", change=copy_answer("ctl-burstable", "be", "create"),
-           verdicts=unknown(CONTROLS)),
+    Mutant(
+        name="rejected for another reason",
+        change=set_answer("be", stderr="Error from server: etcdserver: timeout"),
+        verdicts=unknown(CONTROLS),
+    ),
+    Mutant(
+        name="dry run admits what creation rejects",
+        change=copy_answer("ctl-burstable", "be", "dry_run"),
+        verdicts=unknown(CONTROLS),
+    ),
+    Mutant(
+        name="creation admits what dry run rejects",
+        change=copy_answer("ctl-burstable", "be", "create"),
+        verdicts=unknown(CONTROLS),
+    ),
     Mutant(name="rejected pod stored", change=store("be"), verdicts=unknown(CONTROLS)),
-    Mutant(name="rejected emp stored", change=store("emp-burstable"), verdicts=unknown("quota-empty-block"),
-           only_where="quota-empty-block"),
+    Mutant(
+        name="rejected emp stored",
+        change=store("emp-burstable"),
+        verdicts=unknown("quota-empty-block"),
+        only_where="quota-empty-block",
+    ),
     Mutant(name="admitted pod not stored", change=unstore("ctl-guaranteed"), verdicts=unknown(CONTROLS)),
     Mutant(name="exit 0 with a rejection message", change=set_answer("be", exit=0), verdicts=unknown(CONTROLS)),
     Mutant(name="exit 1 without output", change=set_answer("ctl-burstable", exit=1), verdicts=unknown(CONTROLS)),
     Mutant(name="a response truncated", change=cut(answer_file("be", "create")), verdicts=unknown(*ALL)),
-    Mutant(name="a response without its exit status",
-           change=lambda raw: edit_json(raw, answer_file("be", "create"), lambda data: data.pop("exit")),
-           verdicts=unknown(*ALL)),
+    Mutant(
+        name="a response without its exit status",
+        change=lambda raw: edit_json(raw, answer_file("be", "create"), lambda data: data.pop("exit")),
+        verdicts=unknown(*ALL),
+    ),
     Mutant(name="stored pods truncated", change=cut("pods-after.json"), verdicts=unknown(*ALL)),
     Mutant(name="stored pods missing", change=without("pods-after.json"), verdicts=unknown(*ALL)),
     *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL)) for name in QUOTAS),
     *(Mutant(name=f"{name} of another scope", change=rescope(name), verdicts=unknown(*ALL)) for name in QUOTAS),
     *(Mutant(name=f"{name} not filled", change=unfill(name), verdicts=unknown(*ALL)) for name in QUOTAS),
     *nothing_shows_the_cell(ALL, "quota-fixed"),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))

@@ -26,7 +26,8 @@ OPTIONAL_NAMES = {"NetworkUnavailable"}
 def read_samples(folder):
     """Return the stage, raw output, view and values of one attempt per stage."""
     samples = []
-    for name, attempt in {attempt.stage: attempt for attempt in Store(folder / "results").attempts()}.items():
+    by_stage = {attempt.stage: attempt for attempt in Store(folder / "results").attempts()}
+    for name, attempt in by_stage.items():
         stage = by_name[name]
         raw = attempt.raw()
         observation = stage.parse(raw)
@@ -90,7 +91,8 @@ def test_every_value_in_a_view_is_exported(folder):
 def test_no_two_rows_have_the_same_key(folder):
     for _, _, _, values in read_samples(folder):
         keys = Counter((value.pod, value.quantity, value.repetition) for value in values)
-        assert [key for key, count in keys.items() if count > 1 and "evicted as number" not in key[1]] == []
+        for (pod, quantity, repetition), count in keys.items():
+            assert count == 1 or "evicted as number" in quantity, (pod, quantity, repetition)
 
 
 def iter_unreadable(view, shape, path=()):

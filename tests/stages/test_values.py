@@ -7,9 +7,23 @@ import pytest
 from lab.stages import STAGES
 from tests.captures_helper import LABELS, load, observation_of, read_tables, versions
 
-CAPTURES = [
-    pytest.param(stage, version, id=f"{version}-{stage.name}") for stage in STAGES for version in versions(stage.name)
-]
+
+def list_captures():
+    captures = []
+    for stage in STAGES:
+        for version in versions(stage.name):
+            captures.append(pytest.param(stage, version, id=f"{version}-{stage.name}"))
+    return captures
+
+
+CAPTURES = list_captures()
+KEYWORDS = {
+    "class": '"qosClass"',
+    "pod-level block": '"resources"',
+    "CPU received": "target-container",
+    "CPU of the neighbour": "neighbour-pod",
+    "answer of the quota": '"exit"',
+}
 
 
 @pytest.mark.parametrize(("stage", "version"), CAPTURES)
@@ -22,13 +36,8 @@ def test_every_source_line_mentions_its_value(stage, version):
     for value in with_source:
         name, _, number = value.source.rpartition(":")
         line = raw[name].splitlines()[int(number) - 1]
-        keyword = {
-            "class": '"qosClass"',
-            "pod-level block": '"resources"',
-            "CPU received": "target-container",
-            "CPU of the neighbour": "neighbour-pod",
-            "answer of the quota": '"exit"',
-        }.get(value.quantity, value.pod or value.quantity.split()[0])
+        owner = value.pod or value.quantity.split()[0]
+        keyword = KEYWORDS.get(value.quantity, owner)
         assert keyword in line, value
 
 

@@ -28,7 +28,8 @@ class Journal:
 
     def write(self, source: str, text: str) -> None:
         # The lab takes equal lines for an overlap, so each entry has its own process ID.
-        line = f"{START_UNIX + self._clock.now_s:.6f} node {source}[{len(self._entries)}]: {text}\n"
+        pid = len(self._entries)
+        line = f"{START_UNIX + self._clock.now_s:.6f} node {source}[{pid}]: {text}\n"
         self._entries.append((source, line))
 
     def mark(self, cause: str) -> None:
@@ -41,7 +42,8 @@ class Journal:
         return f"{line}-- cursor: {len(self._entries) - 1}\n"
 
     def read_from(self, cursor: str, source: str) -> str:
-        return "".join(line for origin, line in self._entries[int(cursor) :] if origin == source)
+        entries = self._entries[int(cursor) :]
+        return "".join(line for origin, line in entries if origin == source)
 
 
 def describe_coverage(text: str) -> str:

@@ -35,7 +35,7 @@ def _format_argument(argument: str) -> str:
 
 def _summarize_input(stdin: str) -> str:
     try:
-        objects = filter(None, yaml.safe_load_all(stdin))
+        objects = [obj for obj in yaml.safe_load_all(stdin) if obj]
         return ", ".join(f"{obj['kind']}/{obj['metadata']['name']}" for obj in objects)
     except (yaml.YAMLError, KeyError, TypeError):
         return "text"
@@ -46,7 +46,8 @@ def format_file(path: str, mode: int, text: str) -> list[str]:
     title = f"write {path} (mode {mode:o})"
     if not text.startswith("{") or path.endswith("kubeconfig"):
         return [f"{title} ({compute_digest(text)})"]
-    return [title, *(f"    {key}: {json.dumps(value)}" for key, value in json.loads(text).items())]
+    settings = [f"    {key}: {json.dumps(value)}" for key, value in json.loads(text).items()]
+    return [title, *settings]
 
 
 def collapse_polls(lines: Sequence[str]) -> list[str]:
