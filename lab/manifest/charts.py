@@ -17,20 +17,30 @@ _DEFAULTS = (CHART_FILE, "values.yaml", "values.schema.json")
 
 def find_chart(folder: str) -> str | None:
     """Return the chart that a directory is in. A subchart belongs to its parent."""
-    for path in (Path(folder), *Path(folder).parents, *Path(folder).absolute().parents):
-        if os.path.isfile(path / CHART_FILE):
-            is_subchart = path.parent.name == "charts" and os.path.isfile(path.parent.parent / CHART_FILE)
-            return find_chart(str(path.parent)) if is_subchart else str(path)
+    start = Path(folder)
+    for path in (start, *start.parents, *start.absolute().parents):
+        if not _is_chart(path):
+            continue
+        if path.parent.name == "charts" and _is_chart(path.parent.parent):
+            return find_chart(str(path.parent))
+        return str(path)
     return None
+
+
+def _is_chart(folder: Path) -> bool:
+    return os.path.isfile(folder / CHART_FILE)
 
 
 def list_helm_flags(chart: str) -> list[str] | None:
     """Return the flags that ``helm template`` needs; None for a library chart, which creates nothing."""
     with suppress(UnreadableText):
-        for item in read(read_text(os.path.join(chart, CHART_FILE)), chart):
-            if isinstance(item, Item) and item.value.get("type") == "library":
+        text = read_text(os.path.join(chart, CHART_FILE))
+        for item in read(text, chart):
+            if not isinstance(item, Item):
+                continue
+            if item.value.get("type") == "library":
                 return None
-            if isinstance(item, Item) and item.value.get("dependencies"):
+            if item.value.get("dependencies"):
                 return ["--dependency-update"]
     return []
 
@@ -46,4 +56,6 @@ def is_part(file: str, chart: str) -> bool:
 def is_values_file(file: str) -> bool:
     """Return whether a YAML file of a chart has a usual name for values. chart-testing reads those in ``ci``."""
     path = Path(file)
-    return path.suffix in (".yaml", ".yml") and ("values" in path.name or path.parent.name in ("ci", "values"))
+    if path.suffix not in (".yaml", ".yml"):
+        return False
+    return "values" in path.name or path.parent.name in ("ci", "values")

@@ -17,7 +17,10 @@ _METADATA: Schema = {"namespace": {}}
 _POD_SPEC: Schema = {"containers": {}}
 _CONTROLLER: Schema = {
     "template": {"metadata": _METADATA, "spec": _POD_SPEC},
-    **{name: {} for name in ("replicas", "parallelism", "completions", "completionMode")},
+    "replicas": {},
+    "parallelism": {},
+    "completions": {},
+    "completionMode": {},
 }
 _CONTROLLERS = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet", "ReplicationController", "Job")
 _LIMIT: Schema = {name: {} for name in ("type", "default", "defaultRequest", "min", "max", "maxLimitRequestRatio")}
@@ -38,16 +41,21 @@ _DECIDING = {
 }  # fmt: skip
 """Fields that are misindented wherever a schema lacks them."""
 _COMMON = {"apiVersion", "kind", "name", "labels", "annotations", "selector", "status"}
+_CONTEXT_KINDS = ("LimitRange", "ResourceQuota", "Namespace")
 
 
 def find_unknown_fields(obj: Object, kind: str | None) -> Iterator[tuple[KeyPath, str]]:
     """Yield the path of each such field in a built-in object, and what is wrong with it."""
+    if not kind or not is_built_in(obj):
+        return
     # Helm values can have a `kind` too.
-    if kind and is_built_in(obj) and ("apiVersion" in obj or "metadata" in obj):
-        if kind in _SCHEMAS:
-            yield from _check(obj, _SCHEMAS[kind], (), {"labels"} if kind == "Namespace" else set())
-        elif not kind.endswith("List") and (correct := _correct(kind, ("LimitRange", "ResourceQuota", "Namespace"))):
-            yield ("kind",), f"unknown kind `{kind}` (did you mean `{correct}`?)"
+    if "apiVersion" not in obj and "metadata" not in obj:
+        return
+    if kind in _SCHEMAS:
+        deciding = {"labels"} if kind == "Namespace" else set()
+        yield from _check(obj, _SCHEMAS[kind], (), deciding)
+    elif not kind.endswith("List") and (correct := _correct(kind, _CONTEXT_KINDS)):
+        yield ("kind",), f"unknown kind `{kind}` (did you mean `{correct}`?)"
 
 
 def _check(node: Any, schema: Schema, path: KeyPath, deciding: set[str]) -> Iterator[tuple[KeyPath, str]]:
@@ -73,4 +81,5 @@ def _check(node: Any, schema: Schema, path: KeyPath, deciding: set[str]) -> Iter
 @functools.lru_cache(4096)
 def _correct(text: str, names: tuple[str, ...]) -> str:
     by_lowercase = {name.lower(): name for name in names}
-    return next((by_lowercase[match] for match in get_close_matches(text.lower(), by_lowercase, 1, 0.75)), "")
+    matches = get_close_matches(text.lower(), by_lowercase, n=1, cutoff=0.75)
+    return by_lowercase[matches[0]] if matches else ""

@@ -25,6 +25,7 @@ _ADMISSION = re.compile(
     r"|(?:constraints|mutations)\.gatekeeper\.sh/\w+|policies\.kubewarden\.io/\w*Policy\w*"
     r"|autoscaling\.k8s\.io/VerticalPodAutoscaler"
 )
+_POD_FIELDS = ("containers", "initContainers", "helmCharts", "chart")
 _OPERATOR_FIELDS = ("image", "imageName", "replicas", "instances", "podTemplate")
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
 
@@ -46,14 +47,22 @@ def find_doubt(workload: Workload) -> str:
 
 def is_patch(workload: Workload) -> bool:
     """Return whether a pod spec is only laid over another one."""
-    if "containers" not in workload.spec or workload.kind is None or workload.path[-1:] == ("value",):
+    if "containers" not in workload.spec or workload.kind is None:
+        return True
+    is_operation_value = workload.path[-1:] == ("value",)
+    if is_operation_value:
         return True
     # Nothing refers to the patch files of kubeadm and `kubectl patch`.
-    return _lacks_image(workload) and bool(_PATCH_FILE.search(Path(workload.item.file).as_posix()))
+    return _lacks_image(workload) and _is_patch_file(workload.item.file)
+
+
+def _is_patch_file(file: str) -> bool:
+    return _PATCH_FILE.search(Path(file).as_posix()) is not None
 
 
 def _lacks_image(workload: Workload) -> bool:
-    return not all("image" in container for container in list_mappings(workload.spec, "containers"))
+    containers = list_mappings(workload.spec, "containers")
+    return any("image" not in container for container in containers)
 
 
 def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
@@ -61,11 +70,12 @@ def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
 
     ``is_in_input`` tells whether the directory that Argo CD or Flux deploys is read anyway.
     """
-    if get_group(obj) == "karpenter.sh":
+    group = get_group(obj)
+    if group == "karpenter.sh":
         # Its limits are those of a pool of nodes.
         return False
-    is_custom = "." in get_group(obj) and not get_group(obj).endswith("k8s.io")
-    keys = ("containers", "initContainers", "helmCharts", "chart", *(_OPERATOR_FIELDS if is_custom else ()))
+    is_custom = "." in group and not group.endswith("k8s.io")
+    keys = (*_POD_FIELDS, *_OPERATOR_FIELDS) if is_custom else _POD_FIELDS
     pending: list[Any] = [obj]
     while pending:
         node = pending.pop()
@@ -77,7 +87,8 @@ def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
             names = {*get_mapping(node, "requests"), *get_mapping(node, "limits")}
             if names & {"cpu", "memory"} or any(map(node.get, keys)):
                 return True
-            if ("repoURL" in node or "sourceRef" in node) and "path" in node and not is_in_input(str(node["path"])):
+            is_source = "repoURL" in node or "sourceRef" in node
+            if is_source and "path" in node and not is_in_input(str(node["path"])):
                 return True
             pending += [child for key, child in node.items() if key not in ("metadata", "status")]
     return False

@@ -16,7 +16,9 @@ _SURROGATE = re.compile(r"(\\[^u]|\\u[dD][89abAB]..\\u[dD][c-fC-F]..)|\\u[dD][89
 
 def replace_lone_surrogates(text: str) -> str:
     """Replace escaped unpaired surrogates with U+FFFD, as the API server does."""
-    return _SURROGATE.sub(lambda match: match[1] or "\\ufffd", text) if "\\ud" in text or "\\uD" in text else text
+    if "\\ud" not in text and "\\uD" not in text:
+        return text
+    return _SURROGATE.sub(lambda match: match[1] or "\\ufffd", text)
 
 
 def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
@@ -25,7 +27,8 @@ def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
     In the value, None replaces the items already yielded. Their line numbers are relative to ``start``.
     """
     if text[start] == "[":
-        yield (yield from _stream(text, start, start, None))
+        rest, stop = yield from _stream(text, start, start, None)
+        yield rest, stop
         return
     value: dict[str, Any] = {}
     pos = _skip(text, _expect(text, start, "{"))
@@ -46,16 +49,20 @@ def read_json(text: str, start: int) -> Iterator[Element | tuple[Any, int]]:
 def _stream(text: str, pos: int, start: int, kind: str | None) -> Generator[Element, None, tuple[list[Any], int]]:
     """Yield the objects of a list; return its other items and its end offset."""
     rest: list[Any] = []
-    line, counted = 0, start
+    line = 0
+    counted = start
     pos = _skip(text, pos + 1)
     while text[pos : pos + 1] != "]":
         if rest:
             pos = _skip(text, _expect(text, pos, ","))
         value, stop = _decode(text, pos)
         if is_object(value, kind):
-            line, counted = line + text.count("\n", counted, pos), pos
+            line += text.count("\n", counted, pos)
+            counted = pos
             yield Element(value, text[pos:stop], line, kind or None)
-        rest.append(None if is_object(value, kind) else value)
+            rest.append(None)
+        else:
+            rest.append(value)
         pos = _skip(text, stop)
     return rest, pos + 1
 

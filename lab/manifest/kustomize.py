@@ -38,7 +38,9 @@ class Patch(NamedTuple):
 
     def matches(self, kind: str | None, name: str) -> bool:
         """Return whether the patch may apply. A base may have added a prefix or suffix to the name."""
-        return _matches(self.kind, kind or "") and (name in self.name or _matches(self.name, name))
+        if not _matches(self.kind, kind or ""):
+            return False
+        return name in self.name or _matches(self.name, name)
 
 
 class Inclusion(NamedTuple):
@@ -79,10 +81,11 @@ class Kustomizations:
         self.roots: list[str] = []
         self.incomplete: dict[str, None] = {}
         files = list(files)
-        folders = [os.path.dirname(os.path.normpath(file)) or "." for file in files if os.path.basename(file) in NAMES]
-        loaded = {folder: entry for folder in folders if (entry := self._load(os.path.realpath(folder)))}
+        loaded = self._load_listed(files)
         self._files = set(map(identify_file, files)) if loaded else set()
-        included = {path for entry in loaded.values() for path in (*entry.resources, *entry.components)}
+        included: set[str] = set()
+        for entry in loaded.values():
+            included.update(entry.resources, entry.components)
         for folder in loaded:
             if os.path.realpath(folder) not in included:
                 self._add_root(folder)
@@ -90,6 +93,17 @@ class Kustomizations:
         for folder in loaded:
             if os.path.realpath(folder) not in self._roots:
                 self._add_root(folder)
+
+    def _load_listed(self, files: Iterable[str]) -> dict[str, Kustomization]:
+        """Return the kustomizations among some files, by directory."""
+        loaded = {}
+        for file in files:
+            if os.path.basename(file) not in NAMES:
+                continue
+            folder = os.path.dirname(os.path.normpath(file)) or "."
+            if entry := self._load(os.path.realpath(folder)):
+                loaded[folder] = entry
+        return loaded
 
     def find_inclusions(self, file: str) -> list[Inclusion]:
         """Return every way in which a file is deployed."""
@@ -122,42 +136,26 @@ class Kustomizations:
 
     def _find_owner(self, file: str) -> str | None:
         """Return the directory of the kustomization that a file is a part of, even if that is not in the input."""
-        if (parts := self._list_parts(self._make_absolute(os.path.dirname(file)))) and os.path.realpath(file) in parts:
-            folder = parts[os.path.realpath(file)]
-            return folder if os.path.isabs(file) else os.path.relpath(folder)
-        return None
+        parts = self._list_parts(self._make_absolute(os.path.dirname(file)))
+        if not parts:
+            return None
+        folder = parts.get(os.path.realpath(file))
+        if folder is None or os.path.isabs(file):
+            return folder
+        return os.path.relpath(folder)
 
     def _list_parts(self, folder: str) -> dict[str, str]:
         if folder not in self._parts:
-            parent, entry = os.path.dirname(folder), self._load(os.path.realpath(folder))
+            parent = os.path.dirname(folder)
+            entry = self._load(os.path.realpath(folder))
             inherited = {} if parent == folder else self._list_parts(parent)
-            self._parts[folder] = inherited | dict.fromkeys(entry.parts if entry else (), folder)
+            own = dict.fromkeys(entry.parts, folder) if entry else {}
+            self._parts[folder] = inherited | own
         return self._parts[folder]
 
     def _add_root(self, root: str) -> None:
         self.roots.append(root)
-        leaves: list[tuple[str, Inclusion]] = []
-        pending, visited = [(os.path.realpath(root), Inclusion(root))], set()
-        while pending:
-            path, outer = state = pending.pop()
-            if state in visited:
-                continue
-            visited.add(state)
-            if not (members := self._merge_components(path)):
-                leaves.append(state)
-                continue
-            # The outermost namespace wins, and a component changes the resources of whatever includes it.
-            namespace = outer.namespace or next(
-                (entry.namespace for entry in members.values() if entry.namespace), None
-            )
-            inner = Inclusion(root, namespace, outer.patches.union(*(entry.patches for entry in members.values())))
-            for folder, entry in members.items():
-                self._roots[folder][root] = None
-                self._flags[root] |= entry.flags
-                if entry.has_generators:
-                    self.incomplete[root] = None
-                pending += [(resource, inner) for resource in entry.resources]
-                leaves += [(folder, inner) for folder in entry.components if folder not in members]
+        leaves = self._visit_root(root)
         outside = [path for path, _ in leaves if identify_file(path) not in self._files]
         if outside:
             self.incomplete[root] = None
@@ -173,77 +171,174 @@ class Kustomizations:
             if (key := identify_file(path)) in self._files:
                 self._inclusions[key][inclusion._replace(patches=patches)] = None
 
-    def _merge_components(self, folder: str) -> dict[str, Kustomization]:
-        members, pending = {}, [folder]
+    def _visit_root(self, root: str) -> list[tuple[str, Inclusion]]:
+        """Record the kustomizations that a root includes, and return the other paths that it includes."""
+        leaves: list[tuple[str, Inclusion]] = []
+        pending = [(os.path.realpath(root), Inclusion(root))]
+        visited = set()
         while pending:
-            if (path := pending.pop()) not in members and (entry := self._load(path)):
+            state = pending.pop()
+            if state in visited:
+                continue
+            visited.add(state)
+            path, outer = state
+            members = self._merge_components(path)
+            if not members:
+                leaves.append(state)
+                continue
+            inner = _extend_inclusion(outer, members.values())
+            for folder, entry in members.items():
+                self._roots[folder][root] = None
+                self._flags[root] |= entry.flags
+                if entry.has_generators:
+                    self.incomplete[root] = None
+                pending += [(resource, inner) for resource in entry.resources]
+                leaves += [(component, inner) for component in entry.components if component not in members]
+        return leaves
+
+    def _merge_components(self, folder: str) -> dict[str, Kustomization]:
+        members = {}
+        pending = [folder]
+        while pending:
+            path = pending.pop()
+            if path not in members and (entry := self._load(path)):
                 members[path] = entry
                 pending += entry.components
         return members
 
 
-def _load(folder: str) -> Kustomization | None:
-    file = next(filter(os.path.isfile, (os.path.join(folder, name) for name in NAMES)), None)
-    value = next(iter(_read_objects(file)), None) if file else None
-    # Flux has an unrelated kind of the same name.
-    if file is None or value is None or "fluxcd.io" in str(value.get("apiVersion")):
-        return None
-    entry = Kustomization(str(value["namespace"]) if value.get("namespace") else None, parts={os.path.realpath(file)})
-    entry.is_component = value.get("kind") == "Component"
+def _extend_inclusion(outer: Inclusion, members: Iterable[Kustomization]) -> Inclusion:
+    """The outermost namespace wins, and a component changes the resources of whatever includes it."""
+    namespace = outer.namespace
+    patches = outer.patches
+    for entry in members:
+        namespace = namespace or entry.namespace
+        patches |= entry.patches
+    return Inclusion(outer.root, namespace, patches)
 
-    def resolve(path: object) -> str:
-        resolved = os.path.realpath(os.path.join(folder, str(path).replace("\0", "")))
-        if os.path.isfile(resolved) and not resolved.startswith(os.path.join(folder, "")):
-            entry.flags.add("--load-restrictor=LoadRestrictionsNone")
+
+def find_file_name(folder: str) -> str | None:
+    """Return the name of the kustomization file in a directory, if it has one."""
+    for name in NAMES:
+        if os.path.isfile(os.path.join(folder, name)):
+            return name
+    return None
+
+
+def _load(folder: str) -> Kustomization | None:
+    name = find_file_name(folder)
+    if name is None:
+        return None
+    file = os.path.join(folder, name)
+    objects = _read_objects(file)
+    # Flux has an unrelated kind of the same name.
+    if not objects or "fluxcd.io" in str(objects[0].get("apiVersion")):
+        return None
+    return _Loader(folder, file, objects[0]).load()
+
+
+class _Loader:
+    """Builds a Kustomization from the object in its file."""
+
+    def __init__(self, folder: str, file: str, value: Object) -> None:
+        self._folder = folder
+        self._value = value
+        self._entry = Kustomization(
+            namespace=str(value["namespace"]) if value.get("namespace") else None,
+            parts={os.path.realpath(file)},
+            is_component=value.get("kind") == "Component",
+        )
+
+    def load(self) -> Kustomization:
+        self._entry.resources = self._resolve_list("resources") + self._resolve_list("bases")
+        self._entry.components = self._resolve_list("components")
+        for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
+            for patch in _get_list(self._value, key):
+                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
+        self._add_replacements()
+        self._add_transformers()
+        self._add_generators()
+        return self._entry
+
+    def _add_patch(self, patch: Object) -> None:
+        for obj in self._expand(patch.get("path") or patch.get("patch")):
+            if _is_deciding(obj):
+                own_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
+                target = get_mapping(patch, "target") or own_target
+                self._entry.patches.add(_read_target(target))
+
+    def _add_replacements(self) -> None:
+        for source in list_mappings(self._value, "replacements"):
+            replacements = self._expand(source["path"]) if "path" in source else [source]
+            self._entry.patches.update(_find_replaced(replacements))
+
+    def _add_transformers(self) -> None:
+        for obj in self._expand_list("transformers"):
+            if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
+                self._entry.patches.add(Patch())
+
+    def _add_generators(self) -> None:
+        charts = list_mappings(self._value, "helmCharts")
+        charts += list_mappings(self._value, "helmChartInflationGenerator")
+        for chart in charts:
+            if "valuesFile" in chart:
+                self._entry.parts.add(self._resolve(chart["valuesFile"]))
+        generators = self._expand_list("generators")
+        if charts or any(obj.get("kind") == "HelmChartInflationGenerator" for obj in generators):
+            self._entry.flags.add("--enable-helm")
+        if any(obj.get("apiVersion") != "builtin" for obj in generators):
+            self._entry.flags.add("--enable-alpha-plugins")
+        self._entry.has_generators = bool(charts or generators)
+
+    def _resolve_list(self, key: str) -> list[str]:
+        return [self._resolve(path) for path in _get_list(self._value, key)]
+
+    def _resolve(self, path: object) -> str:
+        name = str(path).replace("\0", "")
+        resolved = os.path.realpath(os.path.join(self._folder, name))
+        is_inside = resolved.startswith(os.path.join(self._folder, ""))
+        if os.path.isfile(resolved) and not is_inside:
+            self._entry.flags.add("--load-restrictor=LoadRestrictionsNone")
         return resolved
 
-    def expand(source: object) -> list[Object]:
-        """Return the objects of a file name or of inline YAML. An unreadable one may change anything."""
-        if not os.path.isfile(path := resolve(source)):
-            return _parse_objects(str(source)) or [{"$patch": None}]
-        entry.parts.add(path)
-        return _read_objects(path) or [{"$patch": None}]
+    def _expand_list(self, key: str) -> list[Object]:
+        objects = []
+        for source in _get_list(self._value, key):
+            objects += self._expand(source)
+        return objects
 
-    entry.resources = [resolve(path) for key in ("resources", "bases") for path in _get_list(value, key)]
-    entry.components = list(map(resolve, _get_list(value, "components")))
-    for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
-        for patch in _get_list(value, key):
-            patch = patch if isinstance(patch, dict) else {"patch": patch}
-            for obj in expand(patch.get("path") or patch.get("patch")):
-                target = get_mapping(patch, "target") or {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
-                if _is_deciding(obj):
-                    entry.patches.add(Patch(str(target.get("kind") or ""), str(target.get("name") or "")))
-    for source in list_mappings(value, "replacements"):
-        entry.patches.update(_find_replaced(expand(source["path"]) if "path" in source else [source]))
-    for obj in (obj for source in _get_list(value, "transformers") for obj in expand(source)):
-        if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
-            entry.patches.add(Patch())
-    charts = [*list_mappings(value, "helmCharts"), *list_mappings(value, "helmChartInflationGenerator")]
-    entry.parts.update(resolve(chart["valuesFile"]) for chart in charts if "valuesFile" in chart)
-    generators = [obj for source in _get_list(value, "generators") for obj in expand(source)]
-    if charts or any(obj.get("kind") == "HelmChartInflationGenerator" for obj in generators):
-        entry.flags.add("--enable-helm")
-    if any(obj.get("apiVersion") != "builtin" for obj in generators):
-        entry.flags.add("--enable-alpha-plugins")
-    entry.has_generators = bool(charts or generators)
-    return entry
+    def _expand(self, source: object) -> list[Object]:
+        """Return the objects of a file name or of inline YAML. An unreadable one may change anything."""
+        path = self._resolve(source)
+        if os.path.isfile(path):
+            self._entry.parts.add(path)
+            objects = _read_objects(path)
+        else:
+            objects = _parse_objects(str(source))
+        return objects or [{"$patch": None}]
 
 
 def _is_deciding(patch: Any) -> bool:
     """Return whether a strategic merge patch or a JSON patch operation may change resources or containers."""
     if isinstance(patch, dict) and "op" in patch:
-        return any(_is_deciding_path(str(patch[key]).split("/")) for key in ("path", "from") if key in patch)
+        paths = [str(patch[key]) for key in ("path", "from") if key in patch]
+        return any(_is_deciding_path(path.split("/")) for path in paths)
     pending = [patch]
     while pending:
         node = pending.pop()
-        if isinstance(node, dict) and node.keys() & (_DECIDING | _CONTAINERS):
-            return True
-        pending += node.values() if isinstance(node, dict) else node if isinstance(node, list) else ()
+        if isinstance(node, dict):
+            if node.keys() & (_DECIDING | _CONTAINERS):
+                return True
+            pending += node.values()
+        elif isinstance(node, list):
+            pending += node
     return False
 
 
 def _is_deciding_path(steps: list[str]) -> bool:
-    return bool(_DECIDING.intersection(steps) or steps[-1] in _PARENTS or _CONTAINERS.intersection(steps[-2:]))
+    if _DECIDING.intersection(steps) or _CONTAINERS.intersection(steps[-2:]):
+        return True
+    return steps[-1] in _PARENTS
 
 
 def _find_replaced(replacements: Iterable[Object]) -> Iterator[Patch]:
@@ -251,8 +346,13 @@ def _find_replaced(replacements: Iterable[Object]) -> Iterator[Patch]:
         if "$patch" in replacement:
             yield Patch()
         for target in list_mappings(replacement, "targets"):
-            if any(_is_deciding_path(str(path).split(".")) for path in _get_list(target, "fieldPaths")):
-                yield Patch(*(str(get_mapping(target, "select").get(key) or "") for key in ("kind", "name")))
+            paths = _get_list(target, "fieldPaths")
+            if any(_is_deciding_path(str(path).split(".")) for path in paths):
+                yield _read_target(get_mapping(target, "select"))
+
+
+def _read_target(target: Object) -> Patch:
+    return Patch(kind=str(target.get("kind") or ""), name=str(target.get("name") or ""))
 
 
 def _read_objects(file: str) -> list[Object]:
@@ -270,7 +370,8 @@ def _parse_objects(text: str) -> list[Object]:
 
 
 def _get_list(value: Mapping[str, Any], key: str) -> list[Any]:
-    return entries if isinstance(entries := value.get(key), list) else []
+    entries = value.get(key)
+    return entries if isinstance(entries, list) else []
 
 
 def _matches(pattern: str, text: str) -> bool:

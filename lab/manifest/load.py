@@ -16,19 +16,24 @@ def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str
     placed: list[Workload] = []
     workloads = list(workloads)
     for workload in workloads:
-        for placement in walker.place(workload.item.file, workload.namespace, workload.kind, workload.name):
-            placed.append(
-                replace(
-                    workload, number=len(placed) + 1, context=placement.context, placed_in=placement.namespace,
-                    warnings=placement.warnings,
-                )
-            )  # fmt: skip
-    if errors := [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]:
+        placements = walker.place(workload.item.file, workload.namespace, workload.kind, workload.name)
+        for placement in placements:
+            placed_workload = replace(
+                workload,
+                number=len(placed) + 1,
+                context=placement.context,
+                placed_in=placement.namespace,
+                warnings=placement.warnings,
+            )
+            placed.append(placed_workload)
+    errors = [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]
+    if errors:
         raise UsageError("\n".join(errors))
     if workloads and not placed:
         raise UsageError(f"{source}: no pod is in the namespace of -n; correct it, or omit it")
     if not placed:
-        lines = [f"{source}: {NO_PODS}", *(line for line, _ in format_groups(walker.unevaluated))]
+        lines = [f"{source}: {NO_PODS}"]
+        lines += [line for line, _ in format_groups(walker.unevaluated)]
         if suggestion := suggest_rendering(walker.unevaluated):
             lines += ["", suggestion.strip()]
         raise UsageError("\n".join(lines))

@@ -9,7 +9,8 @@ from lab.core.texts import format_file_name
 
 HELM = "helm:"
 """The prefix of the name under which the output of a chart is read."""
-_STDIN, _CLUSTER = "<stdin>", "cluster"
+_STDIN = "<stdin>"
+_CLUSTER = "cluster"
 
 Group = tuple[str, str]
 """Files that may be applied together: those of a directory, or those on the command line."""
@@ -28,10 +29,9 @@ class Origins:
     def __init__(self, paths: Sequence[str] = ()) -> None:
         self._named = {_STDIN}
         # As with `kubectl apply -f A -f B`, one of several directories stands for the files directly in it.
-        if len(paths) > 1:
-            self._named.update(format_file_name(os.path.normpath(path)) for path in paths)
-        else:
-            self._named.update(format_file_name(os.path.normpath(path)) for path in paths if not os.path.isdir(path))
+        for path in paths:
+            if len(paths) > 1 or not os.path.isdir(path):
+                self._named.add(format_file_name(os.path.normpath(path)))
 
     def add_named(self, file: str) -> None:
         """Record that the command line names a file or a rendered output."""

@@ -1,5 +1,7 @@
 """Build the Pod that the lab creates for a workload."""
 
+import re
+
 from lab.core.model import JSON
 from lab.manifest.controllers import add_identity
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
@@ -10,8 +12,9 @@ MEASURED = "lab/measured"
 
 def make_pod_name(workload: Workload) -> str:
     """Return a pod name whose number distinguishes it from other workloads and from the lab's own pods."""
-    name = "".join(char if char.isascii() and char.isalnum() else "-" for char in workload.name.lower())
-    return f"{name.strip('-')[:50].strip('-') or 'pod'}-{workload.number}"
+    name = re.sub(r"[^a-z0-9]", "-", workload.name.lower()).strip("-")
+    prefix = name[:50].strip("-") or "pod"
+    return f"{prefix}-{workload.number}"
 
 
 def build_pod(workload: Workload) -> JSON:
@@ -34,12 +37,16 @@ def build_from_template(workload: Workload) -> JSON:
 def _add_claim_volumes(spec: JSON, templates: object) -> None:
     """Add the volumes that the StatefulSet controller adds. They replace those of the same name."""
     volumes = spec.get("volumes", [])
-    if isinstance(templates, list) and isinstance(volumes, list):
-        names = [get_mapping(template, "metadata").get("name") for template in templates if isinstance(template, dict)]
-        spec["volumes"] = [
-            *({"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names),
-            *(volume for volume in volumes if not isinstance(volume, dict) or volume.get("name") not in names),
-        ]
+    if not isinstance(templates, list) or not isinstance(volumes, list):
+        return
+    names = []
+    for template in templates:
+        if isinstance(template, dict):
+            names.append(get_mapping(template, "metadata").get("name"))
+    spec["volumes"] = [{"name": name, "persistentVolumeClaim": {"claimName": name}} for name in names]
+    for volume in volumes:
+        if not isinstance(volume, dict) or volume.get("name") not in names:
+            spec["volumes"].append(volume)
 
 
 def select_metadata(pod: JSON) -> JSON:

@@ -18,16 +18,22 @@ _POD_KEYS = ("worker", "workerspec", "predictor", "transformer", "explainer", "p
 
 def search(item: Item) -> Iterator[Workload | tuple[KeyPath, str]]:
     """Yield an object's workloads, and the path and value of strings that may embed more. UsageError if too deep."""
-    owner: Any = item.parent.value if item.parent else None
-    for step in item.parent_path[:-1]:
-        owner = owner[step]
-    yield from _search_patch(item, item.value, (), get_mapping(owner, "target") if isinstance(owner, dict) else {})
-    name = next((step for step in reversed(item.parent_path) if isinstance(step, str)), "")
+    yield from _search_patch(item, item.value, (), _find_patch_target(item))
+    keys = [step for step in item.parent_path if isinstance(step, str)]
+    name = keys[-1] if keys else ""
     outer = item
     while outer.parent is not None and "kind" not in outer.value:
         outer = outer.parent
     kind = outer.value.get("kind") if outer is not item else item.kind
     yield from _search(item, item.value, (), outer.value, kind, _normalize_key(name))
+
+
+def _find_patch_target(item: Item) -> Object:
+    """Return the Kustomize ``target`` next to the string that an object is embedded in."""
+    owner: Any = item.parent.value if item.parent else None
+    for step in item.parent_path[:-1]:
+        owner = owner[step]
+    return get_mapping(owner, "target") if isinstance(owner, dict) else {}
 
 
 def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | None, name: str) -> Iterator[Any]:
@@ -44,12 +50,11 @@ def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | Non
     elif isinstance(node, dict):
         if isinstance(node.get("kind"), str) and "apiVersion" in node:
             # A template can itself be an object.
-            owner, kind, name = node, node["kind"], ""
+            owner = node
+            kind = node["kind"]
+            name = ""
         spec = node.get("spec")
-        # No other v1 kind has containers, so this also matches a misspelt kind such as POD.
-        is_pod = node is owner and (
-            kind == "Pod" or (node.get("apiVersion") == "v1" and _has_containers(get_mapping(node, "spec")))
-        )
+        is_pod = node is owner and _is_pod(node, kind)
         if isinstance(spec, dict) and (is_pod or ("template" in name and _is_pod_spec(spec, owner, name))):
             yield Workload(item, (*path, "spec"), spec, get_mapping(node, "metadata"), owner, kind)
         elif ("template" in name or name in _POD_KEYS) and _has_containers(node, named=name != "podspec"):
@@ -62,8 +67,9 @@ def _search(item: Item, node: Any, path: KeyPath, owner: Object, kind: str | Non
             yield Workload(item, path, {"resources": node}, {}, owner, kind)
         else:
             if isinstance(node.get("patch"), list):
+                target = get_mapping(node, "target")
                 for index, operation in enumerate(node["patch"]):
-                    yield from _search_patch(item, operation, (*path, "patch", index), get_mapping(node, "target"))
+                    yield from _search_patch(item, operation, (*path, "patch", index), target)
             for key, child in node.items():
                 # Annotations can contain the last applied configuration.
                 if key in ("metadata", "status") or not isinstance(child, (str, dict, list)):
@@ -83,7 +89,8 @@ def _search_patch(item: Item, operation: Any, path: KeyPath, target: Mapping[str
     if not isinstance(operation, dict) or operation.get("op") not in ("add", "replace"):
         return
     value: Any = operation.get("value")
-    for step in reversed(str(operation.get("path")).strip("/").split("/")):
+    steps = str(operation.get("path")).strip("/").split("/")
+    for step in reversed(steps):
         value = {step: value}
     metadata = {key: target[key] for key in ("name", "namespace") if key in target}
     kind = str(target.get("kind") or "JSON patch")
@@ -94,22 +101,32 @@ def _search_patch(item: Item, operation: Any, path: KeyPath, target: Mapping[str
             yield replace(match, path=(*path, "value"))
 
 
+def _is_pod(obj: Object, kind: str | None) -> bool:
+    if kind == "Pod":
+        return True
+    # No other v1 kind has containers, so this also matches a misspelt kind such as POD.
+    return obj.get("apiVersion") == "v1" and _has_containers(get_mapping(obj, "spec"))
+
+
 def _is_pod_spec(spec: Mapping[str, Any], owner: Object, name: str) -> bool:
     """Accept specs without containers in workload patches and in the pod templates of operators."""
-    makes_pods = str(owner.get("apiVersion")).startswith(("apps/", "batch/")) or owner.get("kind") == "Rollout"
-    is_workload = name == "template" and makes_pods
-    return (
-        is_workload
-        # In a RunnerDeployment, `resources` next to `containers` belongs to one container.
-        or (_has_containers(spec) and not str(owner.get("apiVersion")).startswith("actions.summerwind."))
-        or (name == "podtemplate" and "resources" in spec and "containers" not in spec)
-    )
+    api_version = str(owner.get("apiVersion"))
+    makes_pods = api_version.startswith(("apps/", "batch/")) or owner.get("kind") == "Rollout"
+    if name == "template" and makes_pods:
+        return True
+    # In a RunnerDeployment, `resources` next to `containers` belongs to one container.
+    if _has_containers(spec) and not api_version.startswith("actions.summerwind."):
+        return True
+    return name == "podtemplate" and "resources" in spec and "containers" not in spec
 
 
 def _has_containers(spec: Mapping[str, Any], *, named: bool = True) -> bool:
     containers = spec.get("containers")
-    return (
-        isinstance(containers, list)
-        and bool(containers)
-        and all(isinstance(entry, dict) and (not named or isinstance(entry.get("name"), str)) for entry in containers)
-    )
+    if not isinstance(containers, list) or not containers:
+        return False
+    for entry in containers:
+        if not isinstance(entry, dict):
+            return False
+        if named and not isinstance(entry.get("name"), str):
+            return False
+    return True

@@ -25,12 +25,15 @@ def fill_placeholders(spec: dict[str, Any], first: int = 1) -> bool:
         if path and _is_placeholder(owner["resources"]):
             owner["resources"] = {"requests": owner["resources"]}
         resources = owner["resources"]
-        for key in ("requests", "limits") if isinstance(resources, dict) else ():
+        if not isinstance(resources, dict):
+            continue
+        for key in ("requests", "limits"):
             if _is_placeholder(resources.get(key)):
                 resources[key] = {"cpu": resources[key]}
             for name, value in get_mapping(resources, key).items():
                 if _is_placeholder(value):
-                    resources[key][name] = quantities.setdefault(value, str(len(quantities) + first))
+                    unused = str(first + len(quantities))
+                    resources[key][name] = quantities.setdefault(value, unused)
     return bool(quantities)
 
 
@@ -49,7 +52,10 @@ def remove_placeholders(spec: dict[str, Any]) -> None:
     """Remove the request and the limit of a resource wherever one of them is a placeholder."""
     for _, owner in _find_resource_owners(spec):
         lists = [owner["resources"].get(key) or {} for key in ("requests", "limits")]
-        for name in [name for entries in lists for name, value in entries.items() if _is_placeholder(value)]:
+        names = []
+        for entries in lists:
+            names += [name for name, value in entries.items() if _is_placeholder(value)]
+        for name in names:
             for entries in lists:
                 entries.pop(name, None)
 
@@ -58,9 +64,12 @@ def find_invalid_quantity(spec: dict[str, Any]) -> tuple[KeyPath, Any] | None:
     """Return the path and value of the first invalid quantity."""
     for path, owner in _find_resource_owners(spec):
         for key in ("requests", "limits"):
-            for name, value in get_mapping(get_mapping(owner, "resources"), key).items():
+            entries = get_mapping(get_mapping(owner, "resources"), key)
+            for name, value in entries.items():
+                if value is None:
+                    continue
                 try:
-                    parse_quantity(str(value).strip() if value is not None else 0)
+                    parse_quantity(str(value).strip())
                 except ParseError:
                     return (*path, "resources", key, name), value
     return None
@@ -71,7 +80,9 @@ def _find_resource_owners(spec: dict[str, Any]) -> Iterator[tuple[KeyPath, dict[
         yield (), spec
     for key in ("initContainers", "containers"):
         containers = spec.get(key)
-        for index, container in enumerate(containers if isinstance(containers, list) else ()):
+        if not isinstance(containers, list):
+            continue
+        for index, container in enumerate(containers):
             if isinstance(container, dict) and container.get("resources") is not None:
                 yield (key, index), container
 

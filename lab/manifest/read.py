@@ -7,7 +7,7 @@ import itertools
 import os
 import re
 import unicodedata
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -17,7 +17,8 @@ from lab.core.texts import printable
 from lab.manifest.json_values import read_json, replace_lone_surrogates
 from lab.manifest.yaml_values import Element, Position, get_item_kind, read_positions, read_values
 
-TERRAFORM, PARTIAL_SUFFIXES = ".tf", (".tpl", ".tftpl", ".gotmpl")
+TERRAFORM = ".tf"
+PARTIAL_SUFFIXES = (".tpl", ".tftpl", ".gotmpl")
 MANIFEST_SUFFIXES = (".yaml", ".yml", ".json")
 SUFFIXES = (*MANIFEST_SUFFIXES, ".toml", TERRAFORM, *PARTIAL_SUFFIXES)
 KeyPath = tuple[str | int, ...]
@@ -74,7 +75,7 @@ class Text:
 
     def line(self, number: int) -> int:
         """Convert a zero-based line of this text to a line number in the file."""
-        return self.first + number * self.exact
+        return self.first + number if self.exact else self.first
 
     def derive(self, text: str, line: int = 0) -> Text:
         """Return a part of this text that starts at the zero-based ``line``."""
@@ -126,16 +127,20 @@ class Item:
 
     def line(self, path: KeyPath = ()) -> int | None:
         """Return the line number of a key; None for live objects and some JSON."""
-        position = None if self.text is None else self.text.locate((*self.path, *path))
-        return None if position is None or self.text is None else self.text.line(position.key_line)
+        if self.text is None:
+            return None
+        position = self.text.locate((*self.path, *path))
+        return None if position is None else self.text.line(position.key_line)
 
     def extract(self, path: KeyPath, text: str) -> Text:
         """Return the string at ``path`` as a Text. Only a literal block has exact line numbers."""
         position = None if self.text is None else self.text.locate((*self.path, *path))
         if position is None or self.text is None:
             return Text(text, 0, exact=False)
-        literal = self.text.exact and position.style == "|"
-        return Text(text, self.text.line(position.line) + literal, literal)
+        line = self.text.line(position.line)
+        if self.text.exact and position.style == "|":
+            return Text(text, line + 1)
+        return Text(text, line, exact=False)
 
 
 def read(
@@ -144,14 +149,9 @@ def read(
     """Yield the objects of a text, expanding lists. An invalid document yields a Problem and parsing continues."""
     whole = text if isinstance(text, Text) else Text(text)
     has_lines = not isinstance(whole.text, RenderedText)
-    line = 0
-    starts = [match.start() + 1 for match in _DOCUMENT.finditer(whole.text)]
-    if starts and re.search("(?m)^%(YAML|TAG) ", whole.text[: starts[0]]):
-        del starts[0]  # Directives belong to the document that follows them.
-    for start, stop in itertools.pairwise([0, *starts, len(whole.text)]):
-        document = whole.derive(whole.text[start:stop], line)
-        line += document.text.count("\n")
-        source = _SOURCE.search(document.text, 0, 1000)
+    for document in _split_documents(whole):
+        comment = _SOURCE.search(document.text, 0, 1000)
+        source = comment[1].strip() if comment else None
         is_suspect = not document.text.isascii() and _INVISIBLE.search(document.text)
         for entry in _parse_document(document, file):
             if isinstance(entry, Problem):
@@ -162,18 +162,40 @@ def read(
                 part = None
             if isinstance(value, dict):
                 item = Item(
-                    value=value, file=file, text=part, path=path, kind=kind, parent=parent, parent_path=parent_path,
-                    source=source[1].strip() if source else None,
-                )  # fmt: skip
-                is_object = is_suspect and parent is None and (kind or "kind" in value)
-                yield (_find_invisible_space(item) if is_object else None) or item
+                    value=value,
+                    file=file,
+                    text=part,
+                    path=path,
+                    kind=kind,
+                    source=source,
+                    parent=parent,
+                    parent_path=parent_path,
+                )
+                if is_suspect and parent is None and (kind or "kind" in value):
+                    yield _find_invisible_space(item) or item
+                else:
+                    yield item
             elif whole.strict:
                 yield Problem(file, document.first, "not a Kubernetes object: it has no kind")
 
 
+def _split_documents(whole: Text) -> Iterator[Text]:
+    starts = [match.start() + 1 for match in _DOCUMENT.finditer(whole.text)]
+    if starts and re.search("(?m)^%(YAML|TAG) ", whole.text[: starts[0]]):
+        del starts[0]  # Directives belong to the document that follows them.
+    line = 0
+    for start, stop in itertools.pairwise([0, *starts, len(whole.text)]):
+        document = whole.derive(whole.text[start:stop], line)
+        line += document.text.count("\n")
+        yield document
+
+
 def format_path(path: KeyPath) -> str:
     """Format a path as in ``spec.groups[0].template``."""
-    return printable("".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix("."))
+    text = ""
+    for step in path:
+        text += f"[{step}]" if isinstance(step, int) else f".{step}"
+    return printable(text.removeprefix("."))
 
 
 def format_argument(path: str) -> str:
@@ -190,8 +212,9 @@ def find_files(
     """
     for directory, folders, names in os.walk(folder, onerror=on_error):
         for name in sorted(folders):
-            if name.startswith(".") or os.path.islink(os.path.join(directory, name)):
-                on_skip(os.path.join(directory, name))
+            path = os.path.join(directory, name)
+            if name.startswith(".") or os.path.islink(path):
+                on_skip(path)
         folders[:] = sorted(name for name in folders if not name.startswith("."))
         for name in sorted(names):
             if name.lower().endswith(suffixes) and not name.startswith((".#", "._")):
@@ -217,13 +240,20 @@ def _find_invisible_space(item: Item) -> Problem | None:
     pending: list[tuple[KeyPath, Any]] = [((), item.value)]
     while pending:
         path, node = pending.pop()
-        for key, child in node.items() if isinstance(node, dict) else enumerate(node) if isinstance(node, list) else ():
+        for key, child in _list_children(node):
             if isinstance(key, str) and (match := _SPACE_IN_KEY.search(key)):
                 name = unicodedata.name(match[0][-1]).lower()
-                cause = f"the key `{_INVISIBLE.sub('', key).strip()}` has a {name}, as copied from a web page"
+                visible = _INVISIBLE.sub("", key).strip()
+                cause = f"the key `{visible}` has a {name}, as copied from a web page"
                 return Problem(item.file, item.line((*path, key)), f"{cause}: type spaces instead")
             pending.append(((*path, key), child))
     return None
+
+
+def _list_children(node: Any) -> Iterable[tuple[Any, Any]]:
+    if isinstance(node, dict):
+        return node.items()
+    return enumerate(node) if isinstance(node, list) else ()
 
 
 _Entry = tuple[Text | None, KeyPath, Any, str | None]
@@ -234,17 +264,23 @@ def _parse_document(document: Text, file: str) -> Iterator[Problem | _Entry]:
     """Parse concatenated JSON values, then the rest as YAML, which can also start with a brace."""
     text = replace_lone_surrogates(document.text)
     offset = _skip(text, 0)
-    if text[offset : offset + 1] not in ("{", "[") or (document.strict and not file.lower().endswith(".json")):
+    may_be_json = not document.strict or file.lower().endswith(".json")
+    if not (may_be_json and text.startswith(("{", "["), offset)):
         yield from _parse_yaml(document, file, 0)
         return
-    line = counted = yielded = 0
-    while text[offset : offset + 1] in ("{", "["):
-        line, counted, yielded = line + text.count("\n", counted, offset), offset, 0
+    line = 0
+    counted = 0
+    yielded = 0
+    while text.startswith(("{", "["), offset):
+        line += text.count("\n", counted, offset)
+        counted = offset
+        yielded = 0
         try:
             for entry in read_json(text, offset):
                 if isinstance(entry, Element):
                     yielded += 1
-                    yield from _expand(document.derive(entry.text, line + entry.line), entry.value, entry.kind)
+                    source = document.derive(entry.text, line + entry.line)
+                    yield from _expand(source, entry.value, entry.kind)
                 else:
                     value, stop = entry
         except ValueError as error:
@@ -262,17 +298,18 @@ def _parse_document(document: Text, file: str) -> Iterator[Problem | _Entry]:
 
 def _parse_yaml(document: Text, file: str, yielded: int) -> Iterator[Problem | _Entry]:
     """Parse YAML, skipping the list items that the JSON parser has already ``yielded``."""
+    read_entries = _read_typed_values if document.strict else read_values
     number = 0
     try:
-        for entry in (_read_typed_values if document.strict else read_values)(document.text):
+        for entry in read_entries(document.text):
             if isinstance(entry, Element):
                 number += 1
                 if number > yielded:
-                    yield from _expand(document.derive(entry.text, entry.line), entry.value, entry.kind)
+                    source = document.derive(entry.text, entry.line)
+                    yield from _expand(source, entry.value, entry.kind)
             elif isinstance(entry, str) and _TABLE.match(entry):
-                yield Problem(
-                    file, document.first, "this is kubectl's table output, not a manifest: add -o yaml", document
-                )
+                cause = "this is kubectl's table output, not a manifest: add -o yaml"
+                yield Problem(file, document.first, cause, document)
             else:
                 yield from _expand(document, entry)
     except (yaml.YAMLError, RecursionError, ValueError) as error:
@@ -293,8 +330,16 @@ def _repair(text: str) -> str:
     """Remove preprocessor syntax: JSON comments, Terraform's ``%{ if … }``, and braces and quotes in ``${CPU}``."""
     text = _DIRECTIVE.sub("", text)
     text = _BRACES.sub(lambda match: match[0].translate(_AS_TEXT), text)
-    bare = _COMMENT.sub(lambda match: match[1] or "\n" * match[0].count("\n"), text)
-    return bare if bare.lstrip()[:1] in ("{", "[") else text
+    bare = _COMMENT.sub(_blank_comment, text)
+    is_json = bare.lstrip().startswith(("{", "["))
+    return bare if is_json else text
+
+
+def _blank_comment(match: re.Match[str]) -> str:
+    """Keep a quoted string, and only the line breaks of a comment."""
+    if string := match[1]:
+        return string
+    return "\n" * match[0].count("\n")
 
 
 def _skip(text: str, offset: int) -> int:
@@ -302,14 +347,21 @@ def _skip(text: str, offset: int) -> int:
 
 
 def _expand(text: Text | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
+    if isinstance(value, list):
+        for index, child in enumerate(value):
+            yield from _expand(text, child, None, (*path, index))
+        return
     implied = get_item_kind(value) if isinstance(value, dict) else None
-    items = value if isinstance(value, list) else value.get("items") if implied is not None else None
-    if isinstance(items, list):
-        step: KeyPath = () if isinstance(value, list) else ("items",)
-        for index, child in enumerate(items):
-            yield from _expand(text, child, implied or None, (*path, *step, index))
-    # Go serializes an empty list as `items: null`.
-    elif value is not None and not (text and text.strict and implied is not None and value.get("items", ()) is None):
+    if implied is not None and "items" in value:
+        items = value["items"]
+        if isinstance(items, list):
+            for index, child in enumerate(items):
+                yield from _expand(text, child, implied or None, (*path, "items", index))
+            return
+        # Go serializes an empty list as `items: null`.
+        if items is None and text and text.strict:
+            return
+    if value is not None:
         yield text, path, value, kind
 
 
@@ -325,9 +377,11 @@ def _describe_yaml_error(text: Text, file: str, error: Exception) -> Problem:
 def describe_error(text: Text, file: str, number: int, cause: str) -> Problem:
     """Return the Problem for a syntax error at a zero-based line, with a hint for common mistakes."""
     # Parsers often report an error one line late.
-    lines = "\n".join(text.text.split("\n", number + 1)[max(number - 1, 0) : number + 1])
+    lines = text.text.split("\n", number + 1)
+    first = max(number - 1, 0)
+    excerpt = "\n".join(lines[first : number + 1])
     for pattern, hint in _HINTS.items():
-        if re.search(pattern, lines, re.MULTILINE):
+        if re.search(pattern, excerpt, re.MULTILINE):
             cause += f" ({hint})"
             break
     else:

@@ -121,7 +121,10 @@ class References:
             # This reader limits nesting and aliases.
             list(read_values(text))
             documents = list(yaml.compose_all(text, Loader=yaml.CSafeLoader))
-            return [scalar for document in documents for scalar in _list_scalars(document, "")]
+            scalars: list[tuple[str, str]] = []
+            for document in documents:
+                scalars += _list_scalars(document, "")
+            return scalars
         except (yaml.YAMLError, RecursionError, ValueError) as error:
             cause = getattr(error, "problem", None) or error
             self.obstacles.append(f"{name} cannot be checked for remote files: {cause}")

@@ -14,7 +14,7 @@ from pathlib import Path
 from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import charts, tools
 from lab.manifest.fragments import CREATES_PODS
-from lab.manifest.kustomize import NAMES, Kustomizations
+from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
 from lab.manifest.references import References, may_fetch_schema
 from lab.manifest.scope import Located, Placement, cite
@@ -54,13 +54,27 @@ class Rendering:
         _render([unit for unit in self.units if unit.command])
         self._by_folder = {(unit.is_chart, os.path.realpath(unit.root)): unit for unit in self.units}
         self._by_root = {unit.root: unit for unit in self.units if not unit.is_chart}
-        self._by_output = {file: unit for unit in self.units for file in unit.outputs}
-        self._charts = {Path(unit.root).absolute() for unit in self.units if unit.is_chart and unit.outputs}
-        used = {source for unit in self.units if unit.outputs for source in unit.sources}
-        still_needed = {source for unit in self.units if not unit.outputs for source in unit.sources}
-        self._replaced = (used - still_needed) | set(map(identify_file, self._by_output))
+        self._by_output: dict[str, Unit] = {}
+        for unit in self.units:
+            for file in unit.outputs:
+                self._by_output[file] = unit
+        rendered = [unit for unit in self.units if unit.outputs]
+        self._charts = {Path(unit.root).absolute() for unit in rendered if unit.is_chart}
+        self._replaced = self._identify_replaced_files()
         rendered_roots = {root for root, unit in self._by_root.items() if unit.outputs}
-        kustomizations.replace_roots(rendered_roots, {file: unit.root for file, unit in self._by_output.items()})
+        root_by_output = {file: unit.root for file, unit in self._by_output.items()}
+        kustomizations.replace_roots(rendered_roots, root_by_output)
+
+    def _identify_replaced_files(self) -> set[object]:
+        used: set[object] = set()
+        still_needed: set[object] = set()
+        for unit in self.units:
+            if unit.outputs:
+                used |= unit.sources
+            else:
+                still_needed |= unit.sources
+        outputs = {identify_file(file) for file in self._by_output}
+        return (used - still_needed) | outputs
 
     def find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
         """Return the chart or kustomization in a directory, if it is one of those to render."""
@@ -74,7 +88,8 @@ class Rendering:
         """Return whether rendered output stands for a file or directory of the input."""
         if identify_file(path) in self._replaced:
             return True
-        parents = self._charts.intersection(Path(os.path.normpath(path)).absolute().parents)
+        absolute = Path(os.path.normpath(path)).absolute()
+        parents = self._charts.intersection(absolute.parents)
         return any(charts.is_part(path, str(chart)) for chart in parents)
 
     def restrict(self, file: str, placement: Placement) -> Placement:
@@ -103,19 +118,26 @@ class Rendering:
         return {inclusion.root for inclusion in self._kustomizations.find_inclusions(file)}
 
     def _list_workload_files(self, roots: Iterable[str]) -> set[str]:
-        units = [self._by_root[root] for root in roots if root in self._by_root]
-        return {file for unit in units for file in unit.workload_files}
+        files: set[str] = set()
+        for root in roots:
+            if root in self._by_root:
+                files |= self._by_root[root].workload_files
+        return files
 
 
 def _select_charts(files: Sequence[str]) -> list[str]:
     """Return the charts of the input without their subcharts, and those of which the input has only a part."""
-    found = [os.path.dirname(file) or "." for file in files if os.path.basename(file) == charts.CHART_FILE]
+    chart_files = [file for file in files if os.path.basename(file) == charts.CHART_FILE]
+    found = [os.path.dirname(file) or "." for file in chart_files]
     folders = {Path(chart).absolute() for chart in found}
     selected = [chart for chart in found if not _is_subchart(Path(chart).absolute(), folders)]
     find_chart = functools.cache(charts.find_chart)
     for file in files:
         chart = find_chart(os.path.dirname(file))
-        if chart and folders.isdisjoint(Path(file).absolute().parents) and charts.is_part(file, chart):
+        if not chart:
+            continue
+        is_in_found_chart = not folders.isdisjoint(Path(file).absolute().parents)
+        if not is_in_found_chart and charts.is_part(file, chart):
             selected.append(chart)
     return [chart for chart in dict.fromkeys(selected) if charts.list_helm_flags(chart) is not None]
 
@@ -176,17 +198,20 @@ def _render(units: Sequence[Unit]) -> None:
         elif unit.is_chart:
             unit.outputs = _split_by_template(unit.root, outcome.output)
         else:
-            name = next((name for name in NAMES if os.path.isfile(os.path.join(unit.root, name))), NAMES[0])
+            name = find_file_name(unit.root) or NAMES[0]
             unit.outputs = {_name_file(unit.root, name): RenderedText(outcome.output)}
 
 
 def _split_by_template(chart: str, output: str) -> dict[str, RenderedText]:
     """Attribute each document to its template, or to Chart.yaml if that is no YAML file, as in an archive."""
     documents: dict[str, list[str]] = defaultdict(list)
-    for document in filter(str.strip, _HELM_DOCUMENT.split(output)):
+    for document in _HELM_DOCUMENT.split(output):
+        if not document.strip():
+            continue
         match = _HELM_SOURCE.match(document)
         name = match[1] if match else charts.CHART_FILE
-        if not (name.endswith(MANIFEST_SUFFIXES) and os.path.isfile(os.path.join(chart, name))):
+        path = os.path.join(chart, name)
+        if not name.endswith(MANIFEST_SUFFIXES) or not os.path.isfile(path):
             name = charts.CHART_FILE
         documents[_name_file(chart, name)].append(document)
     return {file: RenderedText("".join(parts)) for file, parts in documents.items()}

@@ -14,7 +14,8 @@ def select_rollout(workload: Workload) -> JSON | None:
     spec = get_mapping(workload.owner, "spec")
     fields = {key: spec.get(key) for key in ("replicas", "strategy")}
     # The round trip turns dates back into strings.
-    return dict(drop_nulls(json.loads(json.dumps(fields, default=str))))
+    plain = json.loads(json.dumps(fields, default=str))
+    return dict(drop_nulls(plain))
 
 
 def _is_deployment(workload: Workload) -> bool:
@@ -30,7 +31,8 @@ def has_controller_among(workload: Workload, workloads: Sequence[Workload]) -> b
     titles = [f"{controller.get('kind')} {name}"]
     template_hash = get_mapping(workload.metadata, "labels").get("pod-template-hash")
     if controller.get("kind") == "ReplicaSet" and template_hash:
-        titles.append(f"Deployment {name.removesuffix(f'-{template_hash}')}")
+        deployment = name.removesuffix(f"-{template_hash}")
+        titles.append(f"Deployment {deployment}")
     return any(other.title in titles and other.namespace == workload.namespace for other in workloads)
 
 

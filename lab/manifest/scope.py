@@ -11,7 +11,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
@@ -42,15 +42,19 @@ class Located(dict[str, Any]):
 
     def __init__(self, item: Item, kind: str) -> None:
         super().__init__(item.value, kind=kind)
-        self.file, self.line = item.file, item.first_line
+        self.file = item.file
+        self.line = item.first_line
         self.name = str(get_mapping(self, "metadata").get("name") or "")
         self.title = f"{kind} {self.name}".strip()
 
 
 def cite(obj: Object) -> str:
     """Return an object's kind and name, and its location in a file, such as ``LimitRange small (limits.yaml:1)``."""
-    title = f"{obj['kind']} {get_mapping(obj, 'metadata').get('name') or ''}".strip()
-    return f"{title} ({obj.file}:{obj.line})" if isinstance(obj, Located) and obj.line else title
+    name = get_mapping(obj, "metadata").get("name") or ""
+    title = f"{obj['kind']} {name}".strip()
+    if isinstance(obj, Located) and obj.line:
+        return f"{title} ({obj.file}:{obj.line})"
+    return title
 
 
 class Placement(NamedTuple):
@@ -87,7 +91,8 @@ class _Definitions:
         self._by_folder: dict[str, _Member] = {}
 
     def add(self, member: _Member) -> None:
-        self.have_conflict |= member.obj.get("spec") != self._last.obj.get("spec")
+        if member.obj.get("spec") != self._last.obj.get("spec"):
+            self.have_conflict = True
         self._last = member
         self._by_folder[os.path.dirname(member.unit)] = member
 
@@ -109,7 +114,8 @@ class Scopes:
         extra_kinds: Iterable[str] = (),
         paths: Sequence[str] = (),
     ) -> None:
-        self._kustomizations, self._default = kustomizations, default
+        self._kustomizations = kustomizations
+        self._default = default
         self._kinds = {*NAMESPACED_KINDS, *CLUSTER_KINDS, *extra_kinds}
         self.origins = Origins(paths)
         self.objects: list[Located] = []
@@ -128,7 +134,10 @@ class Scopes:
 
     def add(self, item: Item, kind: str | None) -> bool:
         """Record an object's namespace, and keep the object if it can reach pods. Return whether it was kept."""
-        own = str(get_mapping(item.value, "metadata").get("name")) if kind == "Namespace" else get_namespace(item.value)
+        if kind == "Namespace":
+            own: str | None = str(get_mapping(item.value, "metadata").get("name"))
+        else:
+            own = get_namespace(item.value)
         is_kept = self._should_keep(item.value, kind)
         if is_kept:
             self.objects.append(Located(item, str(kind)))
@@ -173,22 +182,28 @@ class Scopes:
             return bool(select_security_labels(obj))
         if kind == SERVICE:
             # Knative has a kind of the same name, and every cluster has the Service of its own API.
-            is_api = (get_mapping(obj, "metadata").get("name"), get_namespace(obj)) == ("kubernetes", "default")
+            name = get_mapping(obj, "metadata").get("name")
+            is_api = name == "kubernetes" and get_namespace(obj) == "default"
             return kind in self._kinds and not get_group(obj) and not is_api
         return kind in self._kinds
 
     def is_selected(self, file: str, namespace: str | None) -> bool:
         """Return whether an object may end up in the default namespace, if there is one."""
-        return self._default is None or any(
-            (inclusion.namespace or namespace) in (None, self._default)
-            for inclusion in self._kustomizations.find_inclusions(file)
-        )
+        if self._default is None:
+            return True
+        for inclusion in self._kustomizations.find_inclusions(file):
+            actual = inclusion.namespace or namespace
+            if actual in (None, self._default):
+                return True
+        return False
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """Return the distinct placements of a workload; several if kustomizations share it."""
         inclusions = self._kustomizations.find_inclusions(file)
         if not self.objects and inclusions == [Inclusion(file)]:
-            return [Placement(namespace or self._default)] if self.is_selected(file, namespace) else []
+            if not self.is_selected(file, namespace):
+                return []
+            return [Placement(namespace or self._default)]
         placements: dict[object, Placement] = {}
         for inclusion in inclusions:
             actual = inclusion.namespace or namespace or self._default
@@ -198,29 +213,30 @@ class Scopes:
             context, warnings = self._find_context(file, inclusion.root, actual, rivals)
             warnings += self.describe_spread(file, actual, context)
             warnings += self._describe_candidates(file, actual, context)
-            targets = [(kind, name), *((obj["kind"], obj.name) for obj in context if obj["kind"] not in PROGRAM_KINDS)]
-            if any(patch.matches(*target) for patch in inclusion.patches for target in targets):
-                warnings.append(f"`{self._kustomizations.format_build(inclusion.root)}` may change this answer")
+            if _may_be_patched(inclusion, kind, name, context):
+                build = self._kustomizations.format_build(inclusion.root)
+                warnings.append(f"`{build}` may change this answer")
             key = (actual, *map(id, context))
             earlier = placements[key].warnings if key in placements else ()
-            placements[key] = Placement(actual, context, tuple(dict.fromkeys([*earlier, *warnings])))
+            distinct = dict.fromkeys([*earlier, *warnings])
+            placements[key] = Placement(actual, context, tuple(distinct))
         return list(placements.values())
 
     def _find_context(
         self, file: str, unit: str, namespace: str | None, rivals: set[str]
     ) -> tuple[tuple[Located, ...], list[str]]:
         """``rivals`` are other overlays of the same file. They are alternatives, even if they share a namespace."""
-        names = self._namespaces.get(unit, set())
-        assumed = next(iter(names)) if namespace is None and len(names) == 1 else namespace
+        assumed = _assume_namespace(namespace, self._namespaces.get(unit, set()))
         own = [member for member in self._by_unit.get(unit, ()) if member.namespace in (None, assumed)]
         warnings = []
         if namespace is None and any(member.namespace for member in own):
             warnings.append(f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)")
         context = {id(member.obj): member for member in own}
         own_count = len(context)
-        for member in self._by_namespace.get(namespace, ()) if namespace else ():
-            if member.unit not in rivals and not self._is_alternative(member, unit):
-                context.setdefault(id(member.obj), member)
+        if namespace:
+            for member in self._by_namespace.get(namespace, ()):
+                if member.unit not in rivals and not self._is_alternative(member, unit):
+                    context.setdefault(id(member.obj), member)
         members = list(context.values())
         if self._loose:
             members += self._select_loose(file, unit, members, warnings)
@@ -244,7 +260,8 @@ class Scopes:
                 taken[key] = nearest
                 selected.append(nearest)
             obj = taken[key].obj
-            if definitions.have_conflict or (obj is not nearest.obj and obj.get("spec") != nearest.obj.get("spec")):
+            differs = obj is not nearest.obj and obj.get("spec") != nearest.obj.get("spec")
+            if definitions.have_conflict or differs:
                 warnings.append(f"{cite(obj)} is assumed; the input has a different one of the same name")
         return selected
 
@@ -267,8 +284,11 @@ class Scopes:
             if (inclusion.namespace or namespace) != namespace:
                 continue
             for member in self._by_unit.get(inclusion.root, ()):
-                if member.namespace is None and member.obj["kind"] == "LimitRange" and id(member.obj) in reached:
-                    warnings += _describe_spread(member.obj, self._pod_namespaces.get(inclusion.root, {}))
+                if member.namespace is not None or member.obj["kind"] != "LimitRange":
+                    continue
+                if id(member.obj) in reached:
+                    namespaces = self._pod_namespaces.get(inclusion.root, {})
+                    warnings += _describe_spread(member.obj, namespaces)
         return warnings
 
     def find_candidates(self, file: str, namespace: str | None) -> list[Candidates]:
@@ -281,8 +301,12 @@ class Scopes:
             # For a pod in a kustomization, they may be of another overlay.
             if self._kustomizations.find_inclusions(file) == [Inclusion(file)]:
                 sorts.append("kustomized")
-        keys = [(group, sort) for group in self.origins.list_neighbours(file) for sort in sorts]
-        return [self._candidates[key] for key in keys if key in self._candidates]
+        found = []
+        for group in self.origins.list_neighbours(file):
+            for sort in sorts:
+                if (group, sort) in self._candidates:
+                    found.append(self._candidates[group, sort])
+        return found
 
     def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[str]:
         """Return one warning for all candidates that do not reach a pod."""
@@ -290,21 +314,27 @@ class Scopes:
         if not groups:
             return []
         reached = set(map(id, context))
-        total = sum(len(group) - sum(key in group for key in reached) for group in groups)
+        total = 0
+        for group in groups:
+            total += len(group) - len(group.keys() & reached)
         if not total:
             return []
-        first = next(candidate for group in groups for key, candidate in group.items() if key not in reached)
-        subject = cite(first.obj) if total == 1 else f"{cite(first.obj)} and {total - 1} more"
+        first = next(_iter_unreached(groups, reached))
+        subject = cite(first.obj)
+        if total > 1:
+            subject += f" and {total - 1} more"
         flag = format_flag(namespace or first.namespace)
         return [f"{subject} would apply if deployed with this pod; pass {flag} for that answer"]
 
     def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[Located]:
         """Return one object of each kind and name, preferably from the pod's unit."""
-        names = {member.namespace for member in self._by_name if member.obj["kind"] in PROGRAM_KINDS} - {None}
-        namespace = names.pop() if namespace is None and len(names) == 1 else namespace
+        named = {member.namespace for member in self._by_name if member.obj["kind"] in PROGRAM_KINDS}
+        namespace = _assume_namespace(namespace, named - {None})
         selected: dict[str, Located] = {}
         for obj, other, actual in self._by_name:
-            is_visible = other not in rivals and (obj["kind"] in CLUSTER_KINDS or actual in (None, namespace))
+            if other in rivals:
+                continue
+            is_visible = obj["kind"] in CLUSTER_KINDS or actual in (None, namespace)
             if is_visible and (other == unit or obj.title not in selected):
                 selected[obj.title] = obj
         return list(selected.values())
@@ -315,8 +345,34 @@ def format_flag(namespace: str | None) -> str:
     return f"`-n {shlex.quote(namespace or 'NAMESPACE')}`"
 
 
+def _assume_namespace(namespace: str | None, named: Collection[str | None]) -> str | None:
+    """Return a pod's namespace. Without one, assume the only one that is named near it."""
+    if namespace is None and len(named) == 1:
+        return next(iter(named))
+    return namespace
+
+
+def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: Sequence[Located]) -> bool:
+    """Return whether a patch may apply to a workload, or to an object that decides its resources."""
+    deciding = [obj for obj in context if obj["kind"] not in PROGRAM_KINDS]
+    for patch in inclusion.patches:
+        if patch.matches(kind, name):
+            return True
+        if any(patch.matches(obj["kind"], obj.name) for obj in deciding):
+            return True
+    return False
+
+
+def _iter_unreached(groups: Iterable[Candidates], reached: set[int]) -> Iterator[Candidate]:
+    for group in groups:
+        for key, candidate in group.items():
+            if key not in reached:
+                yield candidate
+
+
 def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> list[str]:
-    names = list(islice(filter(None, namespaces), 3))
+    named = (namespace for namespace in namespaces if namespace)
+    names = list(islice(named, 3))
     if len(names) < 2:
         return []
     listed = f"{names[0]} and {names[1]}" if len(names) == 2 else f"{names[0]}, {names[1]} and others"

@@ -54,7 +54,10 @@ def _make_environment(folder: Path) -> dict[str, str]:
     kubeconfig = folder / "kubeconfig"
     kubeconfig.touch(0o600)
     kubeconfig.write_text(_NO_CLUSTER, encoding="utf-8")
-    inherited = {name: value for name, value in os.environ.items() if not name.startswith(("HELM_", "KUBERNETES_"))}
+    inherited = {}
+    for name, value in os.environ.items():
+        if not name.startswith(("HELM_", "KUBERNETES_")):
+            inherited[name] = value
     return {
         **inherited,
         "KUBECONFIG": str(kubeconfig),
@@ -99,7 +102,8 @@ def _extract_reason(stderr: str) -> str:
         message = logged[1] or logged[2].replace('\\"', '"')
     else:
         message = _ERROR.split(stderr, maxsplit=1)[-1]
-    reason = shorten_paths(" ".join(_BOILERPLATE.sub("", message).split()))
+    words = _BOILERPLATE.sub("", message).split()
+    reason = shorten_paths(" ".join(words))
     if len(reason) <= _MAX_REASON:
         return reason
     # Both tools put the place first and the cause last.

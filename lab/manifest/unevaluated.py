@@ -32,7 +32,8 @@ class Reason(Enum):
     ADMISSION = "admission object", "These affect admission, but are not applied"
 
     def __init__(self, noun: str, cause: str) -> None:
-        self.noun, self.cause = noun, cause
+        self.noun = noun
+        self.cause = cause
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +59,9 @@ class Unevaluated:
     @property
     def advice(self) -> str:
         """The cause and the command."""
-        return printable(f"{self.reason.cause}: {self.command}" if self.command else self.reason.cause)
+        if not self.command:
+            return printable(self.reason.cause)
+        return printable(f"{self.reason.cause}: {self.command}")
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
@@ -76,18 +79,26 @@ def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> I
             continue
         yield "", False
         yield f"{reason.cause} ({len(members)}):", True
-        shown, is_shared = members if details else members[:SHOWN], len({entry.command for entry in members}) == 1
-        for entry in shown:
-            if is_shared or entry.line or entry.title or entry.error or entry.file not in entry.command:
-                yield f"  {entry}", False
-                if not is_shared:
-                    yield f"    {printable(entry.command)}", False
-            else:
-                yield f"  {printable(entry.command)}", False
-        if len(shown) < len(members):
-            yield f"  and {len(members) - len(shown)} more (--details)", False
-        if is_shared and members[0].command:
-            yield f"  Use: {printable(members[0].command)}", False
+        for line in _format_members(members, details=details):
+            yield line, False
+
+
+def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[str]:
+    shown = members if details else members[:SHOWN]
+    commands = {entry.command for entry in members}
+    is_shared = len(commands) == 1
+    for entry in shown:
+        if is_shared:
+            yield f"  {entry}"
+        elif entry.line or entry.title or entry.error or entry.file not in entry.command:
+            yield f"  {entry}"
+            yield f"    {printable(entry.command)}"
+        else:
+            yield f"  {printable(entry.command)}"
+    if len(shown) < len(members):
+        yield f"  and {len(members) - len(shown)} more (--details)"
+    if is_shared and members[0].command:
+        yield f"  Use: {printable(members[0].command)}"
 
 
 def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = ()) -> str:
@@ -106,11 +117,13 @@ def suggest_rendering(entries: Iterable[Unevaluated]) -> str:
 
 def format_problems(problems: Iterable[Problem], *, details: bool = False) -> Iterator[tuple[str, bool]]:
     """Yield a message for each problem and whether it is harmless. Long runs of one kind are cut short."""
-    seen = Counter[tuple[bool, bool]]()
+    seen: Counter[tuple[bool, bool]] = Counter()
     for problem in problems:
-        seen[key := (problem.harmless, problem.is_template)] += 1
+        key = (problem.harmless, problem.is_template)
+        seen[key] += 1
         if details or seen[key] <= SHOWN:
             yield printable(str(problem)), problem.harmless
     for (is_harmless, is_template), total in seen.items():
         if total > SHOWN and not details:
-            yield f"and {count(total - SHOWN, 'more template' if is_template else 'other')} (--details)", is_harmless
+            noun = "more template" if is_template else "other"
+            yield f"and {count(total - SHOWN, noun)} (--details)", is_harmless

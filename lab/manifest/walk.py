@@ -10,19 +10,18 @@ import os
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
-from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
+from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import charts, fragments
 from lab.manifest.fields import find_unknown_fields
-from lab.manifest.kustomize import NAMES, Kustomizations
+from lab.manifest.kustomize import Kustomizations
+from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, is_tool_directory, may_create_pods
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
-    MANIFEST_SUFFIXES,
     SUFFIXES,
     Item,
     Problem,
@@ -41,8 +40,6 @@ if TYPE_CHECKING:
     from lab.manifest.render import Rendering, Unit
 
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
-_VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
-_CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
 
 
 class Source(NamedTuple):
@@ -60,23 +57,30 @@ class Walker:
     """
 
     def __init__(
-        self, paths: Sequence[str] = (), subcommand: str = "why", namespace: str | None = None,
-        extra_kinds: Iterable[str] = (), *, render: bool = False, minor: int | None = None,
-    ) -> None:  # fmt: skip
-        self.problems: list[Problem] = []
+        self,
+        paths: Sequence[str] = (),
+        subcommand: str = "why",
+        namespace: str | None = None,
+        extra_kinds: Iterable[str] = (),
+        *,
+        render: bool = False,
+        minor: int | None = None,
+    ) -> None:
+        self._listing = Listing(paths)
+        self.problems = list(self._listing.problems)
         self.unevaluated: dict[Unevaluated, None] = {}
-        self._lab, self._live = f"lab {subcommand}", f"lab {'scan' if subcommand == 'scan' else 'why'} --live"
+        self._lab = f"lab {subcommand}"
+        self._live = "lab scan --live" if subcommand == "scan" else "lab why --live"
         self._render_flag = " --render" if render else ""
-        self._dry_run = shlex.join(["lab", "try", *map(format_argument, paths), "--live"]) + self._render_flag
+        arguments = [format_argument(path) for path in paths]
+        self._dry_run = shlex.join(["lab", "try", *arguments, "--live"]) + self._render_flag
         self._roots = [Path(path).absolute() for path in paths if os.path.isdir(path)]
-        self._unentered: list[str] = []
-        self._files = self._list_files(paths)
-        self._kustomizations = Kustomizations(path for path, _ in self._files.values())
+        files = [listed.path for listed in self._listing.files.values()]
+        self._kustomizations = Kustomizations(files)
         self._rendering: Rendering | None = None
         if render:
             from lab.manifest import render as renderer
 
-            files = [path for path, _ in self._files.values()]
             self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minor)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.find_chart = functools.cache(charts.find_chart)
@@ -84,52 +88,43 @@ class Walker:
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
 
-    def _list_files(self, paths: Sequence[str]) -> dict[object, tuple[str, bool]]:
-        """Return each distinct file and whether it was named, by its identity."""
-
-        def fail(error: OSError) -> None:
-            self.problems.append(Problem(format_file_name(error.filename), None, f"cannot be read: {error.strerror}"))
-
-        files: dict[object, tuple[str, bool]] = {}
-        for path in paths:
-            named = not os.path.isdir(path)
-            for file in [path] if named else find_files(path, fail, ("",), self._unentered.append):
-                first, was_named = files.get(key := identify_file(file), (file, False))
-                # Of several links to a file, one that is evaluated must be kept.
-                is_better = not _is_manifest(first) and _is_manifest(file)
-                files[key] = (file if is_better else first, named or was_named)
-        return files
-
     def open(self) -> Iterator[Source]:
         """Yield the text files and the rendered output, and record the rest."""
         yield from self._open_rendered()
-        for path, named in self._files.values():
-            if self._is_replaced(path):
-                continue
-            file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
-            is_expected = named or file.lower().endswith(SUFFIXES)
-            if not is_expected and file.lower().endswith(_ARCHIVES):
-                self._skip_file(file, Reason.ARCHIVE, self._live)
-            elif is_expected and not named and is_special_file(path):
-                self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
-            elif is_expected or (os.path.isfile(path) and not is_binary(path)):
-                try:
-                    text = read_text(path)
-                except UnreadableText as error:
-                    self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
-                    continue
-                if path == "-" and (not text or text.isspace()):
-                    self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
-                    continue
-                if os.path.basename(file) == charts.CHART_FILE:
-                    self._skip_file(file, Reason.CHART, self._live)
-                yield Source(text, file, named)
-        for folder in self._unentered:
+        for path, named in self._listing.files.values():
+            if not self._is_replaced(path):
+                yield from self._open_file(path, named=named)
+        for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
-                folder = format_file_name(os.path.normpath(folder))
-                self._add(Unevaluated(Reason.UNNAMED, f"{self._lab} {_quote(folder)}{self._render_flag}", folder))
+                name = format_file_name(os.path.normpath(folder))
+                command = f"{self._lab} {_quote(name)}{self._render_flag}"
+                self._add(Unevaluated(Reason.UNNAMED, command, name))
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
+
+    def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
+        """Yield the text of a file, or record why it has none."""
+        file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
+        is_expected = named or file.lower().endswith(SUFFIXES)
+        if not is_expected and file.lower().endswith(_ARCHIVES):
+            self._skip_file(file, Reason.ARCHIVE, self._live)
+            return
+        if is_expected and not named and is_special_file(path):
+            self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
+            return
+        if not is_expected and not is_text_file(path):
+            return
+        try:
+            text = read_text(path)
+        except UnreadableText as error:
+            self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
+            return
+        if path == "-" and (not text or text.isspace()):
+            self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
+            return
+        if os.path.basename(file) == charts.CHART_FILE:
+            self._skip_file(file, Reason.CHART, self._live)
+        yield Source(text, file, named)
 
     def _open_rendered(self) -> Iterator[Source]:
         units = self._rendering.units if self._rendering else []
@@ -151,15 +146,13 @@ class Walker:
         return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _has_unread_pods(self, folder: str) -> bool:
-        if os.path.basename(folder) in _VERSION_CONTROL or any(Path(folder, name).exists() for name in _CACHE_MARKERS):
+        if is_tool_directory(folder):
             return False
-        for file in find_files(folder, lambda error: None, ("",)):
-            if identify_file(file) in self._files or self._is_replaced(file):
+        for file in find_files(folder, lambda error: None, ANY_SUFFIX):
+            if identify_file(file) in self._listing.files or self._is_replaced(file):
                 continue
-            if os.path.isfile(file) and not is_binary(file):
-                with suppress(UnreadableText):
-                    if os.path.basename(file) in NAMES or fragments.CREATES_PODS.search(read_text(file)):
-                        return True
+            if may_create_pods(file):
+                return True
         return False
 
     def skip_text(self, text: str, file: str) -> None:
@@ -184,10 +177,10 @@ class Walker:
     def add_error(self, problem: Problem, source: Source) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
         last = self.problems[-1] if self.problems else None
-        if not (problem.is_template and last and last.is_template and last.file == problem.file):
-            self.problems.append(
-                replace(problem, harmless=not source.named and not fragments.RELEVANT.search(source.text))
-            )
+        if problem.is_template and last and last.is_template and last.file == problem.file:
+            return
+        is_relevant = source.named or fragments.RELEVANT.search(source.text)
+        self.problems.append(replace(problem, harmless=not is_relevant))
 
     def is_chart_template(self, file: str) -> bool:
         """Return whether a file is a template that Helm has yet to render."""
@@ -199,7 +192,8 @@ class Walker:
     def stream(self) -> Iterator[Workload]:
         """Yield the numbered workloads of all manifests. Pass each to :meth:`place` once all were read."""
         for source in self.open():
-            if not (source.named or _is_manifest(source.file)) or source.file.lower().endswith((".tf", ".toml")):
+            is_expected = source.named or is_manifest(source.file)
+            if not is_expected or source.file.lower().endswith((".tf", ".toml")):
                 self.skip_text(source.text, source.file)
                 continue
             entry = None
@@ -232,44 +226,62 @@ class Walker:
 
         ``is_evaluated`` means that the caller has evaluated partial or embedded pod specs of the object.
         """
-        obj, kind = item.value, item.value.get("kind") or item.kind
-        kind = kind if isinstance(kind, str) else None
-
-        def mentions_pods() -> bool:
-            return fragments.mentions_pods(obj, functools.partial(self._is_in_input, item.file))
-
+        obj = item.value
+        kind = _get_kind(item)
         is_rendered = self._find_origin(item.file) is not None
         if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
-            if matches or mentions_pods():
+            if matches or self._mentions_pods(item):
                 for root in self._kustomizations.list_roots(folder):
                     self._skip_kustomization(root)
             return []
         is_context = self.scopes.add(item, kind)
-        if kind == "Pod" and len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec:
+        if kind == "Pod" and _is_stored_pod(matches):
             # An API server has validated it, and a cluster has many.
             return list(matches)
         if not matches and fragments.affects_admission(obj, kind):
             self._skip_object(item, Reason.ADMISSION, self._dry_run)
             return []
-        whole = [
-            match for match in matches if kind and kind not in fragments.RELEASES and not fragments.is_patch(match)
-        ]
+        whole = []
+        if kind and kind not in fragments.RELEASES:
+            whole = [match for match in matches if not fragments.is_patch(match)]
         unknown = list(find_unknown_fields(obj, kind))
         # `lab why` and `lab try` reject such a workload instead.
-        for path, message in unknown if is_evaluated or not whole else ():
-            self.skip_field(item, item.line(path), message)
+        if is_evaluated or not whole:
+            for path, message in unknown:
+                self.skip_field(item, item.line(path), message)
         if kind in fragments.RELEASES:
             self._skip_object(item, Reason.RELEASE, self._pipe(_format_release_query(item)))
-        elif not (is_context or unknown) and (len(whole) < len(matches) or (not matches and mentions_pods())):
-            if "apiVersion" not in obj and not is_rendered and self.find_chart(os.path.dirname(item.file)):
-                self.skip_template(item.file)
-            elif not is_evaluated:
-                self._skip_object(item, Reason.UNRENDERED if is_built_in(obj) else Reason.CUSTOM, self._live)
-        for inclusion in self._kustomizations.find_inclusions(item.file) if whole or is_context else ():
-            name = str(get_mapping(obj, "metadata").get("name")) if inclusion.patches else ""
+        elif not is_context and not unknown:
+            has_patches = len(whole) < len(matches)
+            if has_patches or (not matches and self._mentions_pods(item)):
+                self._skip_fragment(item, is_rendered=is_rendered, is_evaluated=is_evaluated)
+        if whole or is_context:
+            self._skip_patching_kustomizations(item, kind)
+        if not unknown:
+            return whole
+        errors = tuple(message for _, message in unknown)
+        return [replace(match, errors=errors) for match in whole]
+
+    def _mentions_pods(self, item: Item) -> bool:
+        is_in_input = functools.partial(self._is_in_input, item.file)
+        return fragments.mentions_pods(item.value, is_in_input)
+
+    def _skip_fragment(self, item: Item, *, is_rendered: bool, is_evaluated: bool) -> None:
+        """Record an object that leads to pods without describing them completely."""
+        may_be_values = "apiVersion" not in item.value and not is_rendered
+        if may_be_values and self.find_chart(os.path.dirname(item.file)):
+            self.skip_template(item.file)
+        elif not is_evaluated:
+            reason = Reason.UNRENDERED if is_built_in(item.value) else Reason.CUSTOM
+            self._skip_object(item, reason, self._live)
+
+    def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
+        for inclusion in self._kustomizations.find_inclusions(item.file):
+            if not inclusion.patches:
+                continue
+            name = str(get_mapping(item.value, "metadata").get("name"))
             if any(patch.matches(kind, name) for patch in inclusion.patches):
                 self._skip_kustomization(inclusion.root)
-        return [replace(match, errors=tuple(text for _, text in unknown)) for match in whole] if unknown else whole
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """See :meth:`lab.manifest.scope.Scopes.place`."""
@@ -278,7 +290,8 @@ class Walker:
             placements = [self._rendering.restrict(file, placement) for placement in placements]
         for placement in placements:
             self._reached.update(map(id, placement.context))
-            self._has_pod_without_namespace |= placement.namespace is None
+            if placement.namespace is None:
+                self._has_pod_without_namespace = True
         return placements
 
     def skip_context(self, unapplied: Iterable[str] = (), command: str = "") -> None:
@@ -300,7 +313,8 @@ class Walker:
             build = _format_helm(unit.root) if unit.is_chart else self._kustomizations.format_build(unit.root)
             command = f"{build} | {dry_run} -"
         else:
-            command = f"{dry_run} {_quote(item.file) if os.path.isfile(item.file) else '-'}"
+            source = _quote(item.file) if os.path.isfile(item.file) else "-"
+            command = f"{dry_run} {source}"
         title = f"{_format_title(item)}: {message}"
         self._add(Unevaluated(Reason.FIELD, command, item.file, line, title, get_namespace(item.value)))
 
@@ -308,13 +322,14 @@ class Walker:
         self._add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj)))
 
     def _skip_object(self, item: Item, reason: Reason, command: str) -> None:
-        if self.scopes.is_selected(item.file, namespace := get_namespace(item.value)):
+        namespace = get_namespace(item.value)
+        if self.scopes.is_selected(item.file, namespace):
             self._add(Unevaluated(reason, command, item.file, item.first_line, _format_title(item), namespace))
 
     def _skip_file(self, file: str, reason: Reason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
         chart = self.find_chart(os.path.dirname(file))
-        if chart is None or not (_is_manifest(file) or charts.is_part(file, chart)):
+        if chart is None or not (is_manifest(file) or charts.is_part(file, chart)):
             self._add(Unevaluated(reason, command, file))
             return
         unit = self._find_unit(chart, is_chart=True)
@@ -323,7 +338,8 @@ class Walker:
             self._skip_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
-            self._add(Unevaluated(reason, self._pipe(_format_helm(chart, f"--values={file}")), file))
+            helm = _format_helm(chart, f"--values={file}")
+            self._add(Unevaluated(reason, self._pipe(helm), file))
         else:
             self._add(Unevaluated(reason, command, file))
 
@@ -337,7 +353,8 @@ class Walker:
         if self._kustomizations.is_component(root):
             self._add(Unevaluated(Reason.COMPONENT, "", root))
         else:
-            entry = Unevaluated(Reason.KUSTOMIZE, self._pipe(self._kustomizations.format_build(root)), root)
+            build = self._kustomizations.format_build(root)
+            entry = Unevaluated(Reason.KUSTOMIZE, self._pipe(build), root)
             self._skip_unit(entry, self._find_unit(root, is_chart=False))
 
     def _skip_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
@@ -355,8 +372,21 @@ class Walker:
 
     def _is_in_input(self, file: str, path: str) -> bool:
         """Return whether a path, relative to the unknown root of a file's repository, is a directory of the input."""
-        folders = (parent / path.lstrip("/") for parent in Path(file).absolute().parents)
-        return any(os.path.isdir(folder) and folder.is_relative_to(root) for folder in folders for root in self._roots)
+        for parent in Path(file).absolute().parents:
+            folder = parent / path.lstrip("/")
+            for root in self._roots:
+                if os.path.isdir(folder) and folder.is_relative_to(root):
+                    return True
+        return False
+
+
+def _get_kind(item: Item) -> str | None:
+    kind = item.value.get("kind") or item.kind
+    return kind if isinstance(kind, str) else None
+
+
+def _is_stored_pod(matches: Sequence[Workload]) -> bool:
+    return len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec
 
 
 def _quote(path: str) -> str:
@@ -367,28 +397,35 @@ def _format_helm(chart: str, *flags: str) -> str:
     return shlex.join(["helm", "template", *flags, format_argument(chart)])
 
 
-def _is_manifest(file: str) -> bool:
-    return file.lower().endswith(MANIFEST_SUFFIXES) or os.path.basename(file) in NAMES
-
-
 def _is_plain_manifest(text: str) -> bool:
-    return "apiVersion" in text and all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
+    if "apiVersion" not in text:
+        return False
+    return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
 
 
 def _format_release_query(item: Item) -> str:
     """Return the command that prints what Flux or k3s has installed."""
-    spec, name = get_mapping(item.value, "spec"), get_mapping(item.value, "metadata").get("name")
-    namespace, target = spec.get("storageNamespace") or get_namespace(item.value), spec.get("targetNamespace")
+    spec = get_mapping(item.value, "spec")
+    name = get_mapping(item.value, "metadata").get("name")
+    namespace = spec.get("storageNamespace") or get_namespace(item.value)
+    target = spec.get("targetNamespace")
     if item.value.get("kind") == "HelmRelease":
-        name = spec.get("releaseName") or (f"{target}-{name}" if target else name)
+        default_name = f"{target}-{name}" if target else name
+        name = spec.get("releaseName") or default_name
     else:
         namespace = target or namespace
-    return shlex.join(["helm", "get", "manifest", str(name), *(["-n", str(namespace)] if namespace else [])])
+    command = ["helm", "get", "manifest", str(name)]
+    if namespace:
+        command += ["-n", str(namespace)]
+    return shlex.join(command)
 
 
 def _format_title(item: Item) -> str:
-    parts = item.value.get("kind"), get_mapping(item.value, "metadata").get("name")
-    title = " ".join(str(part) for part in parts if part)
-    if missing := [key for key in ("apiVersion", "kind") if "spec" in item.value and key not in item.value]:
-        return f"{title or 'an object'} has no `{missing[0]}`"
+    obj = item.value
+    name = get_mapping(obj, "metadata").get("name")
+    title = " ".join(str(part) for part in (obj.get("kind"), name) if part)
+    for key in ("apiVersion", "kind"):
+        if "spec" in obj and key not in obj:
+            subject = title or "an object"
+            return f"{subject} has no `{key}`"
     return title

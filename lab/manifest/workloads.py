@@ -47,7 +47,8 @@ class Workload:
     @property
     def name(self) -> str:
         """The name of the owner or template, or a generated one."""
-        return str(get_mapping(self.owner, "metadata").get("name") or self.metadata.get("name") or f"pod-{self.number}")
+        name = get_mapping(self.owner, "metadata").get("name") or self.metadata.get("name")
+        return str(name) if name else f"pod-{self.number}"
 
     @property
     def title(self) -> str:
@@ -58,7 +59,8 @@ class Workload:
     def origin(self) -> str:
         """The title and the location of the object, such as ``Deployment web (web.yaml:1)``."""
         line = self.item.first_line
-        return f"{self.title} ({self.item.file}{f':{line}' if line else ''})"
+        location = f"{self.item.file}:{line}" if line else self.item.file
+        return f"{self.title} ({location})"
 
     @property
     def namespace(self) -> str | None:
@@ -75,10 +77,13 @@ class Workload:
     @property
     def parallel_pods(self) -> int:
         """The number of pods that exist at once on a single node, apart from rollouts."""
+        if self.replicas is not None:
+            return max(0, self.replicas)
         spec = get_mapping(self.owner, "spec")
         job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
-        counts = [job.get("parallelism", 1), job.get("completions")] if self.replicas is None else [self.replicas]
-        return max(0, min((number for number in counts if type(number) is int), default=1))
+        settings = (job.get("parallelism", 1), job.get("completions"))
+        counts = [number for number in settings if type(number) is int]
+        return max(0, min(counts, default=1))
 
     @property
     def is_pod(self) -> bool:
@@ -93,7 +98,8 @@ class Workload:
     @property
     def is_stored(self) -> bool:
         """Whether this Pod was read from a cluster. A manifest with only a copied ``status.qosClass`` was not."""
-        status, metadata = self.status, self.metadata
+        status = self.status
+        metadata = self.metadata
         has_server_fields = metadata.get("uid") or metadata.get("resourceVersion") or status.get("containerStatuses")
         return bool(status.get("qosClass") and has_server_fields)
 
@@ -116,20 +122,27 @@ def get_mapping(value: Object, key: str) -> Object:
 def list_mappings(value: Object, key: str) -> list[Object]:
     """Return the mappings in ``value[key]`` if it is a list."""
     entries = value.get(key)
-    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+    if not isinstance(entries, list):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)]
 
 
 def get_controller(obj: Object) -> Object | None:
     """Return the controller in an object's ownerReferences, otherwise the first owner, if any."""
     owners = list_mappings(get_mapping(obj, "metadata"), "ownerReferences")
-    return next((entry for entry in owners if entry.get("controller") is True), owners[0] if owners else None)
+    for entry in owners:
+        if entry.get("controller") is True:
+            return entry
+    return owners[0] if owners else None
 
 
 def drop_nulls(value: Any) -> Any:
     """Return a copy without the keys whose value is null, as ``kubectl apply`` sends it."""
     if isinstance(value, dict):
         return {key: drop_nulls(child) for key, child in value.items() if child is not None}
-    return [drop_nulls(child) for child in value] if isinstance(value, list) else value
+    if isinstance(value, list):
+        return [drop_nulls(child) for child in value]
+    return value
 
 
 def get_namespace(obj: Object) -> str | None:

@@ -25,9 +25,10 @@ MAX_DEPTH = 200
 """The nesting limit: several times the depth of the deepest Kubernetes objects."""
 
 _LOADER: Any = getattr(yaml, "CBaseLoader", yaml.BaseLoader)
-_NAMES = ((None, ("", "~", "null")), (True, ("true", "yes", "on", "y")), (False, ("false", "no", "off", "n")))
 _LITERALS = {
-    form: value for value, names in _NAMES for name in names for form in (name, name.capitalize(), name.upper())
+    **dict.fromkeys(("", "~", "null", "Null", "NULL"), None),
+    **dict.fromkeys(("true", "True", "TRUE", "yes", "Yes", "YES", "on", "On", "ON", "y", "Y"), True),
+    **dict.fromkeys(("false", "False", "FALSE", "no", "No", "NO", "off", "Off", "OFF", "n", "N"), False),
 }
 _DECIMAL = re.compile(r"[+-]?(?:0|[1-9][0-9]{0,17})", re.ASCII)
 _OTHER_BASE = re.compile(r"([+-]?)0(?:[xX]([0-9a-fA-F]+)|[bB]([01]+)|[oO]?([0-7]+))", re.ASCII)
@@ -81,12 +82,14 @@ def read_values(text: str) -> Iterator[Element | Any]:
         reader.anchors.clear()
         event = reader.next()
         if type(event) is SequenceStartEvent and not event.anchor:
-            yield (yield from reader.stream_objects(text, None))
+            rest = yield from reader.stream_objects(text, None)
+            yield rest
         elif type(event) is MappingStartEvent and not event.anchor:
             value: dict[str, Any] = {}
             while type(key := reader.next()) is not MappingEndEvent:
                 event = reader.next()
-                if type(event) is SequenceStartEvent and not event.anchor and getattr(key, "value", None) == "items":
+                is_list = type(event) is SequenceStartEvent and not event.anchor
+                if is_list and getattr(key, "value", None) == "items":
                     value["items"] = yield from reader.stream_objects(text, get_item_kind(value))
                 else:
                     reader.add(value, key, event)
@@ -98,7 +101,9 @@ def read_values(text: str) -> Iterator[Element | Any]:
 def read_positions(text: str) -> Position:
     """Return the positions of a document's values. Raise YAMLError if it is invalid."""
     next_event = _LOADER(text).get_event
-    return _read_position(next_event, next_event(), None, {}) if _seek_document(next_event) else Position(0, 0)
+    if not _seek_document(next_event):
+        return Position(0, 0)
+    return _read_position(next_event, next_event(), None, {})
 
 
 def _seek_document(next_event: Any) -> bool:
@@ -119,12 +124,16 @@ def _read_position(next_event: Any, event: Any, key: Any, anchors: dict[Any, Pos
         anchors[event.anchor] = position
     if type(event) is SequenceStartEvent:
         while type(event := next_event()) is not SequenceEndEvent:
-            position.children[len(position.children)] = _read_position(next_event, event, None, anchors)
+            index = len(position.children)
+            position.children[index] = _read_position(next_event, event, None, anchors)
     elif type(event) is MappingStartEvent:
         while type(key := next_event()) is not MappingEndEvent:
             value = _read_position(next_event, next_event(), key, anchors)
             name = getattr(key, "value", "")
-            position.children.update(value.children if name == "<<" else {name: value})
+            if name == "<<":
+                position.children.update(value.children)
+            else:
+                position.children[name] = value
     return position
 
 
@@ -133,14 +142,17 @@ class _Reader:
         self.next = next_event
         self.anchors: dict[str, tuple[Any, int]] = {}
         """The value and node count of each anchor."""
-        self._depth = self._count = self._repeated = 0
+        self._depth = 0
+        self._count = 0
+        self._repeated = 0
 
     def read_value(self, event: Any) -> Any:
         """Read the value that starts with ``event``."""
         kind = type(event)
         if kind is AliasEvent:
             return self._resolve_alias(event)
-        before, unfinished = self._count, (event, 0)
+        before = self._count
+        unfinished = (event, 0)
         self._count += 1
         if event.anchor:
             self.anchors[event.anchor] = unfinished
@@ -151,13 +163,13 @@ class _Reader:
             if self._depth > MAX_DEPTH:
                 raise _make_error(f"nested deeper than {MAX_DEPTH} levels", event)
             if kind is MappingStartEvent:
-                value, next_event = {}, self.next
+                value = {}
+                next_event = self.next
                 while type(key := next_event()) is not MappingEndEvent:
                     child = next_event()
                     # Most entries are two plain scalars, and parsing takes half of the run time.
-                    if type(key) is type(child) is ScalarEvent and not (
-                        key.anchor or child.anchor or key.value == "<<"
-                    ):
+                    are_scalars = type(key) is type(child) is ScalarEvent
+                    if are_scalars and not (key.anchor or child.anchor or key.value == "<<"):
                         self._count += 1
                         value[key.value] = _parse_scalar(child)
                     else:
@@ -177,7 +189,8 @@ class _Reader:
         name = self._read_key(key) if type(key) is not ScalarEvent or key.anchor else key.value
         if name == "<<" and type(key) is ScalarEvent and not key.style:
             merged = self.read_value(event)
-            for source in reversed(merged) if isinstance(merged, list) else [merged]:
+            sources = merged if isinstance(merged, list) else [merged]
+            for source in reversed(sources):
                 if not isinstance(source, dict):
                     raise _make_error("the merge key << needs a mapping", key)
                 mapping.update(source)
@@ -199,7 +212,9 @@ class _Reader:
                 stop: Any = key.start_mark
                 part = " " * start.column + text[start.index : stop.index]
                 yield Element(value, part, start.line, kind or None)
-            rest.append(None if is_object(value, kind) else value)
+                rest.append(None)
+            else:
+                rest.append(value)
         return rest
 
     def _read_key(self, key: Any) -> str:
@@ -216,12 +231,13 @@ class _Reader:
             )
         self._count += size
         self._repeated += size
-        if self._repeated > 100 and self._count > 1000 and self._repeated > self._count * _allowed_ratio(self._count):
+        is_large = self._repeated > 100 and self._count > 1000
+        if is_large and self._repeated > self._count * _compute_allowed_ratio(self._count):
             raise _make_error("excessive aliasing: the aliases expand to more than the API server accepts", event)
         return value
 
 
-def _allowed_ratio(count: int) -> float:
+def _compute_allowed_ratio(count: int) -> float:
     """Return the fraction of nodes that may come from aliases (``allowedAliasRatio`` in go-yaml)."""
     return 0.99 - 0.89 * min(max(count - 400_000, 0) / 3_600_000, 1)
 
@@ -239,8 +255,12 @@ def _parse_scalar(event: Any) -> Any:
         return int(text)
     plain = text.replace("_", "")
     if match := _OTHER_BASE.fullmatch(plain):
-        sign, *digits = match.groups()
-        return next(int(sign + group, base) for group, base in zip(digits, (16, 2, 8), strict=True) if group)
+        sign, hexadecimal, binary, octal = match.groups()
+        if hexadecimal:
+            return int(sign + hexadecimal, 16)
+        if binary:
+            return int(sign + binary, 2)
+        return int(sign + octal, 8)
     if _DECIMAL.fullmatch(plain):
         return int(plain)
     return plain if _FLOAT.fullmatch(plain) else text
