@@ -40,9 +40,13 @@ class Change:
 
 def describe_limits(changes: Iterable[Change]) -> str:
     """Return what the new limits do to a container; empty if there are none."""
-    names = {name for change in changes for name in change.new_limits}
+    names: set[str] = set()
+    for change in changes:
+        names.update(change.new_limits)
     effects = [text for name, text in _LIMIT_EFFECTS.items() if name in names]
-    return f"Choose new limits from peak usage: a container is {' and '.join(effects)}." if effects else ""
+    if not effects:
+        return ""
+    return f"Choose new limits from peak usage: a container is {' and '.join(effects)}."
 
 
 def spell_out(spec: Mapping[str, Any], change: Change, notation: Notation) -> Change:
@@ -68,7 +72,8 @@ def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[st
         parent: Any = changed
         for step in parents:
             # Copy only the nodes along the path.
-            parent[step] = list(parent[step]) if isinstance(parent[step], list | tuple) else dict(parent[step])
+            child = parent[step]
+            parent[step] = list(child) if isinstance(child, list | tuple) else dict(child)
             parent = parent[step]
         if change.whole:
             parent[key] = change.whole
@@ -79,58 +84,96 @@ def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[st
 
 def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Change:
     """Suggest pod-level resources that cover each container's limits, or else its requests, up to the maximum."""
-    parts = pod.all_containers
-    new = tuple(name for name in COMPUTE if not all(part.limits.get(name) for part in parts))
-
-    def make_guaranteed(part: Requirements) -> Requirements:
-        quantities = {name: part.limits.get(name) or part.requests.get(name) or EXAMPLES[name] for name in COMPUTE}
-        return Requirements(requests=quantities, limits=quantities)
-
-    totals = aggregate(pod.with_containers(make_guaranteed), "limits")
+    unlimited = []
+    for name in COMPUTE:
+        if not all(container.limits.get(name) for container in pod.all_containers):
+            unlimited.append(name)
+    totals = aggregate(pod.with_containers(_make_guaranteed), "limits")
     if totals.get("memory", _ZERO).denominator != 1:
         # A sum with 1.2Gi could only be written in millibytes.
         totals["memory"] = Fraction(math.ceil(totals["memory"] / MIB) * MIB)
     totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
     return Change(
-        path=("resources",), title=POD_LEVEL, requests=totals, limits=totals, is_example=bool(new), new_limits=new
+        path=("resources",),
+        title=POD_LEVEL,
+        requests=totals,
+        limits=totals,
+        is_example=bool(unlimited),
+        new_limits=tuple(unlimited),
     )
+
+
+def _make_guaranteed(container: Requirements) -> Requirements:
+    quantities = {}
+    for name in COMPUTE:
+        quantities[name] = container.limits.get(name) or container.requests.get(name) or EXAMPLES[name]
+    return Requirements(requests=quantities, limits=quantities)
 
 
 def suggest_changes(
     spec: Mapping[str, Any], pod: PodResources, block: Requirements | None, qos: str, constraints: Sequence[Constraint]
 ) -> Iterator[list[Change]]:
     """Yield sets of changes that may raise the class, smallest first. The caller verifies them."""
-    original, examples = read_pod(spec), _cap(EXAMPLES, constraints)
+    original = read_pod(spec)
+    examples = _cap(EXAMPLES, constraints)
     removal = Change(path=("resources",), title=POD_LEVEL)
     if block is not None and pod.filled_block is None:
         yield [removal]
     elif block is not None:
         declared = original.block or Requirements(requests={}, limits={})
-        requests, container_limits = aggregate(pod, "requests"), [entry.limits for entry in pod.containers]
-        floor = {name: max(values.get(name, _ZERO) for values in (requests, *container_limits)) for name in COMPUTE}
+        floor = _compute_pod_level_floor(pod)
         yield [_suggest_guaranteed(("resources",), POD_LEVEL, declared, block, floor, examples, is_pod_level=True)]
         return
-    containers = list(iter_containers(spec, pod))
-    originals = list(iter_containers(spec, original))
-    changes = []
-    for position, ((name, kind, container), (_, _, declared)) in enumerate(zip(containers, originals, strict=True)):
-        key, index = (
-            ("containers", position) if kind == CONTAINER else ("initContainers", position - len(pod.containers))
-        )
-        title, path = f"{KINDS[kind]} `{name}`", (key, index, "resources")
-        if qos == BEST_EFFORT:
-            limits = {name: examples[name] for name in COMPUTE if name in declared.limits}
-            changes = [
-                Change(
-                    path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
-                )
-            ]
-            break
-        if not all(0 < container.limits.get(name, _ZERO) == container.requests.get(name) for name in COMPUTE):
-            changes.append(_suggest_guaranteed(path, title, declared, container, {}, examples))
+    changes = _suggest_container_changes(spec, pod, original, qos, examples)
     yield changes
     if block is not None:
         yield [removal, *changes]
+
+
+def _compute_pod_level_floor(pod: PodResources) -> dict[str, Fraction]:
+    """Return the lowest pod-level limits that cover the containers' requests and each of their limits."""
+    requests = aggregate(pod, "requests")
+    floor = {}
+    for name in COMPUTE:
+        limits = [container.limits.get(name, _ZERO) for container in pod.containers]
+        floor[name] = max([requests.get(name, _ZERO), *limits])
+    return floor
+
+
+def _suggest_container_changes(
+    spec: Mapping[str, Any], pod: PodResources, original: PodResources, qos: str, examples: Mapping[str, Fraction]
+) -> list[Change]:
+    """Give one container of a BestEffort pod requests, or make each container of another pod Guaranteed."""
+    containers = list(iter_containers(spec, pod))
+    originals = [resources for _, _, resources in iter_containers(spec, original)]
+    changes = []
+    for position, (name, kind, container) in enumerate(containers):
+        declared = originals[position]
+        title = f"{KINDS[kind]} `{name}`"
+        if kind == CONTAINER:
+            path = ("containers", position, "resources")
+        else:
+            path = ("initContainers", position - len(pod.containers), "resources")
+        if qos == BEST_EFFORT:
+            return [_suggest_burstable(path, title, declared, examples)]
+        if not _is_guaranteed(container):
+            changes.append(_suggest_guaranteed(path, title, declared, container, {}, examples))
+    return changes
+
+
+def _is_guaranteed(container: Requirements) -> bool:
+    for name in COMPUTE:
+        limit = container.limits.get(name, _ZERO)
+        if limit <= 0 or limit != container.requests.get(name):
+            return False
+    return True
+
+
+def _suggest_burstable(
+    path: tuple[str | int, ...], title: str, declared: Requirements, examples: Mapping[str, Fraction]
+) -> Change:
+    limits = {name: examples[name] for name in COMPUTE if name in declared.limits}
+    return Change(path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits))
 
 
 def _suggest_guaranteed(
@@ -144,14 +187,18 @@ def _suggest_guaranteed(
     is_pod_level: bool = False,
 ) -> Change:
     """Add missing limits and raise the requests to match. Omit container requests that default to the limit."""
-    requests, limits = {}, {}
+    requests = {}
+    limits = {}
     for name in COMPUTE:
-        known = defaulted.limits.get(name) or max(defaulted.requests.get(name, _ZERO), floor.get(name, _ZERO))
-        limit = known or examples[name]
+        request = defaulted.requests.get(name, _ZERO)
+        existing_limit = defaulted.limits.get(name)
+        needed = max(request, floor.get(name, _ZERO))
+        limit = existing_limit or needed or examples[name]
         is_equal = defaulted.requests.get(name) == limit
-        if not defaulted.limits.get(name) or not (is_equal or is_pod_level or name in declared.requests):
+        needs_request = is_pod_level or name in declared.requests
+        if not existing_limit or not (is_equal or needs_request):
             limits[name] = limit
-        if not is_equal and (is_pod_level or name in declared.requests):
+        if needs_request and not is_equal:
             requests[name] = limit
     new = tuple(name for name in COMPUTE if not defaulted.limits.get(name))
     return Change(path=path, title=title, requests=requests, limits=limits, is_example=bool(new), new_limits=new)
@@ -159,7 +206,8 @@ def _suggest_guaranteed(
 
 def _cap(quantities: Mapping[str, Fraction], constraints: Sequence[Constraint]) -> dict[str, Fraction]:
     """Lower the quantities to the maximums among the constraints."""
-    return {
-        name: min([quantity, *(bound.value for bound in constraints if (bound.key, bound.resource) == ("max", name))])
-        for name, quantity in quantities.items()
-    }
+    capped = dict(quantities)
+    for bound in constraints:
+        if bound.key == "max" and bound.resource in capped:
+            capped[bound.resource] = min(capped[bound.resource], bound.value)
+    return capped

@@ -16,7 +16,9 @@ from lab.core.model import ParseError
 Files = Mapping[str, int | str | None]
 """The values of a cgroup by file name, computed or read; None if unreadable. A weight is a number, and a limit has
 the format of its file (``max`` for unlimited)."""
-WEIGHT, CPU_MAX, MEMORY_MAX = "cpu.weight", "cpu.max", "memory.max"
+WEIGHT = "cpu.weight"
+CPU_MAX = "cpu.max"
+MEMORY_MAX = "memory.max"
 OOM = "oom_score_adj"
 """A file of a container's processes, which is listed with those of its cgroup."""
 
@@ -61,7 +63,8 @@ def compute_log_quadratic_weight(shares: int) -> int:
     if shares >= MAX_SHARES:
         return 10000
     log = math.log2(shares)
-    return math.ceil(math.pow(10, (log * log + 125 * log) / 612 - 7 / 34))
+    exponent = (log * log + 125 * log) / 612 - 7 / 34
+    return math.ceil(math.pow(10, exponent))
 
 
 LINEAR = WeightFormula(name="linear", weight=compute_linear_weight)
@@ -140,7 +143,8 @@ def parse_qos_from_path(path: str) -> str | None:
     matches = [*_SYSTEMD_PATH.finditer(text), *_CGROUPFS_PATH.finditer(text)]
     if not matches:
         return None
-    return _CLASSES[max(matches, key=lambda match: match.start())["tier"] or ""]
+    innermost = max(matches, key=lambda match: match.start())
+    return _CLASSES[innermost["tier"] or ""]
 
 
 def compute_fair_share(
@@ -151,18 +155,24 @@ def compute_fair_share(
     ``tree`` maps a slice to (weight, pods), and pods maps a name to (weight, demand in cores). Unused capacity goes to
     siblings by weight. A Guaranteed pod is its own slice. Real weights apply per run queue, so measurements may differ.
     """
-    slices = {name: (weight, sum(demand for _, demand in pods.values())) for name, (weight, pods) in tree.items()}
+    slices = {}
+    for name, (weight, pods) in tree.items():
+        total_demand = sum(demand for _, demand in pods.values())
+        slices[name] = (weight, total_demand)
     shares = _fill(cpus, slices)
     return {name: _fill(shares[name], pods) for name, (_, pods) in tree.items()}
 
 
 def _fill(capacity: float, children: Mapping[str, tuple[float, float]]) -> dict[str, float]:
     """Allocate capacity by water-filling. Sorting by demand per weight makes a single pass sufficient."""
-    ordered = sorted(children.items(), key=lambda item: item[1][1] / item[1][0])
+    demand_per_weight = {name: demand / weight for name, (weight, demand) in children.items()}
+    ordered = sorted(children, key=lambda name: demand_per_weight[name])
+    weights = {name: weight for name, (weight, _) in children.items()}
     remaining = capacity
     allocated: dict[str, float] = {}
-    for position, (name, (weight, demand)) in enumerate(ordered):
-        remaining_weight = math.fsum(other for _, (other, _) in ordered[position:])
+    for position, name in enumerate(ordered):
+        weight, demand = children[name]
+        remaining_weight = math.fsum(weights[other] for other in ordered[position:])
         allocated[name] = min(demand, remaining * weight / remaining_weight)
         remaining -= allocated[name]
     return {name: allocated[name] for name in children}

@@ -67,7 +67,10 @@ class PodResources:
     def filled_block(self) -> Requirements | None:
         """``spec.resources`` if it sets a supported resource, even to zero (``IsPodLevelResourcesSet``)."""
         block = self.block
-        return block if block and any(map(is_pod_level_resource, (*block.requests, *block.limits))) else None
+        if block is None:
+            return None
+        names = (*block.requests, *block.limits)
+        return block if any(map(is_pod_level_resource, names)) else None
 
     def with_containers(self, change: Callable[[Requirements], Requirements]) -> PodResources:
         """Return a copy with ``change`` applied to every container."""
@@ -181,7 +184,9 @@ def _default_at_create(pod: PodResources) -> Requirements | None:
     block = pod.block
     if block is None or not (block.requests or block.limits):
         return block
-    return _default_limits(_default_requests(_default_huge_pages(block, pod), pod), pod)
+    block = _default_huge_pages(block, pod)
+    block = _default_requests(block, pod)
+    return _default_limits(block, pod)
 
 
 def _default_huge_pages(block: Requirements, pod: PodResources) -> Requirements:
@@ -204,14 +209,12 @@ def _default_requests(block: Requirements, pod: PodResources) -> Requirements:
 def _default_limits(block: Requirements, pod: PodResources) -> Requirements:
     """Follow ``defaultPodLevelLimits`` (1.37), ignoring ephemeral containers, which a new pod cannot have."""
     totals = aggregate(pod, "limits")
-    added = {
-        name: max(request, totals[name])
-        for name, request in block.requests.items()
-        if is_pod_level_resource(name)
-        and name in totals
-        and name not in block.limits
-        and all(name in container.limits for container in pod.all_containers)
-    }
+    added = {}
+    for name, request in block.requests.items():
+        if not is_pod_level_resource(name) or name in block.limits or name not in totals:
+            continue
+        if all(name in container.limits for container in pod.all_containers):
+            added[name] = max(request, totals[name])
     return replace(block, limits={**block.limits, **added})
 
 
@@ -258,7 +261,9 @@ def _round_to_milli(quantity: Fraction) -> Fraction:
     """Round away from zero to thousandths (``Quantity.RoundUp``)."""
     if 1000 % quantity.denominator == 0:
         return quantity
-    return Fraction(math.ceil(quantity * 1000) if quantity > 0 else math.floor(quantity * 1000), 1000)
+    milli = quantity * 1000
+    rounded = math.ceil(milli) if quantity > 0 else math.floor(milli)
+    return Fraction(rounded, 1000)
 
 
 def _parse_requirements(resources: Any) -> Requirements:
@@ -292,5 +297,7 @@ def require_mapping(parent: Mapping[str, Any], key: str) -> Mapping[str, Any]:
 
 def select_defaulting(spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
     """Return the LimitRanges that add a request or limit to a pod."""
-    plain = apply_defaults(spec, PodLevelDefaults.DROPPED) if limit_ranges else None
+    if not limit_ranges:
+        return []
+    plain = apply_defaults(spec, PodLevelDefaults.DROPPED)
     return [obj for obj in limit_ranges if apply_defaults(spec, PodLevelDefaults.DROPPED, [obj]) != plain]

@@ -10,8 +10,11 @@ from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
 
-CONTAINER, SIDECAR, INIT = "container", "sidecar", "init"
-CLASS, SLICE = "QoS class", "slice"
+CONTAINER = "container"
+SIDECAR = "sidecar"
+INIT = "init"
+CLASS = "QoS class"
+SLICE = "slice"
 SLICES = {BURSTABLE: "burstable", BEST_EFFORT: "besteffort"}
 """Guaranteed pods are directly under kubepods."""
 
@@ -59,9 +62,16 @@ class PodTree:
     def value(self, key: Key) -> int | str | None:
         """Return one value of the tree."""
         container, file = key
-        if not container:
-            return {CLASS: self.qos, SLICE: self.parent}.get(file) if file in (CLASS, SLICE) else self.files.get(file)
-        return next((branch.files.get(file) for branch in self.branches if branch.name == container), None)
+        if container:
+            for branch in self.branches:
+                if branch.name == container:
+                    return branch.files.get(file)
+            return None
+        if file == CLASS:
+            return self.qos
+        if file == SLICE:
+            return self.parent
+        return self.files.get(file)
 
 
 def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str, node: NodeRules) -> PodTree:
@@ -80,7 +90,8 @@ def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str,
         )
         files = compute_container_cgroup(resources, container, node.formula)
         branches.append(Branch(name, kind, {**files, OOM: oom_score_adj}))
-    files = compute_pod_cgroup(resources, qos, parse_resource_list(spec, "overhead"), node.kubelet_minor)
+    overhead = parse_resource_list(spec, "overhead")
+    files = compute_pod_cgroup(resources, qos, overhead, node.kubelet_minor)
     return PodTree(qos=qos, parent=SLICES.get(qos, ""), files=files, branches=tuple(branches))
 
 

@@ -36,7 +36,8 @@ def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, nod
             "cpu.weight": "BestEffort: minimum weight, regardless of requests",
             **dict.fromkeys(_FILES.values(), "BestEffort: unlimited, regardless of limits"),
         }
-    formulas = {"cpu.weight": f"{_format_shares(compute_pod_request(pod, 'cpu', overhead))}, converted by the kubelet"}
+    request = compute_pod_request(pod, "cpu", overhead)
+    formulas = {"cpu.weight": f"{_format_shares(request)}, converted by the kubelet"}
     limits = compute_pod_limits(pod, qos, overhead, node.kubelet_minor)
     for name, file in _FILES.items():
         if name in limits:
@@ -44,14 +45,21 @@ def explain_pod_values(spec: Mapping[str, Any], pod: PodResources, qos: str, nod
             origin = "the pod-level limit" if block and block.limits.get(name) else "sum of container limits"
             formulas[file] = f"{origin}: {_format_limit(name, limits[name])}"
         elif not are_all_containers_limited(pod, name, node.kubelet_minor):
-            unlimited = next(
-                (title for title, _, container in iter_containers(spec, pod) if not container.limits.get(name)), ""
-            )
+            unlimited = _find_unlimited_container(spec, pod, name)
             formulas[file] = f"unlimited, because `{unlimited}` has no limit"
-    for name, file in (("cpu", "cpu.weight"), *((name, _FILES[name]) for name in limits)):
+    with_overhead = [("cpu", "cpu.weight")]
+    with_overhead += [(name, _FILES[name]) for name in limits]
+    for name, file in with_overhead:
         if overhead.get(name):
             formulas[file] += f"; includes {format_quantity(name, overhead[name])} of overhead"
     return formulas
+
+
+def _find_unlimited_container(spec: Mapping[str, Any], pod: PodResources, resource: str) -> str:
+    for name, _, container in iter_containers(spec, pod):
+        if not container.limits.get(resource):
+            return name
+    return ""
 
 
 def explain_container_values(
@@ -61,9 +69,12 @@ def explain_container_values(
     formulas = {}
     for title, kind, container in iter_containers(spec, pod):
         limits = compute_container_limits(pod, container)
-        request, from_limit = container.requests.get("cpu"), ""
+        request = container.requests.get("cpu")
+        from_limit = ""
         if request is None:
-            request, from_limit = limits["cpu"], " (request defaults to the limit)" * bool(limits["cpu"])
+            request = limits["cpu"]
+            if request:
+                from_limit = " (request defaults to the limit)"
         texts = {"cpu.weight": f"{_format_shares(request)}{from_limit}, converted by runc"}
         for name, file in _FILES.items():
             origin = "its limit" if container.limits.get(name) else "the pod-level limit"
@@ -85,12 +96,15 @@ def format_legend(node: NodeRules) -> str:
 def _format_limit(name: str, limit: Fraction) -> str:
     if name != "cpu":
         return _format_bytes(math.ceil(limit))
-    is_rounded = limit * 1000 % QUOTA_STEP_MILLI != 0
-    return format_quantity(name, limit) + f", rounded up to a multiple of {QUOTA_STEP_MILLI}m for systemd" * is_rounded
+    text = format_quantity(name, limit)
+    if limit * 1000 % QUOTA_STEP_MILLI != 0:
+        text += f", rounded up to a multiple of {QUOTA_STEP_MILLI}m for systemd"
+    return text
 
 
 def _format_shares(request: Fraction) -> str:
-    return f"{format_quantity('cpu', request)} CPU = {milli_cpu_to_shares(math.ceil(request * 1000))} shares"
+    shares = milli_cpu_to_shares(math.ceil(request * 1000))
+    return f"{format_quantity('cpu', request)} CPU = {shares} shares"
 
 
 def _explain_oom_score_adj(
@@ -98,13 +112,17 @@ def _explain_oom_score_adj(
 ) -> str:
     if spec.get("priorityClassName") == NODE_CRITICAL:
         return f"{NODE_CRITICAL}: always -997"
-    if qos in (GUARANTEED, BEST_EFFORT):
-        return f"{qos}: always {-997 if qos == GUARANTEED else 1000}"
+    if qos == GUARANTEED:
+        return f"{qos}: always -997"
+    if qos == BEST_EFFORT:
+        return f"{qos}: always 1000"
     request, share = compute_oom_request(pod, container, sidecar=sidecar)
     text = f"1000 - 1000 x {_format_bytes(request + share)} / {_format_bytes(node.memory_bytes)}, clamped to 3..999"
     if sidecar and request > container.requests.get("memory", 0):
         text += "; a sidecar uses at least the smallest container request"
-    return text + f"; includes {_format_bytes(share)} of the pod-level request" * bool(share)
+    if share:
+        text += f"; includes {_format_bytes(share)} of the pod-level request"
+    return text
 
 
 def _format_bytes(size: int) -> str:

@@ -29,13 +29,14 @@ class Constraint(NamedTuple):
 
 def read_constraints(limit_ranges: Sequence[Mapping[str, Any]]) -> list[Constraint]:
     """Return the constraints on containers and pods. Raise ParseError if a LimitRange is malformed."""
-    return [
-        Constraint(get_name(limit_range), item["type"], key, resource, value)
-        for limit_range in limit_ranges
-        for item in list_limit_range_items(limit_range)
-        for key in ("min", "max", "maxLimitRequestRatio")
-        for resource, value in parse_resource_list(item, key).items()
-    ]
+    constraints = []
+    for limit_range in limit_ranges:
+        name = get_name(limit_range)
+        for item in list_limit_range_items(limit_range):
+            for key in ("min", "max", "maxLimitRequestRatio"):
+                for resource, value in parse_resource_list(item, key).items():
+                    constraints.append(Constraint(name, item["type"], key, resource, value))
+    return constraints
 
 
 def find_violations(
@@ -44,16 +45,21 @@ def find_violations(
     """Yield the constraints that a defaulted pod violates. Overhead does not count."""
     if not constraints:
         return
-    subjects = {
-        "Container": [entry for entry in iter_titled(spec, pod) if entry[0] != POD_LEVEL],
-        "Pod": [("the pod", Requirements(requests=_sum(pod, "requests"), limits=_sum(pod, "limits")))],
-    }
+    containers = [(title, resources) for title, resources in iter_titled(spec, pod) if title != POD_LEVEL]
+    totals = Requirements(requests=_sum(pod, "requests"), limits=_sum(pod, "limits"))
+    subjects = {"Container": containers, "Pod": [("the pod", totals)]}
     for constraint in constraints:
         for title, resources in subjects[constraint.scope]:
             if problem := _check(constraint, resources, notation):
-                limit_range, scope, key, name, value = constraint
-                bound = notation.format(name, value) if key in ("min", "max") else f"{float(value):g}"
-                yield f"{title} has {problem}, but LimitRange {limit_range} sets a {key} of {bound} per {scope}"
+                yield f"{title} has {problem}, but {_describe(constraint, notation)}"
+
+
+def _describe(constraint: Constraint, notation: Notation) -> str:
+    if constraint.key in ("min", "max"):
+        bound = notation.format(constraint.resource, constraint.value)
+    else:
+        bound = f"{float(constraint.value):g}"
+    return f"LimitRange {constraint.limit_range} sets a {constraint.key} of {bound} per {constraint.scope}"
 
 
 def _sum(pod: PodResources, kind: Literal["requests", "limits"]) -> dict[str, Fraction]:
@@ -62,17 +68,28 @@ def _sum(pod: PodResources, kind: Literal["requests", "limits"]) -> dict[str, Fr
 
 
 def _check(constraint: Constraint, resources: Requirements, notation: Notation) -> str:
-    name, title = constraint.resource, format_resource(constraint.resource)
-    request, limit = resources.requests.get(name), resources.limits.get(name)
+    name = constraint.resource
+    title = format_resource(name)
+    request = resources.requests.get(name)
+    limit = resources.limits.get(name)
     if constraint.key == "maxLimitRequestRatio":
-        if not request or not limit:
-            return f"no {title} {'limit' if request else 'request'}"
+        if not request:
+            return f"no {title} request"
+        if not limit:
+            return f"no {title} limit"
         ratio = limit / request
-        return f"a {title} limit of {float(ratio):g} times its request" if ratio > constraint.value else ""
+        if ratio > constraint.value:
+            return f"a {title} limit of {float(ratio):g} times its request"
+        return ""
     is_min = constraint.key == "min"
-    if (request if is_min else limit) is None:
-        return f"no {title} {'request' if is_min else 'limit'}"
+    if is_min and request is None:
+        return f"no {title} request"
+    if not is_min and limit is None:
+        return f"no {title} limit"
     for kind, quantity in (("limit", limit), ("request", request)):
-        if quantity is not None and (quantity < constraint.value if is_min else quantity > constraint.value):
+        if quantity is None:
+            continue
+        is_violated = quantity < constraint.value if is_min else quantity > constraint.value
+        if is_violated:
             return f"a {kind} of {notation.format(name, quantity)} {title}"
     return ""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from fractions import Fraction
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.rules.defaults import PodLevelDefaults, PodResources, apply_defaults
 from lab.rules.notation import Notation, get_name, is_in_bytes, iter_titled, iter_written
 
@@ -17,35 +19,53 @@ def find_unit_mistakes(spec: Mapping[str, Any], pod: PodResources, notation: Not
     for title, resources in iter_titled(spec, pod):
         for kind, quantities in (("request", resources.requests), ("limit", resources.limits)):
             for name, size in quantities.items():
-                is_plausible = not 0 < size < 1 << 20 if is_in_bytes(name) else name != "cpu" or size < 10**6
-                if is_plausible or (kind == "request" and size == resources.limits.get(name)):
+                repeats_limit = kind == "request" and size == resources.limits.get(name)
+                if _is_plausible(name, size) or repeats_limit:
                     continue
                 written = notation.format(name, size)
-                if name == "cpu":
-                    yield f"{title}: the CPU {kind} of {written} is {int(size):,} CPUs; the suffix for millicores is m"
-                elif match := _WITHOUT_BYTE_UNIT.fullmatch(written):
-                    effect = ", too little to start a container" if (name, kind) == ("memory", "limit") else ""
-                    yield (
-                        f"{title}: the {name} {kind} of {match[0]} is {float(size):.10g} bytes{effect}; "
-                        f"use a unit such as Mi or Gi, as in {match[1]}Mi"
-                    )
+                if mistake := _describe_unit_mistake(name, kind, size, written):
+                    yield f"{title}: {mistake}"
+
+
+def _is_plausible(name: str, size: Fraction) -> bool:
+    if is_in_bytes(name):
+        return size <= 0 or size >= MIB
+    return name != "cpu" or size < 10**6
+
+
+def _describe_unit_mistake(name: str, kind: str, size: Fraction, written: str) -> str:
+    if name == "cpu":
+        return f"the CPU {kind} of {written} is {int(size):,} CPUs; the suffix for millicores is m"
+    match = _WITHOUT_BYTE_UNIT.fullmatch(written)
+    if match is None:
+        return ""
+    text = f"the {name} {kind} of {written} is {float(size):.10g} bytes"
+    if name == "memory" and kind == "limit":
+        text += ", too little to start a container"
+    return f"{text}; use a unit such as Mi or Gi, as in {match[1]}Mi"
 
 
 def find_blank_quantities(spec: Mapping[str, Any]) -> Iterator[str]:
     """Yield one warning if requests or limits have no value, because clients treat them differently."""
-    names = dict.fromkeys(
-        f"{kind}.{name}"
-        for resources in iter_written(spec)
-        for kind in ("requests", "limits")
-        if isinstance(resources, dict) and isinstance(resources.get(kind), dict)
-        for name, value in resources[kind].items()
-        if value is None
-    )
+    names = dict.fromkeys(_iter_blank_names(spec))
     if names:
         yield (
             f"no value for {', '.join(names)}: omitted here, as by `kubectl apply`; "
             "`kubectl create` and server-side apply read it as 0"
         )
+
+
+def _iter_blank_names(spec: Mapping[str, Any]) -> Iterator[str]:
+    for resources in iter_written(spec):
+        if not isinstance(resources, dict):
+            continue
+        for kind in ("requests", "limits"):
+            quantities = resources.get(kind)
+            if not isinstance(quantities, dict):
+                continue
+            for name, value in quantities.items():
+                if value is None:
+                    yield f"{kind}.{name}"
 
 
 def find_conflicting_defaults(spec: Mapping[str, Any], limit_ranges: Sequence[Mapping[str, Any]]) -> Iterator[str]:

@@ -12,7 +12,7 @@ from lab.rules.expected import CONTAINER, INIT, SIDECAR, iter_containers
 
 POD_LEVEL = "the pod-level block `resources`"
 KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
-_BYTE_UNITS = ("Gi", 1 << 30), ("G", 10**9), ("Mi", 1 << 20), ("M", 10**6), ("Ki", 1 << 10)
+_BYTE_UNITS = {"Gi": 1 << 30, "G": 10**9, "Mi": 1 << 20, "M": 10**6, "Ki": 1 << 10}
 
 
 class Notation:
@@ -28,19 +28,27 @@ class Notation:
 
     @functools.cached_property
     def _spellings(self) -> dict[tuple[str, Fraction], str]:
-        items = [item for limit_range in self._limit_ranges for item in list_limit_range_items(limit_range)]
-        lists = [(item, key) for item in items for key in ("min", "max", "defaultRequest", "default")]
-        lists += [(resources, key) for resources in iter_written(self._spec) for key in ("requests", "limits")]
-        return {
-            (name, quantity): str(parent[key].get(name, "")).strip()
-            for parent, key in lists
-            for name, quantity in parse_resource_list(parent, key).items()
-        }
+        spellings = {}
+        for parent, key in self._list_resource_lists():
+            for name, quantity in parse_resource_list(parent, key).items():
+                spellings[name, quantity] = str(parent[key].get(name, "")).strip()
+        return spellings
+
+    def _list_resource_lists(self) -> list[tuple[Mapping[str, Any], str]]:
+        """Return the parent and key of each one. The pod's own come last, so that their spelling wins."""
+        lists = []
+        for limit_range in self._limit_ranges:
+            for item in list_limit_range_items(limit_range):
+                lists += [(item, key) for key in ("min", "max", "defaultRequest", "default")]
+        for resources in iter_written(self._spec):
+            lists += [(resources, "requests"), (resources, "limits")]
+        return lists
 
 
 def iter_written(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
     """Yield the unparsed ``resources`` of a well-formed pod spec and of its containers."""
-    for owner in (spec, *(spec.get("initContainers") or ()), *spec["containers"]):
+    init_containers = spec.get("initContainers") or ()
+    for owner in (spec, *init_containers, *spec["containers"]):
         yield owner.get("resources") or {}
 
 
@@ -60,10 +68,13 @@ def is_in_bytes(name: str) -> bool:
 def format_quantity(name: str, quantity: Fraction) -> str:
     """Format a quantity in manifest notation: ``500m``, ``2``, ``256Mi``."""
     if quantity.denominator != 1:
-        return f"{quantity * 1000}m" if 1000 % quantity.denominator == 0 else f"{quantity * 10**9}n"
-    for suffix, size in _BYTE_UNITS if quantity and is_in_bytes(name) else ():
-        if quantity.numerator % size == 0:
-            return f"{quantity.numerator // size}{suffix}"
+        if 1000 % quantity.denominator == 0:
+            return f"{quantity * 1000}m"
+        return f"{quantity * 10**9}n"
+    if quantity and is_in_bytes(name):
+        for suffix, size in _BYTE_UNITS.items():
+            if quantity.numerator % size == 0:
+                return f"{quantity.numerator // size}{suffix}"
     return str(quantity)
 
 
@@ -75,4 +86,5 @@ def format_resource(name: str) -> str:
 def get_name(obj: Mapping[str, Any]) -> str:
     """Return an object's name, or ``(unnamed)``."""
     metadata = obj.get("metadata")
-    return str((metadata.get("name") if isinstance(metadata, Mapping) else None) or "(unnamed)")
+    name = metadata.get("name") if isinstance(metadata, Mapping) else None
+    return str(name or "(unnamed)")

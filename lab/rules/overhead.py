@@ -30,7 +30,8 @@ def find_overhead_errors(spec: Object, runtime_classes: Sequence[Object], *, is_
     # A template loses an empty mapping when it is stored.
     if spec.get("overhead") is None or (is_template and not written):
         return
-    if not (name := spec.get("runtimeClassName")):
+    name = spec.get("runtimeClassName")
+    if not name:
         yield "`overhead` is set without a RuntimeClass: remove it, or set `runtimeClassName`"
     elif find_runtime_class(spec, runtime_classes):
         defined = parse_resource_list(apply_overhead(spec, runtime_classes), "overhead")

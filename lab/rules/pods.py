@@ -24,9 +24,10 @@ def compute_pod_cgroup(pod: PodResources, qos: str, overhead: Overhead, kubelet_
     ``overhead`` comes from the RuntimeClass. Negative quantities, which the API server rejects, are treated as zero.
     """
     request = _ZERO if qos == BEST_EFFORT else compute_pod_request(pod, "cpu", overhead)
+    shares = cgroups.milli_cpu_to_shares(_round_up(request * 1000))
     limits = compute_pod_limits(pod, qos, overhead, kubelet_minor)
     return {
-        WEIGHT: cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(_round_up(request * 1000))),
+        WEIGHT: cgroups.compute_linear_weight(shares),
         CPU_MAX: cgroups.compute_cpu_max(_round_up(limits.get("cpu", _ZERO) * 1000)),
         MEMORY_MAX: cgroups.compute_memory_max(_round_up(limits.get("memory", _ZERO))),
     }
@@ -40,14 +41,14 @@ def compute_pod_limits(pod: PodResources, qos: str, overhead: Overhead, kubelet_
     block = pod.filled_block
     if block is not None:
         limits |= {name: limit for name, limit in block.limits.items() if is_pod_level_resource(name)}
-    enforced = [
-        name
-        for name in COMPUTE
-        if qos == GUARANTEED
-        or (block is not None and block.limits.get(name))
-        or are_all_containers_limited(pod, name, kubelet_minor)
-    ]
-    return {name: limits[name] + overhead.get(name, _ZERO) for name in enforced if limits.get(name)}
+    enforced = {}
+    for name in COMPUTE:
+        if not limits.get(name):
+            continue
+        has_pod_level_limit = block is not None and block.limits.get(name)
+        if qos == GUARANTEED or has_pod_level_limit or are_all_containers_limited(pod, name, kubelet_minor):
+            enforced[name] = limits[name] + overhead.get(name, _ZERO)
+    return enforced
 
 
 def compute_container_cgroup(pod: PodResources, container: Requirements, formula: WeightFormula) -> Files:
@@ -56,10 +57,10 @@ def compute_container_cgroup(pod: PodResources, container: Requirements, formula
     Without a CPU request the weight comes from the limit. An explicit request of zero gives the minimum weight.
     """
     limits = compute_container_limits(pod, container)
+    request = container.requests.get("cpu", limits["cpu"])
+    shares = cgroups.milli_cpu_to_shares(_round_up(request * 1000))
     return {
-        WEIGHT: formula.weight(
-            cgroups.milli_cpu_to_shares(_round_up(container.requests.get("cpu", limits["cpu"]) * 1000))
-        ),
+        WEIGHT: formula.weight(shares),
         CPU_MAX: cgroups.compute_cpu_max(_round_up(limits["cpu"] * 1000)),
         MEMORY_MAX: cgroups.compute_memory_max(_round_up(limits["memory"])),
     }
@@ -77,7 +78,8 @@ def compute_container_oom_score_adj(
     """Return a container's ``oom_score_adj`` (``GetContainerOOMScoreAdjust``, ``pkg/kubelet/qos/policy.go``)."""
     if priority_class == NODE_CRITICAL:
         return cgroups.GUARANTEED_OOM_SCORE_ADJ
-    return cgroups.compute_oom_score_adj(qos, sum(compute_oom_request(pod, container, sidecar=sidecar)), capacity_bytes)
+    request, share = compute_oom_request(pod, container, sidecar=sidecar)
+    return cgroups.compute_oom_score_adj(qos, request + share, capacity_bytes)
 
 
 def compute_oom_request(pod: PodResources, container: Requirements, *, sidecar: bool) -> tuple[int, int]:
@@ -88,11 +90,14 @@ def compute_oom_request(pod: PodResources, container: Requirements, *, sidecar: 
     """
     request = _round_up(container.requests.get("memory", _ZERO))
     share = 0
-    if (block := pod.filled_block) is not None and block.requests.get("memory"):
-        surplus = _round_up(block.requests["memory"]) - _round_up(aggregate(pod, "requests").get("memory", _ZERO))
+    block = pod.filled_block
+    if block is not None and block.requests.get("memory"):
+        requested = aggregate(pod, "requests").get("memory", _ZERO)
+        surplus = _round_up(block.requests["memory"]) - _round_up(requested)
         share = surplus // len(pod.all_containers)
     if sidecar:
-        request = max(request, min(_round_up(regular.requests.get("memory", _ZERO)) for regular in pod.containers))
+        smallest = min(regular.requests.get("memory", _ZERO) for regular in pod.containers)
+        request = max(request, _round_up(smallest))
     return request, share
 
 
@@ -130,7 +135,8 @@ def are_all_containers_limited(pod: PodResources, name: str, kubelet_minor: int)
         limit = container.limits.get(name, _ZERO)
         if limit + sidecars == 0:
             return False
-        sidecars += limit if position in pod.sidecars else _ZERO
+        if position in pod.sidecars:
+            sidecars += limit
     return all(container.limits.get(name) for container in pod.containers)
 
 

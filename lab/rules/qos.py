@@ -54,12 +54,11 @@ def select_behaviour(minor: int, gates: Mapping[str, bool]) -> Behaviour:
         return Behaviour.BEFORE_1_34
     if minor < 37:
         return Behaviour.EMPTY_BLOCK_SHADOWS
-    return {
-        (True, True): Behaviour.FIXED,
-        (True, False): Behaviour.FIXED_EARLY_DEFAULTS,
-        (False, True): Behaviour.FIX_OFF,
-        (False, False): Behaviour.EMPTY_BLOCK_SHADOWS,
-    }[gates.get(FIX_GATE, True), gates.get(DEFAULTING_GATE, True)]
+    has_class_fix = gates.get(FIX_GATE, True)
+    has_defaulting_fix = gates.get(DEFAULTING_GATE, True)
+    if has_class_fix:
+        return Behaviour.FIXED if has_defaulting_fix else Behaviour.FIXED_EARLY_DEFAULTS
+    return Behaviour.FIX_OFF if has_defaulting_fix else Behaviour.EMPTY_BLOCK_SHADOWS
 
 
 def select_stored_behaviour(minor: int, pod_level_resources: bool, fix_gate: bool) -> Behaviour:
@@ -135,7 +134,8 @@ def _classify_requirements(part: Requirements) -> str:
     """Follow ``requirementsQOS`` and ``resourceQOS`` (1.37), which treat zero as unset."""
     classes = set()
     for name in COMPUTE:
-        request, limit = part.requests.get(name, Fraction(0)), part.limits.get(name, Fraction(0))
+        request = part.requests.get(name, Fraction(0))
+        limit = part.limits.get(name, Fraction(0))
         if request != limit:
             return BURSTABLE
         classes.add(GUARANTEED if request else BEST_EFFORT)

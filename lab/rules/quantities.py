@@ -35,12 +35,15 @@ def _parse(text: str) -> Fraction:
     match = _QUANTITY.fullmatch(text)
     if match is None:
         raise ParseError("not a Kubernetes quantity", text)
-    quantity, suffix = Fraction(match["number"]), match["suffix"]
+    quantity = Fraction(match["number"])
+    suffix = match["suffix"]
     if suffix in _BINARY:
         maximum = Fraction(_MAX_BINARY)
-        quantity = max(-maximum, min(quantity * (1 << _BINARY[suffix]), maximum))
+        quantity *= 1 << _BINARY[suffix]
+        quantity = max(-maximum, min(quantity, maximum))
     else:
-        quantity *= Fraction(10) ** (_DECIMAL[suffix] if suffix else int(match["exponent"] or 0))
+        exponent = _DECIMAL[suffix] if suffix else int(match["exponent"] or 0)
+        quantity *= Fraction(10) ** exponent
     return Fraction(_round_away_from_zero(quantity * _NANO), _NANO)
 
 

@@ -81,11 +81,16 @@ MODELS: dict[str, Model] = {
 
 def select_applicable_models(pods: Sequence[RankedPod]) -> dict[str, Model]:
     """Return the models whose inputs differ between these pods."""
-    return {
-        name: model
-        for name, model in MODELS.items()
-        if all(len({getattr(pod, field) for pod in pods}) > 1 for field in model.varies)
-    }
+    applicable = {}
+    for name, model in MODELS.items():
+        if all(_varies(pods, field) for field in model.varies):
+            applicable[name] = model
+    return applicable
+
+
+def _varies(pods: Sequence[RankedPod], field: str) -> bool:
+    values = {getattr(pod, field) for pod in pods}
+    return len(values) > 1
 
 
 def list_positions(name: str, groups: Groups) -> range:
@@ -102,17 +107,21 @@ def is_consistent(order: Sequence[str], groups: Groups) -> bool:
         raise UsageError(f"the order {list(order)} names a pod twice")
     expected = frozenset().union(*groups)
     if position.keys() != expected:
-        absent, extra = sorted(expected - position.keys()), sorted(position.keys() - expected)
+        absent = sorted(expected - position.keys())
+        extra = sorted(position.keys() - expected)
         raise Missing(f"the order cannot be judged: missing pods: {absent}, not in the model: {extra}")
-    return all(
-        max(position[name] for name in earlier) < min(position[name] for name in later)
-        for earlier, later in itertools.pairwise(groups)
-    )
+    for earlier, later in itertools.pairwise(groups):
+        last_of_earlier = max(position[name] for name in earlier)
+        first_of_later = min(position[name] for name in later)
+        if last_of_earlier >= first_of_later:
+            return False
+    return True
 
 
 def are_separable(groups_a: Groups, groups_b: Groups) -> bool:
     """Return whether no order satisfies both rankings, that is, whether they order some pair in opposite ways."""
-    first, second = _index_groups(groups_a), _index_groups(groups_b)
+    first = _index_groups(groups_a)
+    second = _index_groups(groups_b)
     if first.keys() != second.keys():
         raise UsageError(f"two models order different pods: {sorted(first)} and {sorted(second)}")
     return any(
@@ -153,11 +162,18 @@ def check_sizes(pods: Sequence[RankedPod], tolerance_bytes: int) -> None:
 
 def _group_by(pods: Sequence[RankedPod], key: Callable[[RankedPod], Any]) -> Groups:
     ordered = sorted(pods, key=key)
-    return tuple(frozenset(pod.name for pod in group) for _, group in itertools.groupby(ordered, key=key))
+    groups = []
+    for _, tied in itertools.groupby(ordered, key=key):
+        groups.append(frozenset(pod.name for pod in tied))
+    return tuple(groups)
 
 
 def _index_groups(groups: Groups) -> dict[str, int]:
-    return {name: index for index, group in enumerate(groups) for name in group}
+    indexes = {}
+    for index, group in enumerate(groups):
+        for name in group:
+            indexes[name] = index
+    return indexes
 
 
 def _get_tier(qos: str) -> int:

@@ -44,15 +44,13 @@ def explain_class(
 ) -> Reason:
     """Explain the class of a pod spec before defaulting. Raise ParseError if it is malformed."""
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
-    qos, notation = classify_defaulted(pod, behaviour), Notation(spec, limit_ranges)
+    qos = classify_defaulted(pod, behaviour)
+    notation = Notation(spec, limit_ranges)
     block = get_deciding_block(pod, behaviour)
     if block is None:
         because = tuple(_explain_containers(spec, pod, qos, notation))
     elif pod.filled_block is None:
-        parts = pod.all_containers
-        has_resources = any(part.requests.get(name) or part.limits.get(name) for part in parts for name in COMPUTE)
-        effect = "hides what the containers request" if has_resources else "determines the class"
-        because = (f"the empty `resources` next to `containers` {effect}",)
+        because = (_explain_empty_block(pod),)
     else:
         because = (_explain_pod_level(block, read_pod(spec).block, qos, notation),)
     if qos == GUARANTEED or not advise:
@@ -70,7 +68,8 @@ def explain_class(
     budget = candidate if block is None and classify_after([candidate]) == GUARANTEED else None
     for option in suggest_changes(spec, pod, block, qos, constraints):
         changes = tuple(spell_out(spec, change, notation) for change in option)
-        if CLASSES.index(higher := classify_after(changes)) > CLASSES.index(qos):
+        higher = classify_after(changes)
+        if CLASSES.index(higher) > CLASSES.index(qos):
             return Reason(qos=qos, because=because, higher=higher, changes=changes, budget=budget)
     if budget:
         # The maximum per pod leaves no room for more container limits, but the containers can share it.
@@ -78,16 +77,38 @@ def explain_class(
     return Reason(qos=qos, because=because, higher=CLASSES[CLASSES.index(qos) + 1])
 
 
+def _explain_empty_block(pod: PodResources) -> str:
+    subject = "the empty `resources` next to `containers`"
+    for container in pod.all_containers:
+        if any(container.requests.get(name) or container.limits.get(name) for name in COMPUTE):
+            return f"{subject} hides what the containers request"
+    return f"{subject} determines the class"
+
+
+def _explain_best_effort(containers: Sequence[tuple[str, str, Requirements]]) -> Iterator[str]:
+    if len(containers) > 1:
+        subject = "no container has"
+    elif containers:
+        container_name, _, _ = containers[0]
+        subject = f"container `{container_name}` has no"
+    else:
+        subject = "it has no"
+    yield f"{subject} CPU or memory requests or limits"
+    names: list[str] = []
+    for _, _, container in containers:
+        names += [*container.requests, *container.limits]
+    if any(name in COMPUTE for name in names):
+        yield "a quantity of 0 counts as unset"
+    others = dict.fromkeys(name for name in names if name not in COMPUTE)
+    if others:
+        verb = "do" if len(others) > 1 else "does"
+        yield f"{', '.join(others)} {verb} not count"
+
+
 def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, notation: Notation) -> Iterator[str]:
     containers = list(iter_containers(spec, pod))
     if qos == BEST_EFFORT:
-        subject = f"container `{containers[0][0]}` has no" if containers else "it has no"
-        yield f"{'no container has' if len(containers) > 1 else subject} CPU or memory requests or limits"
-        names = [name for _, _, container in containers for name in (*container.requests, *container.limits)]
-        if any(name in COMPUTE for name in names):
-            yield "a quantity of 0 counts as unset"
-        if others := dict.fromkeys(name for name in names if name not in COMPUTE):
-            yield f"{', '.join(others)} {'do' if len(others) > 1 else 'does'} not count"
+        yield from _explain_best_effort(containers)
     elif qos == GUARANTEED:
         yield "every container has CPU and memory limits and equal requests"
     else:
@@ -102,28 +123,36 @@ def _explain_pod_level(block: Requirements, declared: Requirements | None, qos: 
     if qos == GUARANTEED:
         return f"{POD_LEVEL} has CPU and memory limits and equal requests"
     requests = {} if declared is None else declared.requests
-    return f"{POD_LEVEL} {_describe_gaps(block, notation, [name for name in COMPUTE if name not in requests])}"
+    defaulted = [name for name in COMPUTE if name not in requests]
+    return f"{POD_LEVEL} {_describe_gaps(block, notation, defaulted)}"
 
 
 def _describe_gaps(resources: Requirements, notation: Notation, defaulted: Sequence[str] = ()) -> str:
     """Describe why these resources are not Guaranteed. ``defaulted`` lists requests derived from the containers."""
-    unlimited = [format_resource(name) for name in COMPUTE if not resources.limits.get(name)]
-    parts = [f"has no {' and '.join(unlimited)} limit{'s' * (len(unlimited) > 1)}"] if unlimited else []
-    below = [
-        name
-        for name in COMPUTE
-        if resources.limits.get(name) and resources.requests.get(name, _ZERO) != resources.limits[name]
-    ]
+    unlimited = []
+    below = []
+    for name in COMPUTE:
+        limit = resources.limits.get(name)
+        if not limit:
+            unlimited.append(format_resource(name))
+        elif resources.requests.get(name, _ZERO) != limit:
+            below.append(name)
+    parts = []
+    if unlimited:
+        noun = "limits" if len(unlimited) > 1 else "limit"
+        parts.append(f"has no {' and '.join(unlimited)} {noun}")
     if below:
-        comparisons = [
-            f"{format_resource(name)} {notation.format(name, resources.requests.get(name, _ZERO))} < "
-            f"{notation.format(name, resources.limits[name])}"
-            for name in below
-        ]
-        plural = "s" * (len(below) > 1)
+        comparisons = ", ".join(_compare_with_limit(resources, name, notation) for name in below)
         if all(name in defaulted for name in below):
-            subject = f"has {'' if plural else 'a '}higher limit{plural}"
-            parts.append(f"{subject} than its containers request ({', '.join(comparisons)})")
+            noun = "higher limits" if len(below) > 1 else "a higher limit"
+            parts.append(f"has {noun} than its containers request ({comparisons})")
         else:
-            parts.append(f"requests less than its limit{plural} ({', '.join(comparisons)})")
+            noun = "limits" if len(below) > 1 else "limit"
+            parts.append(f"requests less than its {noun} ({comparisons})")
     return " and ".join(parts)
+
+
+def _compare_with_limit(resources: Requirements, name: str, notation: Notation) -> str:
+    request = notation.format(name, resources.requests.get(name, _ZERO))
+    limit = notation.format(name, resources.limits[name])
+    return f"{format_resource(name)} {request} < {limit}"

@@ -19,8 +19,14 @@ _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
 _LISTS = {"containers": "container", "initContainers": "init container"}
 _FIELDS = ("requests", "limits", "claims")
 _DECIDING = (
-    "resources", *_LISTS, "overhead", "runtimeClassName", "priorityClassName", "restartPolicy", "restartPolicyRules",
-)  # fmt: skip
+    "resources",
+    *_LISTS,
+    "overhead",
+    "runtimeClassName",
+    "priorityClassName",
+    "restartPolicy",
+    "restartPolicyRules",
+)
 _RESOURCES = ("cpu", "memory", "ephemeral-storage")
 
 
@@ -69,22 +75,37 @@ def find_field_errors(spec: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int
         yield (), f"next to `containers`: {problem}"
     for key, kind in _LISTS.items():
         entries = spec.get(key)
-        for index, entry in enumerate(entries if isinstance(entries, list) else ()):
-            for problem in _check_fields(entry) if isinstance(entry, dict) else ():
-                title = index + 1 if entry.get("name") in (None, "") else f"`{entry['name']}`"
+        if not isinstance(entries, list):
+            continue
+        for index, entry in enumerate(entries):
+            if not isinstance(entry, dict):
+                continue
+            for problem in _check_fields(entry):
+                name = entry.get("name")
+                title = index + 1 if name in (None, "") else f"`{name}`"
                 yield (key, index), f"{kind} {title}: {problem}"
 
 
 def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
     yield from _check_names(tuple(owner))
     resources = owner.get("resources")
-    for field, value in resources.items() if isinstance(resources, dict) else ():
+    if not isinstance(resources, dict):
+        return
+    for field, value in resources.items():
         if field not in _FIELDS:
             yield f"`resources` has no field `{field}`: quantities belong under `requests` or `limits`"
-        for name in value if isinstance(value, dict) else ():
+        if not isinstance(value, dict):
+            continue
+        for name in value:
             if not is_resource_name(str(name)):
-                lowercase = str(name).lower()
-                yield f"unknown resource `{name}`" + f" (did you mean `{lowercase}`?)" * (lowercase in _RESOURCES)
+                yield _describe_unknown_resource(str(name))
+
+
+def _describe_unknown_resource(name: str) -> str:
+    text = f"unknown resource `{name}`"
+    if name.lower() in _RESOURCES:
+        text += f" (did you mean `{name.lower()}`?)"
+    return text
 
 
 @functools.lru_cache(maxsize=1024)
@@ -101,8 +122,10 @@ def _check_names(fields: tuple[str, ...]) -> tuple[str, ...]:
 @functools.lru_cache(maxsize=1024)
 def _correct_spelling(field: str) -> str:
     """Return the field that was probably meant, or an empty string."""
-    matches = get_close_matches(field, _DECIDING, 1, 0.8)
-    return "" if not matches or matches[0] in (field, "containers") else matches[0]
+    matches = get_close_matches(field, _DECIDING, n=1, cutoff=0.8)
+    if not matches or matches[0] in (field, "containers"):
+        return ""
+    return matches[0]
 
 
 def find_resource_errors(
@@ -121,12 +144,23 @@ def find_version_errors(spec: Mapping[str, Any], minor: int) -> Iterator[str]:
     """Yield the errors in a well-formed spec that only some versions report, with default feature gates."""
     if minor < 32 and spec.get("resources") is not None:
         yield "`resources` next to `containers` is an unknown field before 1.32; only --validate=false or warn drops it"
-    policies = ("Always", "Never", "OnFailure") if minor > 34 else ("Always",)
     # 1.34 does not validate this field.
-    for container in spec.get("initContainers") or () if minor != 34 else ():
-        if (policy := container.get("restartPolicy")) not in (None, *policies):
+    if minor != 34:
+        yield from _check_restart_policies(spec, minor)
+    if minor >= 34:
+        yield from _check_claims(spec)
+
+
+def _check_restart_policies(spec: Mapping[str, Any], minor: int) -> Iterator[str]:
+    policies = ("Always", "Never", "OnFailure") if minor > 34 else ("Always",)
+    for container in spec.get("initContainers") or ():
+        policy = container.get("restartPolicy")
+        if policy is not None and policy not in policies:
             yield f"init container `{container.get('name')}`: invalid restartPolicy `{policy}`; a sidecar has `Always`"
-    for resources in iter_written(spec) if minor >= 34 else ():
+
+
+def _check_claims(spec: Mapping[str, Any]) -> Iterator[str]:
+    for resources in iter_written(spec):
         for claim in _list_names(resources.get("claims")):
             if claim not in _list_names(spec.get("resourceClaims")):
                 yield f"claim `{claim}` is not in `resourceClaims`"
@@ -138,27 +172,33 @@ def is_windows(spec: Mapping[str, Any]) -> bool:
 
 
 def _list_names(entries: Any) -> list[Any]:
-    return [entry.get("name") for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+    if not isinstance(entries, list):
+        return []
+    return [entry.get("name") for entry in entries if isinstance(entry, dict)]
 
 
 def _check_requirements(resources: Requirements, notation: Notation) -> Iterator[str]:
     """Follow ``validateResourceRequirements``. Extended resources and huge pages cannot be overcommitted."""
     quantities = {**resources.limits, **resources.requests}
     for name, request in quantities.items():
-        limit, title = resources.limits.get(name), format_resource(name)
-        is_extended, is_huge = "/" in name and "kubernetes.io/" not in name, name.startswith(HUGE_PAGES)
+        limit = resources.limits.get(name)
+        title = format_resource(name)
+        is_extended = "/" in name and "kubernetes.io/" not in name
+        is_huge = name.startswith(HUGE_PAGES)
         if request < 0 or (limit or 0) < 0:
             yield f"the {title} request or limit is negative"
         elif (is_extended or is_huge) and request != limit:
             yield f"{name} needs a limit equal to its request"
         elif limit is not None and request > limit:
-            requested, maximum = notation.format(name, request), notation.format(name, limit)
+            requested = notation.format(name, request)
+            maximum = notation.format(name, limit)
             yield f"the {title} request of {requested} is above the limit of {maximum}"
         elif is_extended and request.denominator != 1:
             yield f"{name} must be an integer, not {notation.format(name, request)}"
         elif is_huge and not _is_whole_pages(name, math.ceil(request)):
             yield f"{name} must be a multiple of the page size, not {notation.format(name, request)}"
-    if not any(name in quantities for name in COMPUTE) and any(name.startswith(HUGE_PAGES) for name in quantities):
+    has_compute = any(name in quantities for name in COMPUTE)
+    if not has_compute and any(name.startswith(HUGE_PAGES) for name in quantities):
         yield "huge pages require a CPU or memory request or limit"
 
 
@@ -176,7 +216,9 @@ def _check_pod_level(
     """Follow ``validatePodResources`` and ``validatePodResourceConsistency``."""
     if is_windows(spec):
         yield f"a Windows pod may not have {POD_LEVEL}"
-    if unsupported := [name for name in {**block.requests, **block.limits} if not is_pod_level_resource(name)]:
+    names = {**block.requests, **block.limits}
+    unsupported = [name for name in names if not is_pod_level_resource(name)]
+    if unsupported:
         yield f"{POD_LEVEL} may not have {', '.join(unsupported)}"
     if spec["resources"].get("claims") is not None:
         yield f"{POD_LEVEL} may not have claims"

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from fractions import Fraction
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.model import ParseError
 from lab.rules.cgroups import BURSTABLE
@@ -22,6 +22,11 @@ from lab.rules.pods import compute_pod_limits
 from lab.rules.quantities import parse_quantity
 
 _STORAGE = "ephemeral-storage"
+
+
+class _Bound(NamedTuple):
+    limit: Fraction
+    title: str
 
 
 def list_sized_volumes(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
@@ -69,16 +74,21 @@ def _describe_memory_bound(
 ) -> str:
     if minor < 34:
         pod = replace(pod, block=None)
-    bounds: list[tuple[Fraction, str]] = []
+    bounds: list[_Bound] = []
     limits = {name: container.limits.get("memory", Fraction(0)) for name, _, container in iter_containers(spec, pod)}
     writers = _list_writers(spec, volume)
     if writers and all(limits[name] for name in writers):
         total = sum((limits[name] for name in writers), Fraction(0))
         noun = "limit" if len(writers) == 1 else "limits"
-        bounds.append((total, f"the memory {noun} of {', '.join(f'`{name}`' for name in writers)}"))
-    if shared := compute_pod_limits(pod, BURSTABLE, parse_resource_list(spec, "overhead"), minor).get("memory"):
-        bounds.append((shared, "the pod's memory limit"))
-    limit, title = min(bounds, key=lambda bound: bound[0], default=(size, ""))
+        names = ", ".join(f"`{name}`" for name in writers)
+        bounds.append(_Bound(total, f"the memory {noun} of {names}"))
+    overhead = parse_resource_list(spec, "overhead")
+    shared = compute_pod_limits(pod, BURSTABLE, overhead, minor).get("memory")
+    if shared:
+        bounds.append(_Bound(shared, "the pod's memory limit"))
+    if not bounds:
+        return ""
+    limit, title = min(bounds, key=lambda bound: bound.limit)
     if limit >= size:
         return ""
     return f"its files are in memory and count against {title} ({notation.format('memory', limit)})"
@@ -89,11 +99,14 @@ def _list_writers(spec: Mapping[str, Any], volume: str) -> list[str]:
     writers = []
     for container in (*_list_mappings(spec, "initContainers"), *_list_mappings(spec, "containers")):
         mounts = _list_mappings(container, "volumeMounts")
-        if any(str(mount.get("name")) == volume and not mount.get("readOnly") for mount in mounts):
+        writable = [mount for mount in mounts if not mount.get("readOnly")]
+        if any(str(mount.get("name")) == volume for mount in writable):
             writers.append(str(container.get("name")))
     return writers
 
 
 def _list_mappings(owner: Mapping[str, Any], key: str) -> list[Mapping[str, Any]]:
     entries = owner.get(key)
-    return [entry for entry in entries if isinstance(entry, dict)] if isinstance(entries, list) else []
+    if not isinstance(entries, list):
+        return []
+    return [entry for entry in entries if isinstance(entry, dict)]
