@@ -11,7 +11,8 @@ def load_workloads(path, extra_kinds=(), namespace=None):
 
 
 def parse_workloads(text, file):
-    walker, workloads = Walker(), []
+    walker = Walker()
+    workloads = []
     for entry in read(text, file):
         if isinstance(entry, Item):
             workloads += walker.split(entry)

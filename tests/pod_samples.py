@@ -61,7 +61,9 @@ def sample_spec(random: Random) -> dict[str, Any]:
     if random.random() < 0.03:
         spec["containers"][0]["resources"]["claims"] = [{"name": random.choice(["gpu", "other"])}]
         spec["resourceClaims"] = [{"name": "gpu", "resourceClaimName": "gpu"}]
-    return spec | (random.choice(_RARE_FIELDS) if random.random() < 0.2 else {})
+    if random.random() < 0.2:
+        spec |= random.choice(_RARE_FIELDS)
+    return spec
 
 
 def _sample_resources(random: Random, compute: dict[str, Any]) -> dict[str, Any]:
@@ -70,5 +72,7 @@ def _sample_resources(random: Random, compute: dict[str, Any]) -> dict[str, Any]
     for name, scale in (compute | others).items():
         low, high = sorted(random.choices(scale, k=2), key=scale.index)
         shapes = [(None, None), (low, None), (None, high), (high, high), (low, high), (high, low)]
-        [(resources["requests"][name], resources["limits"][name])] = random.choices(shapes, [8, 8, 12, 12, 12, 1])
+        [(request, limit)] = random.choices(shapes, [8, 8, 12, 12, 12, 1])
+        resources["requests"][name] = request
+        resources["limits"][name] = limit
     return resources

@@ -31,8 +31,13 @@ class Shape:
 
 def _pod(*resources: Mapping[str, Any] | None, **more: Any) -> dict[str, Any]:
     """A spec with one container for each of ``resources`` (None: without the key); ``more`` are keys of the spec."""
-    containers = [{} if own is None else {"resources": own} for own in resources]
-    return {**more, "containers": [{"name": f"c{index}", **own} for index, own in enumerate(containers)]}
+    containers = []
+    for index, own in enumerate(resources):
+        container: dict[str, Any] = {"name": f"c{index}"}
+        if own is not None:
+            container["resources"] = own
+        containers.append(container)
+    return {**more, "containers": containers}
 
 
 SHAPES: tuple[Shape, ...] = (
@@ -78,7 +83,9 @@ SHAPES: tuple[Shape, ...] = (
     Shape(name="LimitRange, pod-level limits", spec=_pod({}, resources={"limits": _POD}), limit_ranges=(_LIMIT_RANGE,)),
 )
 
-BE, BU, GU = "BestEffort", "Burstable", "Guaranteed"
+BE = "BestEffort"
+BU = "Burstable"
+GU = "Guaranteed"
 
 # The class of each shape under each of BEHAVIOURS.
 BY_HAND = {

@@ -115,12 +115,16 @@ def amounts_of_one(draw: st.DrawFn, scale: dict[Any, tuple[Any, ...]]) -> tuple[
     """Request and limit of one resource, spelled; None for one that is not set. The request is not above the limit."""
     levels = sorted(scale)
     kind = draw(st.sampled_from(["none", "request", "limit", "equal", "equal", "equal", "below", "zero request"]))
-    low, high = sorted((draw(st.sampled_from(levels)), draw(st.sampled_from(levels))))
+    first = draw(st.sampled_from(levels))
+    second = draw(st.sampled_from(levels))
+    low, high = sorted((first, second))
     request = {"request": low, "equal": high, "below": low, "zero request": 0}.get(kind)
     limit = {"limit": high, "equal": high, "below": high, "zero request": high}.get(kind)
-    return tuple(  # type: ignore[return-value]
-        None if amount is None else draw(st.sampled_from(scale[amount])) for amount in (request, limit)
-    )
+
+    def spell(amount: Any) -> Any:
+        return None if amount is None else draw(st.sampled_from(scale[amount]))
+
+    return spell(request), spell(limit)
 
 
 @st.composite
@@ -143,7 +147,11 @@ def container_resources(draw: st.DrawFn) -> dict[str, Any]:
         limits[HUGE] = draw(st.sampled_from(["2Mi", "4Mi", 4 * MI]))
     elif extra == "null" and "cpu" not in limits:
         requests["cpu"] = None
-    return {key: value for key, value in (("requests", requests), ("limits", limits)) if value or draw(st.booleans())}
+    resources = {}
+    for key, quantities in (("requests", requests), ("limits", limits)):
+        if quantities or draw(st.booleans()):
+            resources[key] = quantities
+    return resources
 
 
 GUARANTEED = {"limits": {"cpu": "500m", "memory": "64Mi"}}
@@ -153,7 +161,9 @@ GUARANTEED = {"limits": {"cpu": "500m", "memory": "64Mi"}}
 def containers(draw: st.DrawFn, prefix: str, max_count: int, kind: str) -> list[dict[str, Any]]:
     """A list of containers of one ``kind``: empty (nothing set), guaranteed, limited or any."""
     result = []
-    for index in range(draw(st.integers(0 if prefix == "i" else 1, max_count))):
+    min_count = 0 if prefix == "i" else 1
+    count = draw(st.integers(min_count, max_count))
+    for index in range(count):
         container: dict[str, Any] = {"name": f"{prefix}{index}", "image": "registry.invalid/none"}
         if kind == "guaranteed":
             requests = draw(st.sampled_from([{}, {"requests": GUARANTEED["limits"]}]))
@@ -193,7 +203,8 @@ def real_block(draw: st.DrawFn, shape: str) -> dict[str, Any]:
     if shape == "zero requests":
         return {"requests": {resource: both(0, 0)[resource]}}
     if shape == "zeros":
-        return {key: both(0, 0) for key in draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))}
+        keys = draw(st.sampled_from([("requests",), ("limits",), ("requests", "limits")]))
+        return {key: both(0, 0) for key in keys}
     if shape == "huge pages":
         own = {"cpu": both(cpu, memory)["cpu"]} if draw(st.booleans()) else {}
         return {"limits": {HUGE: draw(st.sampled_from(["40Mi", 40 * MI])), **own}}

@@ -43,7 +43,11 @@ def run_json(line):
 
 def classes(flags=""):
     pods = run_json(f"why . --versions 1.37 {flags}")["pods"]
-    return sorted((entry["namespace"] or "", entry["answers"][0]["class"], bool(entry["warnings"])) for entry in pods)
+    rows = []
+    for entry in pods:
+        qos = entry["answers"][0]["class"]
+        rows.append((entry["namespace"] or "", qos, bool(entry["warnings"])))
+    return sorted(rows)
 
 
 @pytest.fixture(autouse=True)
@@ -212,13 +216,18 @@ def test_why_reports_objects_that_affect_admission():
     ]
     write({"a.yaml": "---\n".join([pod(metadata="namespace: x"), *objects])})
 
-    assert [(entry["title"], entry["command"]) for entry in run_json("why .")["unexplained"]] == [
-        ("ValidatingAdmissionPolicy", "lab try . --live"), ("Namespace x", "lab try ."), ("ResourceQuota x", "lab try ."),
-    ]  # fmt: skip
+    unexplained = run_json("why .")["unexplained"]
+    assert [(entry["title"], entry["command"]) for entry in unexplained] == [
+        ("ValidatingAdmissionPolicy", "lab try . --live"),
+        ("Namespace x", "lab try ."),
+        ("ResourceQuota x", "lab try ."),
+    ]
 
 
 def test_long_lists_are_grouped():
-    write({f"{number}{suffix}": pod(spec="  {{ .x }}: 1\n") for number in range(40) for suffix in (".yaml", ".j2")})
+    template = pod(spec="  {{ .x }}: 1\n")
+    for number in range(40):
+        write({f"{number}.yaml": template, f"{number}.j2": template})
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")
@@ -231,11 +240,9 @@ def test_a_suggested_limit_is_marked_as_an_example_with_its_consequence():
     write({"a.yaml": pod() + "    resources: {requests: {cpu: 10m}, limits: {memory: 1Gi}}\n"})
 
     [change] = run_json("why .")["pods"][0]["answers"][0]["higher"]["write"]
-    assert (change["is_example"], "throttled" in change["consequence"], "OOM" in change["consequence"]) == (
-        True,
-        True,
-        False,
-    )
+    assert change["is_example"] is True
+    assert "throttled" in change["consequence"]
+    assert "OOM" not in change["consequence"]
     assert all(text in run("why .")[1] for text in ("# for example", "throttled"))
 
 
@@ -248,9 +255,8 @@ def test_try_lists_all_rejections_with_their_locations():
 
 
 NAMESPACES = st.sampled_from(["", "namespace: x", "namespace: z"])
-DOCUMENTS = st.builds(pod, st.just("web"), NAMESPACES, st.sampled_from(["", EMPTY_BLOCK])) | st.builds(
-    limits, NAMESPACES
-)
+PODS = st.builds(pod, st.just("web"), NAMESPACES, st.sampled_from(["", EMPTY_BLOCK]))
+DOCUMENTS = PODS | st.builds(limits, NAMESPACES)
 FOLDERS = st.sampled_from(["", "a/", "a/b/", "z/", ".hidden/"])
 SUFFIXES = st.sampled_from([".yaml", ".YML", ".json", ".yaml.j2", ".tf", ".toml", ".tpl", ".txt", ".py", ""])
 WRAPPERS = st.sampled_from(["%s", "{{ if .a }}\n%s", "x = '''\n%s'''\n", "a: 1\n---\n%s", "[%s"])
@@ -258,9 +264,13 @@ WRAPPERS = st.sampled_from(["%s", "{{ if .a }}\n%s", "x = '''\n%s'''\n", "a: 1\n
 
 @settings(max_examples=60)
 @given(
-    st.lists(st.lists(DOCUMENTS, min_size=1, max_size=3), min_size=1, max_size=3), st.booleans(), FOLDERS, SUFFIXES,
-    WRAPPERS, st.sampled_from([pod("new"), pod("new", "namespace: other"), limits(), limits("namespace: other")]),
-)  # fmt: skip
+    st.lists(st.lists(DOCUMENTS, min_size=1, max_size=3), min_size=1, max_size=3),
+    st.booleans(),
+    FOLDERS,
+    SUFFIXES,
+    WRAPPERS,
+    st.sampled_from([pod("new"), pod("new", "namespace: other"), limits(), limits("namespace: other")]),
+)
 def test_an_unrelated_file_changes_no_other_result_and_is_always_reported(
     files, kustomize, folder, suffix, wrapper, text
 ):
@@ -272,12 +282,14 @@ def test_an_unrelated_file_changes_no_other_result_and_is_always_reported(
 
     with tempfile.TemporaryDirectory() as root, contextlib.chdir(root):
         write({f"a/{number}.yaml": "---\n".join(documents) for number, documents in enumerate(files)})
-        write({f"a/{K}": "resources: [0.yaml]"} if kustomize else {})
+        if kustomize:
+            write({f"a/{K}": "resources: [0.yaml]"})
         before = answer()
         write({new: wrapper % text})
         assert answer() == before
         if "containers" in text:
             report = run_json("scan .")
-            assert (".hidden" if "hidden" in new else new) in run("why . --details")[1]
+            listed = ".hidden" if "hidden" in new else new
+            assert listed in run("why . --details")[1]
             os.remove(new)
             assert report != run_json("scan .")

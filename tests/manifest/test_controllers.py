@@ -62,7 +62,8 @@ def test_the_downward_api_gives_the_name_with_the_ordinal(load, kind, fields, na
     (file,) = pod["spec"]["volumes"][0]["projected"]["sources"][0]["downwardAPI"]["items"]
     for source in (variable, file):
         field, key, _ = source["fieldRef"]["fieldPath"].split("'")
-        assert pod["metadata"][field.removeprefix("metadata.").rstrip("[")][key] == name
+        mapping = field.removeprefix("metadata.").rstrip("[")
+        assert pod["metadata"][mapping][key] == name
     assert workload.spec == written
 
 

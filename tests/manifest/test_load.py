@@ -39,7 +39,11 @@ def test_a_workload_has_its_location_owner_and_status():
 
 
 def test_the_context_has_the_objects_of_the_namespace_and_the_cluster():
-    assert [[obj["kind"] for obj in workload.context] for workload in parse_workloads(MANIFEST, "all.yaml")] == [
+    kinds = []
+    for workload in parse_workloads(MANIFEST, "all.yaml"):
+        kinds.append([obj["kind"] for obj in workload.context])
+
+    assert kinds == [
         ["LimitRange", "RuntimeClass", "PriorityClass"],
         ["ResourceQuota", "RuntimeClass", "PriorityClass"],
     ]

@@ -91,7 +91,8 @@ def test_a_list_is_expanded_to_its_items(kind, dump):
     text = dump({"apiVersion": "v1", "items": pods, "kind": kind, "metadata": {}})
     parsed = items(text)
 
-    assert [item.kind for item in parsed] == ["Pod" if kind == "PodList" else None] * 2
+    implied = "Pod" if kind == "PodList" else None
+    assert [item.kind for item in parsed] == [implied, implied]
     lines = [text.splitlines()[item.line(("spec", "resources")) - 1] for item in parsed]
     assert all("resources" in line and "{}" in line for line in lines)
 

@@ -81,7 +81,8 @@ def test_limit_ranges_of_several_namespaces_do_not_apply_to_a_pod_without_a_name
     (workload,) = parse_workloads(ranges.format("a") + ONE.format("{}"), "all.yaml")
     (none,) = parse_workloads(ranges.format("a") + ranges.format("b") + ONE.format("{}"), "all.yaml")
 
-    assert (len(workload.get_context("LimitRange")), len(none.get_context("LimitRange"))) == (1, 0)
+    assert len(workload.get_context("LimitRange")) == 1
+    assert len(none.get_context("LimitRange")) == 0
 
 
 def test_too_many_cpus_are_rejected_before_a_node_boots():
@@ -111,7 +112,8 @@ def test_500m_gives_cpu_weight_20_for_the_pod_and_59_for_its_container():
 def test_why_matches_a_real_node_for_pods_of_every_shape():
     folder = ROOT / "tests" / "captures" / "shapes"
     raw = {path.name: path.read_text() for path in folder.iterdir() if path.is_file()}
-    node = build_node_rules(parse_node_facts(raw["node-facts.txt"]), parse_feature_gates(raw["gates-kubelet.txt"]))
+    facts = parse_node_facts(raw["node-facts.txt"])
+    node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
     observed_pods = parse_snapshot(raw).pods
     pods = parse_workloads(raw["web.yaml"], "web.yaml")
     for pod in pods:
@@ -145,7 +147,8 @@ def test_versions_that_agree_are_merged_into_one_explanation():
 
 
 def test_an_invalid_pod_does_not_affect_the_others(tmp_path, capsys):
-    bad, valid = ONE.format("{requests: {cpu: lots}}"), ONE.format("{requests: {cpu: 1}}")
+    bad = ONE.format("{requests: {cpu: lots}}")
+    valid = ONE.format("{requests: {cpu: 1}}")
     (tmp_path / "pods.yaml").write_text(f"{bad}\n---\n{valid}")
 
     assert main(["why", str(tmp_path / "pods.yaml"), "--json", "--versions", "1.37"]) == EXIT_USAGE
@@ -163,13 +166,14 @@ def test_no_node_boots_for_a_container_without_a_name(tmp_path, capsys):
 
 
 def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsys):
-    for name, text in {
+    files = {
         "a.yaml": "{{ .Values.a }}\ncontainers: []",
         "b.yaml": "spec: {containers: [}",
         "c.yaml": ONE.format("{}").replace("[{name: a, resources: {}}]", "[]"),
         "d.yaml": ONE.format("{}"),
         "mkdocs.yml": "a: !b [",
-    }.items():
+    }
+    for name, text in files.items():
         (tmp_path / name).write_text(text)
 
     assert main(["why", str(tmp_path)]) == EXIT_USAGE

@@ -41,7 +41,8 @@ from tests.manifest_helper import parse_workloads
 from tests.pod_samples import CONSTRAINTS, RUNTIME_CLASSES, sample_spec
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, DrawnPod, limit_range, pods
 
-SHARE, ALL = 200, 500
+SHARE = 200
+ALL = 500
 """Pods that are sent to each server."""
 ALL_SEEDS = 1500
 LEAST_ADMITTED = 0.6
@@ -106,8 +107,13 @@ class Server:
     def wait_for(self, path: str, *keys: str) -> None:
         def probe() -> tuple[bool | None, str]:
             body = self.session.get(self.url + path, timeout=PATIENCE_S).json()
-            is_there = body.get("kind") != "Status" and all(body := body.get(key, {}) for key in keys)
-            return (True if is_there else None), str(body)
+            if body.get("kind") == "Status":
+                return None, str(body)
+            for key in keys:
+                body = body.get(key, {})
+                if not body:
+                    return None, str(body)
+            return True, str(body)
 
         wait_until(path, probe, Deadline.after(PATIENCE_S), interval_s=0.2)
 
@@ -172,10 +178,8 @@ def server(request, cache, artifacts, tmp_path_factory):
         config = yaml.safe_load((plane_folder / "admin.kubeconfig").read_text())
         with requests.Session() as session:
             session.trust_env = False
-            session.verify, session.cert = (
-                f"{plane_folder}/ca.crt",
-                (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key"),
-            )
+            session.verify = f"{plane_folder}/ca.crt"
+            session.cert = (f"{plane_folder}/admin.crt", f"{plane_folder}/admin.key")
             url = config["clusters"][0]["cluster"]["server"]
             api_server = Server(cell, resolve_gates(cell, "apiserver"), number, url, session)
             make_namespaces(api_server)
@@ -225,9 +229,8 @@ def test_class_and_quota_response_match_the_api_server(server):
     sent()
     admitted = sum(number for (kind, _), number in counted.items() if kind == "class")
     assert admitted >= LEAST_ADMITTED * server.pods
-    covered = [("shape", name) for name in SHAPES] + [
-        ("class", name) for name in ("BestEffort", "Burstable", "Guaranteed")
-    ]
+    covered = [("shape", name) for name in SHAPES]
+    covered += [("class", name) for name in ("BestEffort", "Burstable", "Guaranteed")]
     assert [key for key in covered if not counted[key]] == []
 
 
@@ -237,7 +240,9 @@ def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_acc
     for namespace, items in CONSTRAINTS.items():
         server.make_namespace(namespace)
         server.make(f"/api/v1/namespaces/{namespace}/limitranges", limit_range(items))
-    minor, counts, differences = server.cell.minor, Counter(), []
+    minor = server.cell.minor
+    counts = Counter()
+    differences = []
 
     def check(namespace, spec, expected, kind):
         status, response = server.dry_run(namespace, manifest(spec))
@@ -249,9 +254,11 @@ def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_acc
             computed = parse_resource_list(apply_overhead(spec, RUNTIME_CLASSES), "overhead")
             assert computed == parse_resource_list(response["spec"], "overhead")
 
-    for seed in range(SHARE if server.pods == SHARE else ALL_SEEDS):
+    seeds = SHARE if server.pods == SHARE else ALL_SEEDS
+    for seed in range(seeds):
         random = Random(seed)
-        namespace, spec = random.choice(list(CONSTRAINTS)), sample_spec(random)
+        namespace = random.choice(list(CONSTRAINTS))
+        spec = sample_spec(random)
         items = [{**manifest({}), "spec": spec}, limit_range(CONSTRAINTS[namespace]), *RUNTIME_CLASSES]
         [workload] = parse_workloads(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}), "pod.json")
         answer = explain(workload, minor, server.behaviour, assume_node(minor, DEFAULT_NODE_MEMORY))
@@ -272,13 +279,18 @@ def test_seeded_pods_get_the_computed_class_or_rejection_and_their_advice_is_acc
 def by_hand(label: str) -> dict[str, str]:
     """Return the hand-computed classes of a behaviour by shape, or nothing if there are none."""
     columns = [behaviour.label for behaviour in pod_shapes.BEHAVIOURS]
-    return {name: row[columns.index(label)] for name, row in pod_shapes.BY_HAND.items()} if label in columns else {}
+    if label not in columns:
+        return {}
+    index = columns.index(label)
+    return {name: row[index] for name, row in pod_shapes.BY_HAND.items()}
 
 
 def with_images(spec: Mapping[str, Any]) -> dict[str, Any]:
-    keys = ("initContainers", "containers", "ephemeralContainers")
-    images = {"image": "registry.invalid/none"}
-    return {**spec, **{key: [{**images, **container} for container in spec[key]] for key in keys if key in spec}}
+    result = dict(spec)
+    for key in ("initContainers", "containers", "ephemeralContainers"):
+        if key in spec:
+            result[key] = [{"image": "registry.invalid/none", **container} for container in spec[key]]
+    return result
 
 
 def test_every_documented_shape_has_the_class_of_its_column(server):
@@ -289,7 +301,8 @@ def test_every_documented_shape_has_the_class_of_its_column(server):
     for shape in pod_shapes.SHAPES:
         key = json.dumps(shape.limit_ranges)
         if key not in namespaces:
-            name = namespaces[key] = f"shapes-{len(namespaces)}"
+            name = f"shapes-{len(namespaces)}"
+            namespaces[key] = name
             server.make_namespace(name)
             for number, own in enumerate(shape.limit_ranges):
                 body = {"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": f"l{number}"}, **own}
@@ -326,13 +339,17 @@ def test_malformed_specs_are_judged_as_by_the_api_server(server):
         {"requests": {"cpu": 1}},
         {"resource": {"requests": {"cpu": 1}}},
     ]
-    for containers in [
-        *([{"name": name} for name in group] for group in names),
-        *([{"name": "a", **field}] for field in fields),
-    ]:
-        spec = with_images({"containers": containers})
 
-        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), containers
+    def assert_same_judgement(spec):
+        status, _ = server.dry_run("none", manifest(spec))
+        errors = list(find_validation_errors(spec))
+        assert (status == 201) == (not errors), spec
+
+    for group in names:
+        containers = [{"name": name} for name in group]
+        assert_same_judgement(with_images({"containers": containers}))
+    for field in fields:
+        assert_same_judgement(with_images({"containers": [{"name": "a", **field}]}))
     for field in (
         {"resources": {"cpu": 1}},
         {"limits": {"cpu": 1}},
@@ -340,9 +357,7 @@ def test_malformed_specs_are_judged_as_by_the_api_server(server):
         {"initcontainers": []},
         {"resources": {}},
     ):
-        spec = with_images({"containers": [{"name": "a"}], **field})
-
-        assert (server.dry_run("none", manifest(spec))[0] == 201) == (not [*find_validation_errors(spec)]), field
+        assert_same_judgement(with_images({"containers": [{"name": "a"}], **field}))
 
 
 def test_every_field_of_the_schema_is_kept_or_reported_as_substituted(server):
@@ -366,9 +381,12 @@ def test_every_field_of_the_schema_is_kept_or_reported_as_substituted(server):
     result = substitute(Case(name="web", spec=spec), ["sleep"], {}, False)
     rendered = list(yaml.safe_load_all(render_pod(result)))[-1]["spec"]
 
-    pairs = [(spec.pop(key)[0], rendered.pop(key)[0]) for key in ("containers", "initContainers")] + [(spec, rendered)]
-    changed = {name for before, after in pairs for name in before if before[name] != after.get(name)}
+    pairs = [(spec.pop(key)[0], rendered.pop(key)[0]) for key in ("containers", "initContainers")]
+    pairs.append((spec, rendered))
+    changed = set()
+    for before, after in pairs:
+        changed.update(name for name in before if before[name] != after.get(name))
     assert min(len(before) for before, _ in pairs) > 20
     assert not result.errors
-    assert changed == {name for fields in result.changes.values() for name in fields}
+    assert changed == set().union(*result.changes.values())
     assert not changed & {"resizePolicy", "restartPolicy", "overhead", "tolerations", "priority"}

@@ -250,8 +250,10 @@ PODS = st.dictionaries(
 )
 def test_share_is_work_conserving_and_fair(cpus, tree):
     shares = compute_fair_share(cpus, tree)
-    demand = sum(pod_demand for _, pods in tree.values() for _, pod_demand in pods.values())
-    allocated = sum(cores for pods in shares.values() for cores in pods.values())
+    demand = 0
+    for _, pods in tree.values():
+        demand += sum(pod_demand for _, pod_demand in pods.values())
+    allocated = sum(sum(cores.values()) for cores in shares.values())
     assert allocated == pytest.approx(min(cpus, demand))
     for name, (_, pods) in tree.items():
         assert set(shares[name]) == set(pods)

@@ -16,17 +16,21 @@ from lab.rules.qos import (
     select_stored_behaviour,
 )
 
-BEFORE, SHADOWS, FIXED = Behaviour.BEFORE_1_34, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
-FIX_OFF, EARLY = Behaviour.FIX_OFF, Behaviour.FIXED_EARLY_DEFAULTS
+BEFORE = Behaviour.BEFORE_1_34
+SHADOWS = Behaviour.EMPTY_BLOCK_SHADOWS
+FIXED = Behaviour.FIXED
+FIX_OFF = Behaviour.FIX_OFF
+EARLY = Behaviour.FIXED_EARLY_DEFAULTS
 ABSENT = object()
 
 
 def resources(requests=None, limits=None):
-    return {
-        key: dict(zip(("cpu", "memory"), value.split("/"), strict=True))
-        for key, value in (("requests", requests), ("limits", limits))
-        if value is not None
-    }
+    result = {}
+    for key, text in (("requests", requests), ("limits", limits)):
+        if text is not None:
+            cpu, memory = text.split("/")
+            result[key] = {"cpu": cpu, "memory": memory}
+    return result
 
 
 def pod(*containers, block=ABSENT, **more):
@@ -204,7 +208,8 @@ def test_containers_are_combined():
 
 
 def test_sums_that_cancel_are_still_burstable():
-    first, second = resources("1/1Gi", "2/1Gi"), resources("2/1Gi", "2/1Gi")
+    first = resources("1/1Gi", "2/1Gi")
+    second = resources("2/1Gi", "2/1Gi")
     assert classify(pod(first, second), FIXED) == "Burstable"
 
 
@@ -227,9 +232,8 @@ def test_no_containers():
 def test_a_block_with_only_requests_is_defaulted_since_1_37():
     # defaultPodLevelLimits, pkg/api/pod/util.go: every container has the limit.
     spec = pod(resources(None, "1/1Gi"), resources(None, "1/1Gi"), block=resources("2/2Gi"))
-    assert [classify(spec, behaviour) for behaviour in (BEFORE, SHADOWS, EARLY)] == [
-        "Guaranteed", "Burstable", "Burstable"
-    ]  # fmt: skip
+    classes = [classify(spec, behaviour) for behaviour in (BEFORE, SHADOWS, EARLY)]
+    assert classes == ["Guaranteed", "Burstable", "Burstable"]
     assert [classify(spec, behaviour) for behaviour in (FIXED, FIX_OFF)] == ["Guaranteed", "Guaranteed"]
 
 

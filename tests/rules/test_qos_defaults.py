@@ -210,7 +210,8 @@ def test_limits_of_type_pod_set_no_defaults():
 
 
 def test_first_limit_range_wins():
-    first, second = container_range(default={"cpu": "1"}), container_range(default={"cpu": "2", "memory": "1Gi"})
+    first = container_range(default={"cpu": "1"})
+    second = container_range(default={"cpu": "2", "memory": "1Gi"})
     (own,) = apply_defaults(pod({}), DROPPED, [first, second]).containers
     assert own == req({"cpu": 1, "memory": GI}, {"cpu": 1, "memory": GI})
 

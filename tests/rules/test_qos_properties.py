@@ -68,9 +68,12 @@ def test_ephemeral_containers_never_matter(drawn):
 def test_order_of_containers_never_matters(drawn, random):
     containers = list(drawn.spec["containers"])
     random.shuffle(containers)
-    assert every_class({**drawn.spec, "containers": containers}, ranges_of(drawn)) == every_class(
-        drawn.spec, ranges_of(drawn)
-    )
+    shuffled = {**drawn.spec, "containers": containers}
+    assert every_class(shuffled, ranges_of(drawn)) == every_class(drawn.spec, ranges_of(drawn))
+
+
+def respell_quantity(amount):
+    return None if amount is None else format_quantity(parse_quantity(amount))
 
 
 def respelled(value):
@@ -79,14 +82,13 @@ def respelled(value):
         return [respelled(item) for item in value]
     if not isinstance(value, dict):
         return value
-    return {
-        key: {
-            name: None if amount is None else format_quantity(parse_quantity(amount)) for name, amount in item.items()
-        }
-        if key in ("requests", "limits") and isinstance(item, dict)
-        else respelled(item)
-        for key, item in value.items()
-    }
+    result = {}
+    for key, item in value.items():
+        if key in ("requests", "limits") and isinstance(item, dict):
+            result[key] = {name: respell_quantity(amount) for name, amount in item.items()}
+        else:
+            result[key] = respelled(item)
+    return result
 
 
 @given(pods())
@@ -97,9 +99,10 @@ def test_spelling_of_quantities_never_matters(drawn):
 @given(pods())
 def test_non_qos_resources_never_matter_without_a_pod_level_block(drawn):
     spec = {key: value for key, value in drawn.spec.items() if key != "resources"}
-    own = dict(spec["containers"][0].get("resources") or {})
+    first, *others = spec["containers"]
+    own = dict(first.get("resources") or {})
     own["limits"] = {**(own.get("limits") or {}), "example.com/gadget": "1", "ephemeral-storage": "1Gi"}
-    more = {**spec, "containers": [{**spec["containers"][0], "resources": own}, *spec["containers"][1:]]}
+    more = {**spec, "containers": [{**first, "resources": own}, *others]}
     assert every_class(more) == every_class(spec)
 
 
@@ -111,16 +114,15 @@ def test_every_pod_has_one_of_the_three_classes(drawn):
 def written(defaulted):
     """Return the defaulted resources as the spec that an API server would return."""
 
-    def texts(own):
-        return {
-            key: {name: format_quantity(Fraction(amount)) for name, amount in amounts.items()}
-            for key, amounts in (("requests", own.requests), ("limits", own.limits))
-        }
+    def format_amounts(amounts):
+        return {name: format_quantity(Fraction(amount)) for name, amount in amounts.items()}
 
-    init = [
-        {"resources": texts(own), **({"restartPolicy": "Always"} if index in defaulted.sidecars else {})}
-        for index, own in enumerate(defaulted.init_containers)
-    ]
+    def texts(own):
+        return {"requests": format_amounts(own.requests), "limits": format_amounts(own.limits)}
+
+    init = [{"resources": texts(own)} for own in defaulted.init_containers]
+    for index in defaulted.sidecars:
+        init[index]["restartPolicy"] = "Always"
     return {
         "containers": [{"resources": texts(own)} for own in defaulted.containers],
         "initContainers": init,

@@ -91,21 +91,17 @@ def test_with_one_priority_the_source_and_priority_first_agree():
 
 
 def test_exceeding_comes_before_priority_and_priority_before_size():
-    over, low, high = (
-        pod("over", "Burstable", 10, 11, 5),
-        pod("low", "Burstable", 90, 10, 1),
-        pod("high", "Burstable", 90, 80, 2),
-    )
+    over = pod("over", "Burstable", 10, 11, 5)
+    low = pod("low", "Burstable", 90, 10, 1)
+    high = pod("high", "Burstable", 90, 80, 2)
     assert rank_as_kubelet([high, low, over]) == groups("over|low|high")
     assert rank_by_priority([high, low, over]) == groups("low|high|over")
 
 
 def test_usage_equal_to_the_request_does_not_exceed_it():
-    equal, below, above = (
-        pod("equal", "Burstable", 50, 50, 1),
-        pod("below", "Burstable", 50, 49, 0),
-        pod("above", "Burstable", 50, 51, 9),
-    )
+    equal = pod("equal", "Burstable", 50, 50, 1)
+    below = pod("below", "Burstable", 50, 49, 0)
+    above = pod("above", "Burstable", 50, 51, 9)
     assert rank_as_kubelet([equal, below, above]) == groups("above|below|equal")
 
 
@@ -192,13 +188,11 @@ PODS = st.lists(
 
 @given(PODS, st.sampled_from(list(MODELS)), st.sampled_from(list(MODELS)))
 def test_separable_means_that_no_order_fits_both(pods, first_model, second_model):
-    first, second = MODELS[first_model].rank(pods), MODELS[second_model].rank(pods)
-    both = [
-        order
-        for order in itertools.permutations([p.name for p in pods])
-        if is_consistent(order, first) and is_consistent(order, second)
-    ]
-    assert are_separable(first, second) == (not both)
+    first = MODELS[first_model].rank(pods)
+    second = MODELS[second_model].rank(pods)
+    orders = itertools.permutations([p.name for p in pods])
+    fits_both = any(is_consistent(order, first) and is_consistent(order, second) for order in orders)
+    assert are_separable(first, second) == (not fits_both)
 
 
 @given(PODS, st.sampled_from(list(MODELS)), st.randoms(use_true_random=False))
@@ -207,14 +201,15 @@ def test_the_order_of_the_input_does_not_matter(pods, name, rng):
     rng.shuffle(shuffled)
     ranked = MODELS[name].rank(pods)
     assert MODELS[name].rank(shuffled) == ranked
-    assert sorted(n for group in ranked for n in group) == sorted(p.name for p in pods)
+    assert sorted(itertools.chain(*ranked)) == sorted(p.name for p in pods)
 
 
 def less(first, second):
     """The comparison as the kubelet writes it: three comparators, the first that differs decides."""
-    over = [p.usage_bytes > p.memory_request_bytes for p in (first, second)]
-    if over[0] != over[1]:
-        return over[0]
+    is_first_over = first.usage_bytes > first.memory_request_bytes
+    is_second_over = second.usage_bytes > second.memory_request_bytes
+    if is_first_over != is_second_over:
+        return is_first_over
     if first.priority != second.priority:
         return first.priority < second.priority
     return first.usage_bytes - first.memory_request_bytes > second.usage_bytes - second.memory_request_bytes
@@ -222,6 +217,9 @@ def less(first, second):
 
 @given(PODS)
 def test_source_model_agrees_with_the_comparators(pods):
-    position = {name: i for i, group in enumerate(rank_as_kubelet(pods)) for name in group}
+    position = {}
+    for index, group in enumerate(rank_as_kubelet(pods)):
+        for name in group:
+            position[name] = index
     for one, other in itertools.permutations(pods, 2):
         assert (position[one.name] < position[other.name]) == less(one, other)

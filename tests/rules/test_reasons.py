@@ -12,7 +12,8 @@ from lab.rules.reasons import CLASSES, explain_class
 from lab.rules.validation import find_resource_errors
 from tests.pod_strategies import LIMIT_RANGES, SHAPES, limit_range, pods
 
-SHADOWS, FIXED = Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.FIXED
+SHADOWS = Behaviour.EMPTY_BLOCK_SHADOWS
+FIXED = Behaviour.FIXED
 FULL = {"requests": {"cpu": "200m", "memory": "256Mi"}, "limits": {"cpu": "200m", "memory": "256Mi"}}
 
 
@@ -70,6 +71,5 @@ def test_the_advice_for_a_valid_pod_raises_its_class(drawn):
         pod = apply_defaults(drawn.spec, behaviour.defaults, ranges)
         if explanation.higher and not any(find_resource_errors(drawn.spec, pod, ranges)):
             after = classify(apply_changes(drawn.spec, explanation.changes), behaviour, ranges)
-            assert CLASSES.index(explanation.higher) == CLASSES.index(after) > CLASSES.index(explanation.qos), (
-                explanation
-            )
+            assert after == explanation.higher, explanation
+            assert CLASSES.index(after) > CLASSES.index(explanation.qos), explanation
