@@ -77,20 +77,47 @@ def scan(
         console.warn("--render has no effect without files or directories")
     # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
     gc.disable()
-    scanner = Scan(None if all_namespaces else namespace, templates, cluster_version, paths or (), render=render)
+    if all_namespaces:
+        namespace = None
+    scanner = Scan(namespace, templates, cluster_version, paths or (), render=render)
     for chart in dict.fromkeys(helm or ()):
         scanner.add_chart(chart, values or ())
     if live:
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
     _print(report, "json" if as_json else output, details=details)
-    raise typer.Exit(report.exit_code or (EXIT_FALSIFIED if strict and report.unevaluated else EXIT_OK))
+    exit_code = report.exit_code
+    if exit_code == EXIT_OK and strict and report.unevaluated:
+        exit_code = EXIT_FALSIFIED
+    raise typer.Exit(exit_code)
 
 
 def _print(report: Report, output: Format | None, *, details: bool) -> None:
     from lab.manifest.unevaluated import format_count, suggest_rendering
-    from lab.scan import formats
+
+    if output is None:
+        _print_lines(report, details=details)
+    else:
+        _print_document(report, output)
+    show_problems(report.problems, details=details)
+    if output is None and (report.objects or report.unevaluated):
+        show_last_line(report.unevaluated, report.problems)
+    elif output == "codequality" and report.unevaluated:
+        # This format has no place for them.
+        typer.echo(format_count(report.unevaluated) + suggest_rendering(report.unevaluated), err=True)
+
+
+def _print_lines(report: Report, *, details: bool) -> None:
     from lab.scan.terminal import render_lines
+
+    terminal = Console(highlight=False, soft_wrap=True)
+    width = terminal.width if terminal.is_terminal else PIPED_COLUMNS
+    for line, style in render_lines(report, width, details=details):
+        terminal.print(Text(line, STYLES[style]))
+
+
+def _print_document(report: Report, output: Format) -> None:
+    from lab.scan import formats
 
     if output == "yaml":
         import yaml
@@ -98,21 +125,9 @@ def _print(report: Report, output: Format | None, *, details: bool) -> None:
         typer.echo(yaml.safe_dump(report.as_json(), sort_keys=False, allow_unicode=True), nl=False)
     elif output == "markdown":
         typer.echo(formats.render_markdown(report))
-    elif output is not None:
-        data = (
-            report.as_json() if output == "json"
-            else formats.render_sarif(report, __version__) if output == "sarif"
-            else formats.render_codequality(report)
-        )  # fmt: skip
-        typer.echo(json.dumps(data, indent=2))
-    terminal = Console(highlight=False, soft_wrap=True)
-    if output is None:
-        width = terminal.width if terminal.is_terminal else PIPED_COLUMNS
-        for line, style in render_lines(report, width, details=details):
-            terminal.print(Text(line, STYLES[style]))
-    show_problems(report.problems, details=details)
-    if output is None and (report.objects or report.unevaluated):
-        show_last_line(report.unevaluated, report.problems)
-    elif output == "codequality" and report.unevaluated:
-        # This format has no place for them.
-        typer.echo(format_count(report.unevaluated) + suggest_rendering(report.unevaluated), err=True)
+    elif output == "json":
+        typer.echo(json.dumps(report.as_json(), indent=2))
+    elif output == "sarif":
+        typer.echo(json.dumps(formats.render_sarif(report, __version__), indent=2))
+    else:
+        typer.echo(json.dumps(formats.render_codequality(report), indent=2))

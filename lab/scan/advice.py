@@ -44,7 +44,7 @@ _MANAGERS_NOTE = (
 
 def list_fixes(facts: Facts) -> tuple[str, ...]:
     """Return the fixes, most direct first."""
-    is_empty, recreate = facts.reason == EMPTY_BLOCK, facts.situation is Situation.RECREATE
+    recreate = facts.situation is Situation.RECREATE
     if facts.static:
         return (
             "remove `resources` next to `containers` from the static pod's file on its node",
@@ -53,22 +53,32 @@ def list_fixes(facts: Facts) -> tuple[str, ...]:
     is_job = facts.producer is not None and facts.producer.name == RUNNER
     if recreate and is_job:
         return ("let these jobs finish: new job pods get the right class",)
-    # API servers up to 1.36 would store the class in the exported status again.
-    export = " (without `status`, if you apply this export)" * (facts.exported and (facts.minor or 0) < 37)
     if recreate:
-        return (RECREATE + export,)
+        return (RECREATE + _advise_export(facts),)
     if facts.rejected:
         return ("remove `resources` next to `containers`, or all in it but cpu, memory and huge pages",)
     if is_job:
         if facts.reason == COMPLETED_BLOCK:
             return (RUNNER_POD_VALUES,)
-        if is_empty:
+        if facts.reason == EMPTY_BLOCK:
             return _advise_job_pod(facts.producer)
+    fixes = _list_manifest_fixes(facts)
+    suffix = f", then recreate the pod{_advise_export(facts)}" if facts.stored else ""
+    if fixes and not _is_rolled_out(facts):
+        fixes[0] += suffix
+    if facts.reason == EMPTY_BLOCK and not facts.posted and facts.minor in (None, 36):
+        fixes.append(f"or remove it from every new pod of a 1.36 cluster: `lab cure | kubectl apply -f -`{suffix}")
+    if facts.minor is None or facts.minor >= 34:
+        fixes.append(f"or upgrade the API server to 1.37 or later{suffix}")
+    return tuple(fixes)
+
+
+def _list_manifest_fixes(facts: Facts) -> list[str]:
     fixes = []
     if facts.reason == COMPLETED_BLOCK:
         # With requests alone, 1.37 defaults the limits and the classes would still differ.
         fixes = ["set both requests and limits for cpu and memory in `resources` next to `containers`"]
-    elif is_empty:
+    elif facts.reason == EMPTY_BLOCK:
         fixes = ["remove the empty `resources` next to `containers`"]
         if facts.right != GUARANTEED:
             # Pod-level values would cost a Guaranteed pod its exclusive CPUs.
@@ -78,14 +88,22 @@ def list_fixes(facts: Facts) -> tuple[str, ...]:
     if facts.posted:
         # API servers up to 1.36 store the posted class unchecked.
         fixes = [" and ".join(["delete `status` from the manifest", *fixes[:1]])]
-    suffix = f", then recreate the pod{export}" if facts.stored else ""
-    if fixes and not (facts.owners and facts.owners[-1].partition("/")[0] in ROLLOUT_KINDS):
-        fixes[0] += suffix
-    if is_empty and not facts.posted and facts.minor in (None, 36):
-        fixes.append(f"or remove it from every new pod of a 1.36 cluster: `lab cure | kubectl apply -f -`{suffix}")
-    if facts.minor is None or facts.minor >= 34:
-        fixes.append(f"or upgrade the API server to 1.37 or later{suffix}")
-    return tuple(fixes)
+    return fixes
+
+
+def _advise_export(facts: Facts) -> str:
+    """Return a warning for API servers up to 1.36, which would store the class in the exported status again."""
+    if facts.exported and (facts.minor is None or facts.minor < 37):
+        return " (without `status`, if you apply this export)"
+    return ""
+
+
+def _is_rolled_out(facts: Facts) -> bool:
+    """Return whether the top-level owner replaces the pod when its template changes."""
+    if not facts.owners:
+        return False
+    kind, _, _ = facts.owners[-1].partition("/")
+    return kind in ROLLOUT_KINDS
 
 
 def _advise_job_pod(runner: Producer | None) -> tuple[str, ...]:
@@ -114,7 +132,8 @@ def select_primary(fixes: tuple[str, ...]) -> tuple[str, ...]:
 
 def list_non_fixes(facts: Facts) -> tuple[str, ...]:
     """Return the changes that look like fixes but do not help."""
-    is_empty, recreate = facts.reason == EMPTY_BLOCK, facts.situation is Situation.RECREATE
+    is_empty = facts.reason == EMPTY_BLOCK
+    recreate = facts.situation is Situation.RECREATE
     if facts.rejected:
         return ("an upgrade: 1.37 rejects such a block too",)
     changes = []

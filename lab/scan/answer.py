@@ -43,16 +43,24 @@ class Cause:
     @property
     def title(self) -> str:
         """The display name. For GitLab Runner in a cluster, it names the configuration to change."""
-        live = self.diagnoses if self.diagnoses[0].file == "cluster" else ()
-        titles = list(dict.fromkeys(title(entry) for entry in live if entry.reason == RUNNER_CONFIG))
-        return f"{titles[0]}{f' and {len(titles) - 1} more' * (len(titles) > 1)}" if titles else self.name
+        if self.diagnoses[0].file != "cluster":
+            return self.name
+        runners = [entry for entry in self.diagnoses if entry.reason == RUNNER_CONFIG]
+        titles = list(dict.fromkeys(map(format_subject, runners)))
+        if not titles:
+            return self.name
+        if len(titles) == 1:
+            return titles[0]
+        return f"{titles[0]} and {len(titles) - 1} more"
 
     @property
     def should_be(self) -> str:
         """The correct class, if a pod spec determines it."""
         first = self.diagnoses[0]
         classes = sorted({diagnosis.right for diagnosis in self.diagnoses if diagnosis.right})
-        return f"should be {' or '.join(classes)}" if classes and (first.affected or first.after_upgrade) else ""
+        if classes and (first.affected or first.after_upgrade):
+            return f"should be {' or '.join(classes)}"
+        return ""
 
     @property
     def fixes(self) -> tuple[str, ...]:
@@ -71,16 +79,23 @@ class Cause:
     def restarts(self) -> tuple[str, str] | None:
         """Namespace and name for ``kubectl rollout restart``, where that is the fix."""
         first = self.diagnoses[0]
-        kind, _, name = first.owners[-1].partition("/") if first.owners else ("", "", "")
+        if not first.owners:
+            return None
+        kind, _, name = first.owners[-1].partition("/")
         if kind not in ROLLOUT_KINDS or self.fixes != (RECREATE,):
             return None
         return first.namespace or "default", f"{kind.lower()}/{name}"
 
-    def texts(self, name: str) -> list[str]:
+    def list_texts(self, name: str) -> list[str]:
         """Return the distinct values of ``effects``, ``no_help`` or ``note``, most frequent first."""
-        values = (getattr(diagnosis, name) for diagnosis in self.diagnoses)
-        texts = Counter(text for value in values for text in ([value] if isinstance(value, str) else value) if text)
-        return [text for text, _ in texts.most_common()]
+        counts: Counter[str] = Counter()
+        for diagnosis in self.diagnoses:
+            value = getattr(diagnosis, name)
+            texts = [value] if isinstance(value, str) else value
+            for text in texts:
+                if text:
+                    counts[text] += 1
+        return [text for text, _ in counts.most_common()]
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
@@ -88,8 +103,8 @@ class Cause:
             "cause": self.name,
             "producer": str(self.diagnoses[0].producer or "") or None,
             "fixes": list(self.fixes),
-            "effects": self.texts("effects"),
-            "does_not_help": self.texts("no_help"),
+            "effects": self.list_texts("effects"),
+            "does_not_help": self.list_texts("no_help"),
             "findings": [diagnosis.as_json() for diagnosis in self.diagnoses],
         }
 
@@ -149,29 +164,33 @@ class Report:
             return EXIT_USAGE
         return EXIT_FALSIFIED if self.hits else EXIT_OK
 
-    def causes(self, diagnoses: Sequence[Diagnosis]) -> list[Cause]:
+    def group_by_cause(self, diagnoses: Sequence[Diagnosis]) -> list[Cause]:
         """Group diagnoses by cause, largest group first."""
         groups: dict[tuple[str, ...], Cause] = {}
         for diagnosis in diagnoses:
             name = _name_cause(diagnosis)
             place = diagnosis.file if _is_from_cluster(diagnosis) else f"{diagnosis.where} {diagnosis.path}"
-            groups.setdefault((name, place, str(diagnosis.affected)), Cause(name)).diagnoses.append(diagnosis)
+            key = (name, place, str(diagnosis.affected))
+            cause = groups.setdefault(key, Cause(name))
+            cause.diagnoses.append(diagnosis)
         return sorted(groups.values(), key=lambda cause: -len(cause.diagnoses))
 
-    def headline(self) -> Line:
+    def format_headline(self) -> Line:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
         text, style = self._summarize()
         if self.hits or not self.unevaluated:
             return text, style
-        return f"{text} {format_count(self.unevaluated)}", "affected" if style == "affected" else "possible"
+        if style != "affected":
+            style = "possible"
+        return f"{text} {format_count(self.unevaluated)}", style
 
     def _summarize(self) -> Line:
         affected = [diagnosis for diagnosis in self.hits if diagnosis.affected]
         running = [diagnosis for diagnosis in affected if diagnosis.stored_wrong]
         if running:
             verb = "runs" if len(running) == 1 else "run"
-            part = f"{len(running)} of {count(self.pods, 'pod')} {verb} {_describe(running, len(running))}"
-            return f"AFFECTED: {part}.", "affected"
+            share = f"{len(running)} of {count(self.pods, 'pod')}"
+            return f"AFFECTED: {share} {verb} {_describe(running, len(running))}.", "affected"
         if affected:
             where = self._format_share(affected) or f"{count(len(affected), 'pod')} when replaced"
             return f"AFFECTED: on Kubernetes 1.34 to 1.36 pods run {_describe(affected)} ({where}).", "affected"
@@ -179,37 +198,55 @@ class Report:
             return f"POSSIBLY AFFECTED: {count(len(self.hits), 'place')} to check.", "possible"
         if self.found_nothing:
             return f"NOTHING READ: {self._explain_empty()}.", "affected"
-        totals = (self.pods, "pod"), (self.specs, "pod spec"), (self.runners, "GitLab Runner configuration")
+        return self._summarize_without_hits()
+
+    def _summarize_without_hits(self) -> Line:
+        totals = (
+            (self.pods, "pod"),
+            (self.specs, "pod spec"),
+            (self.runners, "GitLab Runner configuration"),
+        )
         counts = [count(total, noun) for total, noun in totals if total]
+        evaluated = " and ".join(counts) or "no pod spec"
         place = count(self.objects, "object") if self.objects else count(self.files, "file")
-        text = f"{' and '.join(counts) or 'no pod spec'} in {place}"
+        text = f"{evaluated} in {place}"
         if self.is_incomplete:
             return f"INCOMPLETE: nothing is affected in the readable input ({text}).", "possible"
-        if later := self.later_hits:
-            verb = "may run" if all(diagnosis.depends for diagnosis in later) else "run"
-            return (
-                f"Not affected on Kubernetes 1.{self.minor}. After an upgrade to 1.34, 1.35 or 1.36 new pods {verb} "
-                f"{_describe(later)} ({self._format_share(later) or count(len(later), 'pod')}).", "possible",
-            )  # fmt: skip
+        if self.later_hits:
+            return self._describe_upgrade(), "possible"
         if self.warnings:
             share = self._format_share(self.warnings)
             return f"WARNING: job pods are rejected or lose their pod-level resources ({share}).", "possible"
+        if self.unevaluated and counts:
+            return f"Not affected in what was evaluated: {text}.", "possible"
         if self.unevaluated:
-            return f"Not affected in what was evaluated: {text}." if counts else f"Cannot tell: {text}.", "possible"
+            return f"Cannot tell: {text}.", "possible"
         if not self.objects:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
             return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
         return f"Not affected: {text}.", "fine"
 
-    def cure(self) -> tuple[str, str] | None:
+    def _describe_upgrade(self) -> str:
+        later = self.later_hits
+        verb = "may run" if all(diagnosis.depends for diagnosis in later) else "run"
+        share = self._format_share(later) or count(len(later), "pod")
+        return (
+            f"Not affected on Kubernetes 1.{self.minor}. "
+            f"After an upgrade to 1.34, 1.35 or 1.36 new pods {verb} {_describe(later)} ({share})."
+        )
+
+    def suggest_cure(self) -> tuple[str, str] | None:
         """Return a description and the command line of ``lab cure``, or None if it would not help."""
         # Templates and runners have no classes, unless the runner sets pod-level values.
         helps = any(hit.reason == EMPTY_BLOCK or not hit.classes for hit in self.hits)
         if self.cured or self.minor not in (None, 34, 35, 36) or not helps:
             return None
-        version = [] if self.live or self.minor is None else [f"--cluster-version=1.{self.minor}"]
-        command = f"{shlex.join(['lab', 'cure', *self.flags, *version])} | {self.kubectl('apply', '-f', '-')}"
+        args = ["lab", "cure", *self.flags]
+        if not self.live and self.minor is not None:
+            args.append(f"--cluster-version=1.{self.minor}")
+        apply = self.format_kubectl("apply", "-f", "-")
+        command = f"{shlex.join(args)} | {apply}"
         if self.minor in (34, 35):
             return f"Kubernetes 1.{self.minor} can warn about each new affected pod:", command
         if self.live:
@@ -219,15 +256,16 @@ class Report:
             policy = f"on 1.36 {policy} (on 1.34 and 1.35 it only warns)"
         return f"Or leave the files alone: {policy}:", command
 
-    def kubectl(self, *args: str) -> str:
+    def format_kubectl(self, *args: str) -> str:
         """Return a kubectl command line for the scanned cluster."""
         return shlex.join(["kubectl", *self.flags, *args])
 
     def as_json(self) -> JSON:
         """Return the output of ``-o json``. ``findings`` and ``possible`` are legacy keys."""
         possible = sum(diagnosis.affected is None for diagnosis in self.diagnoses)
+        headline, _ = self.format_headline()
         return {
-            "answer": self.headline()[0],
+            "answer": headline,
             "cluster_version": None if self.minor is None else f"1.{self.minor}",
             "objects": self.objects,
             "pods": self.pods,
@@ -236,7 +274,7 @@ class Report:
             "possibly_affected": possible,
             "possible": possible,
             "affected_after_upgrade": len(self.later_hits),
-            "causes": [cause.as_json() for cause in self.causes(self.diagnoses)],
+            "causes": [cause.as_json() for cause in self.group_by_cause(self.diagnoses)],
             "findings": [self._flatten(diagnosis) for diagnosis in self.diagnoses],
             "problems": [
                 {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.text)}
@@ -247,7 +285,10 @@ class Report:
 
     def _flatten(self, diagnosis: Diagnosis) -> JSON:
         producer = diagnosis.producer
-        today = None if self.minor is None else diagnosis.classes.get(select_behaviour(self.minor, {}).label)
+        today = None
+        if self.minor is not None:
+            behaviour = select_behaviour(self.minor, {})
+            today = diagnosis.classes.get(behaviour.label)
         return diagnosis.as_json() | {
             "affected": {True: "yes", False: "no", None: "possible"}[diagnosis.affected],
             "apiVersion": diagnosis.api_version,
@@ -277,17 +318,20 @@ class Report:
         if self.other_namespaces:
             return f"none of {count(self.other_namespaces, 'object')} is in namespace {self.namespace}"
         if self.live:
-            return f"no pod and no workload in {f'namespace {self.namespace}' if self.namespace else 'the cluster'}"
+            scope = f"namespace {self.namespace}" if self.namespace else "the cluster"
+            return f"no pod and no workload in {scope}"
         return "no YAML, JSON or TOML file was found"
 
 
-def title(diagnosis: Diagnosis) -> str:
+def format_subject(diagnosis: Diagnosis) -> str:
     """Return a title such as ``Deployment web, namespace team``."""
     kind = str(diagnosis.producer) if diagnosis.reason == RUNNER_CONFIG else diagnosis.kind
     name = " ".join(part for part in (kind, diagnosis.name) if part) or diagnosis.reason
     if diagnosis.inside and diagnosis.file == "cluster":
         name += f" in {diagnosis.inside}"
-    return ", ".join([name, *([f"namespace {diagnosis.namespace}"] if diagnosis.namespace else [])])
+    if diagnosis.namespace:
+        name += f", namespace {diagnosis.namespace}"
+    return name
 
 
 def _is_from_cluster(diagnosis: Diagnosis) -> bool:
@@ -297,15 +341,18 @@ def _is_from_cluster(diagnosis: Diagnosis) -> bool:
 def _name_cause(diagnosis: Diagnosis) -> str:
     """Name the object to change: a runner, the top-level owner of a live pod, or the object itself."""
     if not _is_from_cluster(diagnosis):
-        return title(diagnosis)
+        return format_subject(diagnosis)
+    namespace = diagnosis.namespace or "default"
     if diagnosis.producer and diagnosis.producer.name == RUNNER:
-        return f"{diagnosis.producer}, namespace {diagnosis.namespace or 'default'}"
+        return f"{diagnosis.producer}, namespace {namespace}"
     if diagnosis.owners:
-        return f"{diagnosis.owners[-1].replace('/', ' ')}, namespace {diagnosis.namespace or 'default'}"
-    return title(diagnosis)
+        owner = diagnosis.owners[-1].replace("/", " ")
+        return f"{owner}, namespace {namespace}"
+    return format_subject(diagnosis)
 
 
 def _describe(diagnoses: Sequence[Diagnosis], pods: int = 2) -> str:
     if {diagnosis.wrong for diagnosis in diagnoses} == {BEST_EFFORT}:
-        return f"as BestEffort although {'it requests' if pods == 1 else 'they request'} CPU or memory"
+        subject = "it requests" if pods == 1 else "they request"
+        return f"as BestEffort although {subject} CPU or memory"
     return "with the wrong QoS class"

@@ -63,7 +63,9 @@ class Trials:
             key = (shape, *map(id, variant.context))
             if key not in self._wrong:
                 self._wrong[key] = _has_wrong_class(variant)
-            result = diagnose(variant, minor=minor) if self._wrong[key] else None
+            if not self._wrong[key]:
+                continue
+            result = diagnose(variant, minor=minor)
             if result and (result.affected or result.after_upgrade):
                 return qualify(result, trial)
         return None
@@ -101,7 +103,9 @@ def _select_distinct(group: Candidates) -> list[Candidate]:
     for candidate in group.values():
         readable = _make_readable(candidate.obj)
         defaults = read_limit_range_defaults(readable)
-        values = tuple(side.get(name) for side in (defaults.requests, defaults.limits) for name in COMPUTE)
+        requests = [defaults.requests.get(name) for name in COMPUTE]
+        limits = [defaults.limits.get(name) for name in COMPUTE]
+        values = (*requests, *limits)
         if any(values):
             distinct.setdefault(values, candidate._replace(obj=readable))
         if len(distinct) == MAX_DISTINCT:

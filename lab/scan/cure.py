@@ -11,7 +11,8 @@ PATCH_FLAG = "FF_USE_ADVANCED_POD_SPEC_CONFIGURATION"
 def render_policy(minor: int, *, beta: bool = False) -> str:
     """Return the policy for 1.34 to 1.36. ``beta`` means that MutatingAdmissionPolicy is enabled before 1.36."""
     if minor == 36 or beta:
-        return _REMOVE.format(name=POLICY, api="v1beta1" if minor < 36 else "v1")
+        api = "v1beta1" if minor < 36 else "v1"
+        return _REMOVE.format(name=POLICY, api=api)
     return _WARN.format(name=WARNING, minor=minor)
 
 

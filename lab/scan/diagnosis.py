@@ -13,7 +13,7 @@ from typing import Any
 
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import Item, format_path
+from lab.manifest.read import format_path
 from lab.manifest.scope import cite
 from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
@@ -23,7 +23,7 @@ from lab.rules.validation import is_windows
 from lab.scan import advice
 from lab.scan.cure import POLICY
 from lab.scan.effects import list_effects, read_priority
-from lab.scan.facts import Situation, gather_facts, to_text
+from lab.scan.facts import Facts, Situation, gather_facts, to_text
 from lab.scan.producers import Producer
 
 # The values of Diagnosis.reason for what is not a pod spec.
@@ -143,11 +143,13 @@ def adjust_to_cluster(base: Diagnosis, minor: int | None, *, cured: bool = False
         note = base.note or f"1.{minor} gives the right class; 1.34 to 1.36 do not"
         return replace(base, affected=False, after_upgrade=True, depends=base.affected is None, note=note)
     # Only a runner with pod-level values has classes, and the policy leaves those values alone.
-    cured = cured and not base.classes
-    if cured or (minor is not None and minor > 36):
-        note = CURED if cured else f"Kubernetes 1.{minor} is not affected; 1.34 to 1.36 are"
-        return replace(base, affected=False, note=note, effects=(), fixes=(), no_help=())
-    return base
+    if cured and not base.classes:
+        note = CURED
+    elif minor is not None and minor > 36:
+        note = f"Kubernetes 1.{minor} is not affected; 1.34 to 1.36 are"
+    else:
+        return base
+    return replace(base, affected=False, note=note, effects=(), fixes=(), no_help=())
 
 
 def diagnose(
@@ -165,30 +167,29 @@ def diagnose(
     """
     if "resources" not in workload.spec and "status" not in workload.owner:
         return None
-    item = workload.item
     facts = gather_facts(workload, owners, minor=minor, live=live, cured=cured)
     if facts is None:
         return None
-    situation = facts.situation
-    affected, note = ANSWERS[situation]
+    affected, _ = ANSWERS[facts.situation]
     if workload.spec.get("resources") is None and not affected:
         return None
-    note = note.format(
-        created=facts.created, computed=facts.computed, stored=facts.stored, right=facts.right, version=f"1.{minor}"
+    result = _build_diagnosis(workload, facts, affected)
+    if affected is False and not result.after_upgrade:
+        return result
+    return replace(
+        result,
+        effects=_find_effects(workload, facts),
+        fixes=advice.list_fixes(facts),
+        no_help=advice.list_non_fixes(facts),
     )
-    if facts.rejected:
-        names = ", ".join(map(printable, facts.rejected))
-        note = f"an API server 1.34 or later rejects this block: pod-level resources do not support {names}"
-    elif is_windows(workload.spec) and workload.spec.get("resources") is not None:
-        note = "an API server 1.34 or later rejects a Windows pod with this block"
-    elif situation is Situation.WRONG_CLASS and facts.stored and minor is None:
-        note = f"a recreated pod gets {facts.created} on 1.34-1.36 and {facts.right} on 1.37: pass --cluster-version"
-    elif situation is Situation.WRONG_CLASS and not _is_built_in(item, workload):
-        note = "the controller that creates the pod may change it"
+
+
+def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) -> Diagnosis:
+    item = workload.item
     metadata = get_mapping(workload.owner, "metadata")
-    depends = situation is Situation.PARTIAL_AFTER_UPGRADE
-    after_upgrade = depends or situation is Situation.AFTER_UPGRADE
-    result = Diagnosis(
+    depends = facts.situation is Situation.PARTIAL_AFTER_UPGRADE
+    after_upgrade = depends or facts.situation is Situation.AFTER_UPGRADE
+    return Diagnosis(
         file=item.file,
         line=item.line((*workload.path, "resources")),
         api_version=to_text(workload.owner.get("apiVersion")),
@@ -200,7 +201,7 @@ def diagnose(
         after_upgrade=after_upgrade,
         depends=depends,
         reason=facts.reason,
-        note=note,
+        note=_write_note(workload, facts),
         defaults=() if facts.stored else _list_defaults(workload),
         classes=facts.classes,
         stored=facts.stored,
@@ -208,28 +209,58 @@ def diagnose(
         inside="" if item.parent is None else format_title(item.parent.value),
         producer=facts.producer,
     )
-    if affected is False and not after_upgrade:
-        return result
+
+
+def _write_note(workload: Workload, facts: Facts) -> str:
+    if facts.rejected:
+        names = ", ".join(map(printable, facts.rejected))
+        return f"an API server 1.34 or later rejects this block: pod-level resources do not support {names}"
+    if is_windows(workload.spec) and workload.spec.get("resources") is not None:
+        return "an API server 1.34 or later rejects a Windows pod with this block"
+    if facts.situation is Situation.WRONG_CLASS:
+        if facts.stored and facts.minor is None:
+            classes = f"{facts.created} on 1.34-1.36 and {facts.right} on 1.37"
+            return f"a recreated pod gets {classes}: pass --cluster-version"
+        if not _is_built_in(workload):
+            return "the controller that creates the pod may change it"
+    _, note = ANSWERS[facts.situation]
+    return note.format(
+        created=facts.created,
+        computed=facts.computed,
+        stored=facts.stored,
+        right=facts.right,
+        version=f"1.{facts.minor}",
+    )
+
+
+def _find_effects(workload: Workload, facts: Facts) -> tuple[str, ...]:
     actual = facts.stored or facts.created
-    lost: tuple[str, ...] = ()
-    if actual != facts.right and not facts.rejected:
-        priority = read_priority(workload.spec, mirror=facts.static, daemon=workload.kind == "DaemonSet")
-        ranges = () if facts.stored is not None else workload.get_context("LimitRange")
-        lost = list_effects(workload.spec, actual, facts.right, ranges, priority=priority)
-    return replace(result, effects=lost, fixes=advice.list_fixes(facts), no_help=advice.list_non_fixes(facts))
+    if actual == facts.right or facts.rejected:
+        return ()
+    is_daemon = workload.kind == "DaemonSet"
+    priority = read_priority(workload.spec, mirror=facts.static, daemon=is_daemon)
+    ranges = () if facts.stored is not None else workload.get_context("LimitRange")
+    return list_effects(workload.spec, actual, facts.right, ranges, priority=priority)
 
 
 def _list_defaults(workload: Workload) -> tuple[str, ...]:
-    return tuple(printable(cite(obj)) for obj in select_defaulting(workload.spec, workload.get_context("LimitRange")))
+    defaulting = select_defaulting(workload.spec, workload.get_context("LimitRange"))
+    return tuple(printable(cite(obj)) for obj in defaulting)
 
 
 def format_title(value: Any) -> str:
     """Return an object's kind and name, such as ``ConfigMap runner``."""
-    parts = (value.get("kind"), get_mapping(value, "metadata").get("name")) if isinstance(value, dict) else ()
+    if not isinstance(value, dict):
+        return ""
+    parts = (value.get("kind"), get_mapping(value, "metadata").get("name"))
     return printable(" ".join(str(part) for part in parts if part))
 
 
-def _is_built_in(item: Item, workload: Workload) -> bool:
+def _is_built_in(workload: Workload) -> bool:
     """Return whether the owner is a built-in kind, which creates its pods unmodified."""
-    group = str(workload.owner.get("apiVersion", "v1")).rpartition("/")[0]
-    return workload.owner is item.value and item.parent is None and group in ("", "apps", "batch", "extensions")
+    item = workload.item
+    if workload.owner is not item.value or item.parent is not None:
+        return False
+    api_version = str(workload.owner.get("apiVersion", "v1"))
+    group, _, _ = api_version.rpartition("/")
+    return group in ("", "apps", "batch", "extensions")

@@ -66,14 +66,19 @@ def list_effects(
     """Describe the effects of class ``wrong`` instead of ``right``; none if a posted ``wrong`` is not a QoS class."""
     if wrong not in _SLICES:
         return ()
-    priority = read_priority(spec) if priority is None else priority
+    if priority is None:
+        priority = read_priority(spec)
     before = apply_defaults(spec, Behaviour.EMPTY_BLOCK_SHADOWS.defaults, limit_ranges)
     after = apply_defaults(spec, Behaviour.FIXED.defaults, limit_ranges)
     overhead = parse_resource_list(spec, "overhead")
-    actual, correct = compute_pod_cgroup(before, wrong, overhead, 36), compute_pod_cgroup(after, right, overhead, 37)
-    effects = [*_diff(actual, correct, wrong, right, after), *_describe_volumes(spec, actual, correct)]
+    actual = compute_pod_cgroup(before, wrong, overhead, 36)
+    correct = compute_pod_cgroup(after, right, overhead, 37)
+    effects = list(_describe_cgroup(actual, correct, wrong, right, after))
+    effects += _describe_volumes(spec, actual, correct)
     if not priority.node_critical:
-        effects.append(f"OOM score: oom_score_adj {_format_oom(before, wrong)} instead of {_format_oom(after, right)}")
+        wrong_score = _format_oom(before, wrong)
+        right_score = _format_oom(after, right)
+        effects.append(f"OOM score: oom_score_adj {wrong_score} instead of {right_score}")
     if wrong == BEST_EFFORT:
         effects.append(_QUOTA)
     elif right == BEST_EFFORT:
@@ -81,11 +86,10 @@ def list_effects(
     effects += _describe_admission(wrong, right, priority)
     if right == GUARANTEED and after.filled_block is None:
         # The static managers skip pods with pod-level values in any class (allocateForAdd, policy_static.go).
-        effects.append(
-            "CPU manager: no exclusive CPUs and no pinned memory under the static policies"
-            if _has_whole_cpus(after)
-            else "memory manager: no pinned memory under the static policy"
-        )
+        if _has_whole_cpus(after):
+            effects.append("CPU manager: no exclusive CPUs and no pinned memory under the static policies")
+        else:
+            effects.append("memory manager: no pinned memory under the static policy")
     if right == BURSTABLE and not priority.critical and any(map(_may_swap, after.all_containers)):
         effects.append("swap: none under LimitedSwap")
     # ValidatePodResize of 1.37 compares the stored class with the one it computes.
@@ -102,21 +106,32 @@ def read_priority(spec: Mapping[str, Any], *, mirror: bool = False, daemon: bool
     See ``IsCriticalPod``, ``IsNodeCriticalPod`` and ``Preemptable`` in ``pkg/kubelet/types/pod_update.go``. For a
     ``daemon``, the DaemonSet controller adds the toleration (``AddOrUpdateDaemonPodTolerations``).
     """
-    name, priority = spec.get("priorityClassName"), spec.get("priority")
+    name = spec.get("priorityClassName")
+    priority = spec.get("priority")
     if not isinstance(priority, int) or isinstance(priority, bool):
         priority = _SYSTEM_PRIORITIES.get(name) if isinstance(name, str) else None
     critical = mirror or (priority is not None and priority >= CRITICAL_PRIORITY)
-    if not critical or (priority is not None and priority < CRITICAL_PRIORITY):
-        preempted_by = "a critical pod"
-    else:
-        preempted_by = f"a {NODE_CRITICAL} pod" if priority is not None and priority < NODE_CRITICAL_PRIORITY else ""
-    tolerations = spec.get("tolerations")
     return Priority(
         critical=critical,
         node_critical=critical and name == NODE_CRITICAL,
-        preempted_by=preempted_by,
-        tolerates_pressure=daemon or any(map(_tolerates, tolerations if isinstance(tolerations, list) else ())),
+        preempted_by=_describe_preemptors(priority, critical=critical),
+        tolerates_pressure=daemon or _tolerates_pressure(spec),
     )
+
+
+def _describe_preemptors(priority: int | None, *, critical: bool) -> str:
+    if priority is None:
+        return "" if critical else "a critical pod"
+    if priority < CRITICAL_PRIORITY:
+        return "a critical pod"
+    if priority < NODE_CRITICAL_PRIORITY:
+        return f"a {NODE_CRITICAL} pod"
+    return ""
+
+
+def _tolerates_pressure(spec: Mapping[str, Any]) -> bool:
+    tolerations = spec.get("tolerations")
+    return isinstance(tolerations, list) and any(map(_tolerates, tolerations))
 
 
 def _has_whole_cpus(pod: PodResources) -> bool:
@@ -125,32 +140,49 @@ def _has_whole_cpus(pod: PodResources) -> bool:
     return any(cpus >= 1 and cpus.denominator == 1 for cpus in requests)
 
 
-def _diff(actual: Files, correct: Files, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
+def _describe_cgroup(actual: Files, correct: Files, wrong: str, right: str, pod: PodResources) -> Iterator[str]:
     if actual[WEIGHT] != correct[WEIGHT]:
         share = ", and its share of the weight of the Burstable slice" if right == BURSTABLE else ""
         yield f"weight: cpu.weight {actual[WEIGHT]} instead of {correct[WEIGHT]}{share}"
     yield f"slice: {_SLICES[wrong]} instead of {_SLICES[right].rstrip(',')}"
-    missing, other = [], []
+    missing, changed = _compare_limits(actual, correct)
+    parts = []
+    if missing:
+        parts.append(f"no {' and '.join(missing)} for the pod as a whole")
+    parts += changed
+    if not parts:
+        return
+    text = f"limits at pod level: {', '.join(parts)}"
+    if CPU_MAX in missing and right == GUARANTEED:
+        if _has_whole_cpus(pod) and pod.filled_block is None:
+            text += " (exclusive CPUs of the static policy have no cpu.max either)"
+    yield text
+
+
+def _compare_limits(actual: Files, correct: Files) -> tuple[list[str], list[str]]:
+    """Return the files that lack their limit, and a description of each other difference."""
+    missing = []
+    changed = []
     for file in (CPU_MAX, MEMORY_MAX):
-        value, expected = str(actual[file]), str(correct[file])
+        value = str(actual[file])
+        expected = str(correct[file])
         if value == expected:
             continue
         if value.startswith("max"):
             missing.append(file)
+        elif expected.startswith("max"):
+            changed.append(f"{file} {value} instead of none")
         else:
-            other.append(f"{file} {value} instead of {'none' if expected.startswith('max') else expected}")
-    parts = [f"no {' and '.join(missing)} for the pod as a whole"] if missing else []
-    if parts or other:
-        exclusive = "cpu.max" in missing and right == GUARANTEED and _has_whole_cpus(pod)
-        lifted = exclusive and pod.filled_block is None
-        note = " (exclusive CPUs of the static policy have no cpu.max either)" if lifted else ""
-        yield f"limits at pod level: {', '.join([*parts, *other])}{note}"
+            changed.append(f"{file} {value} instead of {expected}")
+    return missing, changed
 
 
 def _describe_volumes(spec: Mapping[str, Any], actual: Files, correct: Files) -> Iterator[str]:
     """Follow ``calculateEmptyDirMemorySize`` (``pkg/volume/emptydir``), which uses the limit of the pod's cgroup."""
     volumes = spec.get("volumes")
-    for volume in volumes if isinstance(volumes, list) else ():
+    if not isinstance(volumes, list):
+        return
+    for volume in volumes:
         source = volume.get("emptyDir") if isinstance(volume, Mapping) else None
         if not isinstance(source, Mapping) or source.get("medium") != "Memory":
             continue
@@ -158,13 +190,15 @@ def _describe_volumes(spec: Mapping[str, Any], actual: Files, correct: Files) ->
             size_limit = parse_memory_bytes(source.get("sizeLimit") or 0)
         except LabError:
             continue
-        wrong, right = (_format_volume_size(str(files[MEMORY_MAX]), size_limit) for files in (actual, correct))
+        wrong = _format_volume_size(str(actual[MEMORY_MAX]), size_limit)
+        right = _format_volume_size(str(correct[MEMORY_MAX]), size_limit)
         if wrong != right:
             yield f"memory volume: emptyDir {volume.get('name')} is sized to {wrong} instead of {right}"
 
 
 def _format_volume_size(memory_max: str, size_limit: int) -> str:
-    limits = [size for size in (0 if memory_max == "max" else int(memory_max), size_limit) if size > 0]
+    pod_limit = 0 if memory_max == "max" else int(memory_max)
+    limits = [size for size in (pod_limit, size_limit) if size > 0]
     return format_mib(min(limits)) if limits else "the node's allocatable memory"
 
 
@@ -181,7 +215,9 @@ def _format_oom(pod: PodResources, qos: str) -> str:
     """Return the range of ``GetContainerOOMScoreAdjust`` for a pod that is not node-critical."""
     if qos != BURSTABLE:
         return {BEST_EFFORT: "1000", GUARANTEED: "-997"}[qos]
-    parts: tuple[Requirements, ...] = pod.all_containers if pod.block is None else (*pod.all_containers, pod.block)
+    parts = list(pod.all_containers)
+    if pod.block is not None:
+        parts.append(pod.block)
     if all(part.requests.get("memory", _ZERO) == 0 for part in parts):
         return "999"
     return "3 to 999 (lower the more memory is requested)"
@@ -197,7 +233,11 @@ def _tolerates(toleration: Any) -> bool:
     """Apply ``ToleratesTaint`` to the memory pressure taint, which has no value and the effect NoSchedule."""
     if not isinstance(toleration, Mapping):
         return False
+    effect = toleration.get("effect") or "NoSchedule"
+    key = toleration.get("key") or _MEMORY_PRESSURE
+    if effect != "NoSchedule" or key != _MEMORY_PRESSURE:
+        return False
     operator = toleration.get("operator") or "Equal"
-    matched = (toleration.get("effect") or "NoSchedule") == "NoSchedule"
-    matched = matched and (toleration.get("key") or _MEMORY_PRESSURE) == _MEMORY_PRESSURE
-    return matched and (operator == "Exists" or (operator == "Equal" and not toleration.get("value")))
+    if operator == "Equal":
+        return not toleration.get("value")
+    return bool(operator == "Exists")

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import enum
 import functools
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
 from lab.core.texts import printable
-from lab.manifest.workloads import Workload, get_controller, get_mapping
+from lab.manifest.workloads import Object, Workload, get_controller, get_mapping
 from lab.rules.defaults import is_pod_level_resource, parse_resource_list, read_pod
 from lab.rules.qos import Behaviour, classify, select_behaviour
 from lab.scan.producers import Producer, identify_producer
@@ -91,8 +91,12 @@ class Facts:
     @property
     def is_right_today(self) -> bool:
         """Whether the cluster's version is outside 1.34-1.36 and assigns the right class."""
-        today = Behaviour.EMPTY_BLOCK_SHADOWS if self.minor is None else select_behaviour(self.minor, {})
-        return today is not Behaviour.EMPTY_BLOCK_SHADOWS and self.classes[today.label] == self.right
+        if self.minor is None:
+            return False
+        today = select_behaviour(self.minor, {})
+        if today is Behaviour.EMPTY_BLOCK_SHADOWS:
+            return False
+        return self.classes[today.label] == self.right
 
     @functools.cached_property
     def situation(self) -> Situation:
@@ -140,29 +144,40 @@ def gather_facts(
     status = to_text(workload.status.get("qosClass"))
     if block is None and not status:
         return None
-    stored = status if status and is_running(workload, live=live) else None
-    posted = status if status and not (stored or workload.is_stored) else None
+    stored = None
+    posted = None
+    if status and is_running(workload, live=live):
+        stored = status
+    elif status and not workload.is_stored:
+        posted = status
     limit_ranges = () if stored else workload.get_context("LimitRange")
-    if (
-        block is None
-        and (classify(workload.spec, Behaviour.FIXED, limit_ranges) if limit_ranges else _classify_plain(workload.spec))
-        == status
-    ):
+    if block is None and _classify_without_block(workload.spec, limit_ranges) == status:
         return None
     classes = {behaviour.label: classify(workload.spec, behaviour, limit_ranges) for behaviour in VERSIONS}
     computed = classes[Behaviour.EMPTY_BLOCK_SHADOWS.label]
     if posted:
         # Stored unchecked up to 1.36: see lab.rules.qos.
-        classes |= {Behaviour.BEFORE_1_34.label: posted, Behaviour.EMPTY_BLOCK_SHADOWS.label: posted}
+        classes[Behaviour.BEFORE_1_34.label] = posted
+        classes[Behaviour.EMPTY_BLOCK_SHADOWS.label] = posted
     rejected = _find_rejected(block)
-    owners = _infer_owners(workload) if owners is None else owners
+    if owners is None:
+        owners = _infer_owners(workload)
+    has_empty_block = block is not None and read_pod(workload.spec).filled_block is None
     return Facts(
-        classes=classes, computed=computed, posted=posted, stored=stored, minor=minor, cured=cured, rejected=rejected,
-        empty=block is not None and read_pod(workload.spec).filled_block is None and not set(rejected) - {_CLAIMS},
-        partial=not workload.is_complete, exported=stored is not None and not live and not owners,
+        classes=classes,
+        computed=computed,
+        posted=posted,
+        stored=stored,
+        minor=minor,
+        cured=cured,
+        rejected=rejected,
+        empty=has_empty_block and all(name == _CLAIMS for name in rejected),
+        partial=not workload.is_complete,
+        exported=stored is not None and not live and not owners,
         static=workload.is_pod and _MIRROR_ANNOTATION in get_mapping(workload.metadata, "annotations"),
-        owners=tuple(map(printable, owners)), producer=identify_producer(workload),
-    )  # fmt: skip
+        owners=tuple(map(printable, owners)),
+        producer=identify_producer(workload),
+    )
 
 
 def is_running(workload: Workload, *, live: bool) -> bool:
@@ -176,19 +191,27 @@ def _infer_owners(workload: Workload) -> tuple[str, ...]:
     owner = get_controller(workload.owner)
     if owner is None:
         return ()
-    kind, name = owner.get("kind"), str(owner.get("name"))
+    kind = owner.get("kind")
+    name = str(owner.get("name"))
     deployment, _, suffix = name.rpartition("-")
-    if kind == "ReplicaSet" and suffix == get_mapping(workload.metadata, "labels").get("pod-template-hash"):
+    labels = get_mapping(workload.metadata, "labels")
+    if kind == "ReplicaSet" and suffix == labels.get("pod-template-hash"):
         return f"{kind}/{name}", f"Deployment/{deployment}"
     return (f"{kind}/{name}",)
 
 
-def _classify_plain(spec: Mapping[str, Any]) -> str:
-    """Return the class of a pod without a block or LimitRanges. Replicas repeat their resources, so this is cached."""
-    lists = [spec.get("containers"), spec.get("initContainers") or []]
-    if not all(type(entries) is list and all(type(entry) is dict for entry in entries) for entries in lists):
+def _classify_without_block(spec: Mapping[str, Any], limit_ranges: Sequence[Object]) -> str:
+    """Return the class of a pod without a block. Replicas repeat their resources, so this is cached if possible."""
+    if limit_ranges:
+        return classify(spec, Behaviour.FIXED, limit_ranges)
+    containers = spec.get("containers")
+    init_containers = spec.get("initContainers") or []
+    if type(containers) is not list or type(init_containers) is not list:
         return classify(spec, Behaviour.FIXED)
-    key = repr([entry.get("resources") for entries in lists for entry in entries or ()])
+    entries = containers + init_containers
+    if not all(type(entry) is dict for entry in entries):
+        return classify(spec, Behaviour.FIXED)
+    key = repr([entry.get("resources") for entry in entries])
     if key not in _PLAIN_CLASSES:
         _PLAIN_CLASSES[key] = classify(spec, Behaviour.FIXED)
     return _PLAIN_CLASSES[key]
@@ -198,15 +221,18 @@ def _find_rejected(block: Mapping[str, Any] | None) -> tuple[str, ...]:
     """Return the names that ``validatePodResources`` rejects on 1.34-1.37, which include an empty ``claims``."""
     if block is None:
         return ()
-    names = [
-        name
-        for key in ("requests", "limits")
-        for name in parse_resource_list(block, key)
-        if not is_pod_level_resource(name)
-    ]
-    return tuple(dict.fromkeys([*names, *([_CLAIMS] if block.get(_CLAIMS) is not None else [])]))
+    names = []
+    for key in ("requests", "limits"):
+        for name in parse_resource_list(block, key):
+            if not is_pod_level_resource(name):
+                names.append(name)
+    if block.get(_CLAIMS) is not None:
+        names.append(_CLAIMS)
+    return tuple(dict.fromkeys(names))
 
 
 def to_text(value: Any) -> str | None:
     """Return a scalar of a manifest as printable text, and None for anything else."""
-    return None if value is None or isinstance(value, dict | list) else printable(str(value))
+    if value is None or isinstance(value, dict | list):
+        return None
+    return printable(str(value))

@@ -11,8 +11,9 @@ from urllib.parse import quote
 from lab.core.markdown import escape_literal, escape_outside_code
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.unevaluated import format_count
-from lab.scan.answer import Report, title
+from lab.manifest.read import Problem
+from lab.manifest.unevaluated import Unevaluated, format_count
+from lab.scan.answer import Cause, Report, format_subject
 from lab.scan.diagnosis import Diagnosis
 from lab.scan.messages import describe_rule, format_message, join_fixes
 
@@ -21,35 +22,54 @@ _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sa
 
 def render_markdown(report: Report) -> str:
     """Render the report as a Markdown table."""
-    rows = [f"**{escape_literal(report.headline()[0])}**"]
+    headline, _ = report.format_headline()
+    rows = [f"**{escape_literal(headline)}**"]
     listed = [*report.hits, *report.later_hits]
     if listed:
         rows += ["", "| where | what | has, or gets on 1.34-1.36 | should be | fix |", "|:--|:--|:--|:--|:--|"]
-    for cause in report.causes(listed):
-        first = cause.diagnoses[0]
-        fix = join_fixes(cause.fixes)
-        if cause.restarts:
-            namespace, name = cause.restarts
-            fix = f"`{report.kubectl('rollout', 'restart', '-n', namespace, name)}`"
-        actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
-        name = ", with defaults from ".join([cause.title, *cause.texts("defaults")])
-        cells = [*map(escape_literal, (cause.place, name, actual, first.right or "")), escape_outside_code(fix)]
-        rows.append(f"| {' | '.join(cells)} |")
+    for cause in report.group_by_cause(listed):
+        rows.append(_render_cause_row(report, cause))
     for diagnosis in report.warnings:
-        rows += ["", escape_literal(f"Warning: {diagnosis.where}, {title(diagnosis)}: {diagnosis.warning}")]
-    if cure := report.cure():
-        rows += ["", cure[0], "", f"    {cure[1]}"]
-    rows += [f"\nCould not be read: {escape_literal(printable(str(problem)))}" for problem in report.problems]
+        warning = f"Warning: {diagnosis.where}, {format_subject(diagnosis)}: {diagnosis.warning}"
+        rows += ["", escape_literal(warning)]
+    if cure := report.suggest_cure():
+        description, command = cure
+        rows += ["", description, "", f"    {command}"]
+    for problem in report.problems:
+        text = escape_literal(printable(str(problem)))
+        rows += ["", f"Could not be read: {text}"]
     if report.unevaluated:
         rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
     for entry in report.unevaluated:
-        command = escape_outside_code(f"`{printable(entry.command).replace('`', '')}`") if entry.command else ""
-        rows.append(f"| {escape_literal(str(entry))} | {entry.reason.cause} | {command} |")
+        rows.append(_render_unevaluated_row(entry))
     return "\n".join(rows)
+
+
+def _render_cause_row(report: Report, cause: Cause) -> str:
+    first = cause.diagnoses[0]
+    fix = join_fixes(cause.fixes)
+    if cause.restarts:
+        namespace, owner = cause.restarts
+        command = report.format_kubectl("rollout", "restart", "-n", namespace, owner)
+        fix = f"`{command}`"
+    actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
+    name = ", with defaults from ".join([cause.title, *cause.list_texts("defaults")])
+    cells = [escape_literal(text) for text in (cause.place, name, actual, first.right or "")]
+    cells.append(escape_outside_code(fix))
+    return f"| {' | '.join(cells)} |"
+
+
+def _render_unevaluated_row(entry: Unevaluated) -> str:
+    command = ""
+    if entry.command:
+        code = printable(entry.command).replace("`", "")
+        command = escape_outside_code(f"`{code}`")
+    return f"| {escape_literal(str(entry))} | {entry.reason.cause} | {command} |"
 
 
 def render_sarif(report: Report, version: str) -> JSON:
     """Render the report as a SARIF 2.1.0 log. ``version`` is the lab's version."""
+    findings = _select_findings(report)
     results = [
         {
             "ruleId": _make_rule_id(diagnosis),
@@ -58,29 +78,35 @@ def render_sarif(report: Report, version: str) -> JSON:
             "locations": [_locate_finding(diagnosis)],
             "partialFingerprints": {"podSpec/v1": fingerprint},
         }
-        for diagnosis, fingerprint in _add_fingerprints(_select_findings(report))
+        for diagnosis, fingerprint in _add_fingerprints(findings)
     ]
-    notes = [
-        {"level": "error", "message": {"text": printable(error.text)}, "locations": [_locate(error.file, error.line)]}
-        for error in report.problems
-    ]
-    rules = {_make_rule_id(diagnosis): describe_rule(diagnosis.reason) for diagnosis in _select_findings(report)}
+    rules = {_make_rule_id(diagnosis): describe_rule(diagnosis.reason) for diagnosis in findings}
     driver = {
         "name": "node lab scan",
         "version": version,
         "rules": [{"id": rule, "shortDescription": {"text": text}} for rule, text in rules.items()],
     }
-    skipped = [
-        {
-            "level": "warning",
-            "message": {"text": f"Not evaluated: {entry}. {entry.advice}"},
-            "locations": [_locate(entry.file, entry.line)],
-        }
-        for entry in report.unevaluated
-    ]
-    invocation = {"executionSuccessful": not notes, "toolExecutionNotifications": notes + skipped}
+    errors = [_notify_of_problem(problem) for problem in report.problems]
+    skipped = [_notify_of_unevaluated(entry) for entry in report.unevaluated]
+    invocation = {"executionSuccessful": not errors, "toolExecutionNotifications": errors + skipped}
     run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
     return {"$schema": _SCHEMA, "version": "2.1.0", "runs": [run]}
+
+
+def _notify_of_problem(problem: Problem) -> JSON:
+    return {
+        "level": "error",
+        "message": {"text": printable(problem.text)},
+        "locations": [_locate(problem.file, problem.line)],
+    }
+
+
+def _notify_of_unevaluated(entry: Unevaluated) -> JSON:
+    return {
+        "level": "warning",
+        "message": {"text": f"Not evaluated: {entry}. {entry.advice}"},
+        "locations": [_locate(entry.file, entry.line)],
+    }
 
 
 def render_codequality(report: Report) -> list[JSON]:
@@ -109,7 +135,7 @@ def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosi
     """Pair each diagnosis with a unique fingerprint that does not depend on line numbers."""
     counts: Counter[str] = Counter()
     for diagnosis in diagnoses:
-        key = "|".join([_relativize(diagnosis.file), title(diagnosis), diagnosis.path, diagnosis.reason])
+        key = "|".join([_relativize(diagnosis.file), format_subject(diagnosis), diagnosis.path, diagnosis.reason])
         counts[key] += 1
         # Objects without a unique name are distinguished by their order.
         text = key if counts[key] == 1 else f"{key}|{counts[key]}"
@@ -124,18 +150,23 @@ def _relativize(file: str) -> str:
     except ValueError:
         # The file is on another Windows drive.
         path = file
-    return (file if path.startswith("..") else path).replace(os.sep, "/")
+    if path.startswith(".."):
+        path = file
+    return path.replace(os.sep, "/")
 
 
 def _locate_finding(diagnosis: Diagnosis) -> JSON:
     if diagnosis.file == "cluster":
-        return {"logicalLocations": [{"fullyQualifiedName": title(diagnosis), "kind": "resource"}]}
+        return {"logicalLocations": [{"fullyQualifiedName": format_subject(diagnosis), "kind": "resource"}]}
     return _locate(diagnosis.file, diagnosis.line)
 
 
 def _locate(file: str, line: int | None) -> JSON:
-    region = {"region": {"startLine": line}} if line else {}
-    return {"physicalLocation": {"artifactLocation": {"uri": quote(_relativize(file))}, **region}}
+    uri = quote(_relativize(file))
+    location: JSON = {"artifactLocation": {"uri": uri}}
+    if line:
+        location["region"] = {"startLine": line}
+    return {"physicalLocation": location}
 
 
 PROMQL = """\

@@ -22,7 +22,7 @@ from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
 from lab.manifest.read import PARTIAL_SUFFIXES, SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, format_path, read
-from lab.manifest.unevaluated import Reason
+from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.walk import Source, Walker
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
@@ -70,65 +70,82 @@ class Scan:
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
         """Scan a file's content. See :class:`lab.manifest.walk.Source`."""
-        walker, name = self._walker, file.lower()
+        name = file.lower()
+        is_terraform = name.endswith(TERRAFORM)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
-        texts = [Text(text)]
-        if name.endswith(TERRAFORM):
-            texts, rest = split_heredocs(text, lambda doc: "apiVersion:" in doc or may_configure_runners(doc, file))
-            walker.skip_text(rest, file)
-            if version := find_runner_version(text):
-                self._gitlab.versions[file, None].add(version)
-        elif not named and (not name.endswith(SUFFIXES) or (is_part and not self._reads_template(file))):
-            walker.skip_text(text, file)
+        if is_terraform:
+            texts = self._split_terraform(text, file)
+        elif not named and not self._is_worth_reading(file, is_part=is_part):
+            self._walker.skip_text(text, file)
             return
-        elif is_toml(file) and not may_configure_runners(text, file):
-            walker.skip_text(text, file)
-        self.report.files += named or bool(texts)
+        else:
+            texts = [Text(text)]
+            if is_toml(file) and not may_configure_runners(text, file):
+                self._walker.skip_text(text, file)
+        if named or texts:
+            self.report.files += 1
+
+        source = Source(text, file, named)
         if is_part:
             cause = "part of a template: use --templates to scan it unrendered"
-            objects: Iterable[Item | Problem] = [Problem(file, 1, cause, Text(text))]
+            self._add_problem(Problem(file, 1, cause, Text(text)), source, is_part=True)
+            return
+        has_entries = False
+        for part in texts:
+            for entry in self._parse(part, file):
+                has_entries = True
+                if isinstance(entry, Item):
+                    self._add_object(entry)
+                else:
+                    self._add_problem(entry, source, is_part=False)
+        if not (has_entries or is_terraform or may_configure_runners(text, file)):
+            self._walker.skip_scalars(text, file)
+
+    def _split_terraform(self, text: str, file: str) -> list[Text]:
+        """Return the heredocs to scan, and account for the rest of a Terraform file."""
+
+        def is_wanted(heredoc: str) -> bool:
+            return "apiVersion:" in heredoc or may_configure_runners(heredoc, file)
+
+        heredocs, rest = split_heredocs(text, is_wanted)
+        self._walker.skip_text(rest, file)
+        if version := find_runner_version(text):
+            self._gitlab.versions[file, None].add(version)
+        return heredocs
+
+    def _is_worth_reading(self, file: str, *, is_part: bool) -> bool:
+        """Return whether to scan a file that was found in a directory."""
+        if not file.lower().endswith(SUFFIXES):
+            return False
+        return not is_part or self._reads_template(file)
+
+    def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
+        """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
+        is_template = problem.is_template or is_part
+        if problem.source and is_template and self._reads_template(source.file):
+            self.report.objects += 1
+            self._add_template(problem.source, source.file)
+            self._walker.skip_text(problem.source.text, source.file)
         else:
-            objects = (obj for part in texts for obj in self._parse(part, file))
-        entry = None
-        for entry in objects:
-            if isinstance(entry, Item):
-                self._add_object(entry)
-            elif entry.source and (entry.is_template or is_part) and self._reads_template(file):
-                self.report.objects += 1
-                self._add_template(entry.source, file)
-                walker.skip_text(entry.source.text, file)
-            else:
-                walker.add_error(entry, Source(text, file, named))
-        if entry is None and not (name.endswith(TERRAFORM) or may_configure_runners(text, file)):
-            walker.skip_scalars(text, file)
+            self._walker.add_error(problem, source)
 
     def _reads_template(self, file: str) -> bool:
         return self._templates or self._walker.is_chart_template(file)
 
     def add_chart(self, chart: str, values: Sequence[Path]) -> None:
         """Render a Helm chart and scan the output."""
-        if shutil.which("helm") is None:
-            raise UsageError("--helm needs helm on PATH; or render elsewhere: helm template CHART | lab scan -")
-        minor = self.report.minor
-        flags = [f"--values={path}" for path in values] + ([] if minor is None else [f"--kube-version=1.{minor}.0"])
-        if self.namespace:
-            flags.append(f"--namespace={self.namespace}")
-        command = ["helm", "template", *flags, "--", "release", chart]
-        result = subprocess.run(
-            command, stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", errors="replace", check=False
-        )
-        if result.returncode != 0:
-            raise UsageError(f"helm cannot render {chart}: {result.stderr.strip()[-500:]}")
+        manifests = _render_chart(chart, values, self.report.minor, self.namespace)
         file = f"{HELM}{chart}"
         self._walker.scopes.origins.add_named(file)
-        self.add_text(result.stdout, file)
+        self.add_text(manifests, file)
         self._rendered.append(os.path.realpath(chart))
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
         # The cluster's version and policy do not apply to manifests.
         self._resolve()
-        self.report.live, self.report.flags = True, tuple(cluster.flags)
+        self.report.live = True
+        self.report.flags = tuple(cluster.flags)
         try:
             self.report.minor = parse_minor(cluster.get_version())
             ranges = cluster.list_limit_ranges()
@@ -140,9 +157,11 @@ class Scan:
         for item in cluster.list_items():
             if isinstance(item, Problem):
                 self.report.problems.append(item)
-            else:
-                namespace = str(get_mapping(item.value, "metadata").get("namespace"))
-                self._add_item(item, tuple(ranges.get(namespace, ())), live=True, owners=cluster.get_owners(item.value))
+                continue
+            namespace = str(get_mapping(item.value, "metadata").get("namespace"))
+            context = tuple(ranges.get(namespace, ()))
+            owners = cluster.get_owners(item.value)
+            self._add_item(item, context, live=True, owners=owners)
 
     def finish(self) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
@@ -156,15 +175,18 @@ class Scan:
             for place in self._places:
                 self._walker.place(*place)
             self._walker.skip_context()
-        self.report.unevaluated = [
-            entry
-            for entry in self._walker.unevaluated
-            if entry.reason is not Reason.ADMISSION
-            and not self._gitlab.has_evaluated(entry)
-            and (entry.reason is not Reason.SCOPE or entry.title.startswith("LimitRange"))
-            and (entry.reason is not Reason.CHART or os.path.realpath(entry.file) not in self._rendered)
-        ]
+        self.report.unevaluated = list(filter(self._may_hide_findings, self._walker.unevaluated))
         return self.report
+
+    def _may_hide_findings(self, entry: Unevaluated) -> bool:
+        """Return whether input that the walker did not evaluate matters to a scan."""
+        if entry.reason is Reason.ADMISSION or self._gitlab.has_evaluated(entry):
+            return False
+        if entry.reason is Reason.SCOPE:
+            return entry.title.startswith("LimitRange")
+        if entry.reason is Reason.CHART:
+            return os.path.realpath(entry.file) not in self._rendered
+        return True
 
     def _parse(
         self, text: Text, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
@@ -180,7 +202,8 @@ class Scan:
         runners = list(read_runners(text, file, namespace, list(_walk_parents(parent))))
         if not is_toml(file) and _is_likely_yaml(parsed, runners):
             return parsed
-        self.report.objects += bool(runners) and parent is None
+        if runners and parent is None:
+            self.report.objects += 1
         self.report.problems += [entry for entry in runners if isinstance(entry, Problem)]
         self._gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
         return ()
@@ -194,20 +217,27 @@ class Scan:
         matches = self._add_item(item)
         is_evaluated = self._evaluated + len(self._gitlab.runners) > before
         for workload in self._walker.account(item, matches, is_evaluated=is_evaluated):
-            for path, message in find_field_errors(workload.spec) if _is_written(workload) else ():
-                self._walker.skip_field(item, item.line((*workload.path, *path)), message)
+            if not _is_written(workload):
+                continue
+            for path, message in find_field_errors(workload.spec):
+                line = item.line((*workload.path, *path))
+                self._walker.skip_field(item, line, message)
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""
-        namespace, workloads = get_namespace(item.value), []
-        self.report.objects += item.parent is None
+        namespace = get_namespace(item.value)
+        workloads = []
+        if item.parent is None:
+            self.report.objects += 1
         try:
             for match in search(item):
                 if isinstance(match, Workload):
                     workloads.append(match)
-                    self._add_workload(replace(match, context=context) if context else match, namespace, **options)
+                    workload = replace(match, context=context) if context else match
+                    self._add_workload(workload, namespace, **options)
                 else:
-                    self._add_embedded(item, *match, namespace)
+                    path, text = match
+                    self._add_embedded(item, path, text, namespace)
         except UsageError as error:
             self.report.problems.append(Problem(item.file, item.line(), str(error)))
         return workloads
@@ -223,10 +253,14 @@ class Scan:
 
     def _resolve(self) -> None:
         """Diagnose the waiting workloads with the LimitRanges read so far."""
-        entries, self._results = self._results[::-1], []
+        # Taking the entries out one by one frees each workload as soon as it is diagnosed.
+        entries = self._results[::-1]
+        self._results = []
         while entries:
             entry = entries.pop()
-            if diagnosis := self._diagnose_placed(entry) if isinstance(entry, Workload) else entry:
+            if not isinstance(entry, Workload):
+                self._results.append(entry)
+            elif diagnosis := self._diagnose_placed(entry):
                 self._results.append(diagnosis)
 
     def _diagnose_placed(self, workload: Workload) -> Diagnosis | None:
@@ -270,11 +304,18 @@ class Scan:
         self, trials: Mapping[Place, Trial | None], file: str, namespace: str | None
     ) -> list[Object]:
         trial = trials[file, namespace]
-        return [*self._find_limit_ranges(file, namespace), *(trial.limit_ranges if trial else ())]
+        limit_ranges = self._find_limit_ranges(file, namespace)
+        if trial:
+            limit_ranges += trial.limit_ranges
+        return limit_ranges
 
     def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
-        context = [obj for placement in self._walker.place(file, namespace)[:1] for obj in placement.context]
-        return [*(obj for obj in context if obj["kind"] == "LimitRange"), *self._cluster_ranges.get(str(namespace), ())]
+        limit_ranges: list[Object] = []
+        placements = self._walker.place(file, namespace)
+        if placements:
+            limit_ranges += [obj for obj in placements[0].context if obj["kind"] == "LimitRange"]
+        limit_ranges += self._cluster_ranges.get(str(namespace), ())
+        return limit_ranges
 
     def _diagnose(self, workload: Workload, **options: Any) -> Diagnosis | None:
         item = workload.item
@@ -289,16 +330,12 @@ class Scan:
                 if diagnosis := self._diagnose(replace(workload, context=()), **options):
                     self.report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
                 return diagnosis
-            path, cause = workload.path, f"invalid pod spec: {error}"
-            if invalid := find_invalid_quantity(spec):
-                path = (*path, *invalid[0])
-                cause = f"{format_path(path)} is not a Kubernetes quantity: {invalid[1]!r}"
-            title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
-            self.report.problems.append(Problem(item.file, item.line(path), f"{title}: {cause}"))
+            self.report.problems.append(_describe_invalid_spec(workload, error))
             return None
-        is_pod = "status" in workload.owner and is_running(workload, live="live" in options)
-        self.report.pods += is_pod
-        self.report.specs += not is_pod
+        if "status" in workload.owner and is_running(workload, live="live" in options):
+            self.report.pods += 1
+        else:
+            self.report.specs += 1
         return diagnosis
 
     def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:
@@ -314,7 +351,9 @@ class Scan:
 
     def _add_template(self, text: Text, file: str, namespace: str | None = None, inside: str = "") -> None:
         for hit in diagnose_template(text, file):
-            note = hit.note if inside else f"{hit.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
+            note = hit.note
+            if not inside:
+                note += "; for a definite answer: lab scan --helm CHART -f values.yaml"
             self._add(replace(hit, note=note, namespace=namespace, inside=inside))
 
     def _add(self, diagnosis: Diagnosis) -> None:
@@ -322,11 +361,47 @@ class Scan:
         self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
 
 
+def _render_chart(chart: str, values: Sequence[Path], minor: int | None, namespace: str | None) -> str:
+    if shutil.which("helm") is None:
+        raise UsageError("--helm needs helm on PATH; or render elsewhere: helm template CHART | lab scan -")
+    flags = [f"--values={path}" for path in values]
+    if minor is not None:
+        flags.append(f"--kube-version=1.{minor}.0")
+    if namespace:
+        flags.append(f"--namespace={namespace}")
+    result = subprocess.run(
+        ["helm", "template", *flags, "--", "release", chart],
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        encoding="utf-8",
+        errors="replace",
+        check=False,
+    )
+    if result.returncode != 0:
+        last_output = result.stderr.strip()[-500:]
+        raise UsageError(f"helm cannot render {chart}: {last_output}")
+    return result.stdout
+
+
+def _describe_invalid_spec(workload: Workload, error: ParseError) -> Problem:
+    """Point to the invalid quantity of a pod spec, or else to the spec."""
+    spec: Any = workload.spec
+    path = workload.path
+    cause = f"invalid pod spec: {error}"
+    if invalid := find_invalid_quantity(spec):
+        quantity_path, quantity = invalid
+        path = (*path, *quantity_path)
+        cause = f"{format_path(path)} is not a Kubernetes quantity: {quantity!r}"
+    title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
+    return Problem(workload.item.file, workload.item.line(path), f"{title}: {cause}")
+
+
 def _select_affected(variants: Sequence[Workload]) -> Workload:
     """Of the placements of a workload, return one in which it is affected, or else the last."""
     for variant in variants[:-1]:
         with suppress(ParseError):
-            if (diagnosis := diagnose(variant)) and diagnosis.affected:
+            diagnosis = diagnose(variant)
+            if diagnosis and diagnosis.affected:
                 return variant
     return variants[-1]
 
@@ -344,5 +419,10 @@ def _walk_parents(item: Item | None) -> Iterator[Any]:
 
 def _is_likely_yaml(from_yaml: Sequence[Any], from_toml: Sequence[Any]) -> bool:
     """Return whether both parsers failed and YAML failed on a later line, which makes it the likelier format."""
-    lines = [result[0].line or 0 for result in (from_yaml, from_toml) if result and isinstance(result[0], Problem)]
-    return len(lines) == 2 and lines[0] > lines[1]
+    if not from_yaml or not from_toml:
+        return False
+    yaml_error = from_yaml[0]
+    toml_error = from_toml[0]
+    if not isinstance(yaml_error, Problem) or not isinstance(toml_error, Problem):
+        return False
+    return (yaml_error.line or 0) > (toml_error.line or 0)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from lab.scan.advice import select_primary
-from lab.scan.answer import title
+from lab.scan.answer import format_subject
 from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis
 from lab.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, POSTED_CLASS, STORED_CLASS
 
@@ -33,11 +33,11 @@ def describe_rule(reason: str) -> str:
 def format_message(diagnosis: Diagnosis) -> str:
     """Return the message for a finding or a warning."""
     if diagnosis.affected is False:
-        return f"{title(diagnosis)}: {diagnosis.warning}"
+        return f"{format_subject(diagnosis)}: {diagnosis.warning}"
     problem = _describe_problem(diagnosis)
     for name in diagnosis.defaults:
         problem += f", with defaults from {name}"
-    sentences = [f"{title(diagnosis)}: {problem}."]
+    sentences = [f"{format_subject(diagnosis)}: {problem}."]
     # The note of a stored class only repeats the problem.
     if diagnosis.note and diagnosis.reason != STORED_CLASS:
         sentences.append(f"Note: {diagnosis.note}.")

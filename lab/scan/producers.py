@@ -53,17 +53,14 @@ class Producer:
 
 def sends_empty_block(version: str) -> bool:
     """Return whether a version of GitLab Runner, such as ``19.2.0``, writes the empty block into job pods."""
-    return RUNNER_FIRST <= tuple(map(int, version.split("."))) < RUNNER_FIXED
+    numbers = tuple(int(part) for part in version.split("."))
+    return RUNNER_FIRST <= numbers < RUNNER_FIXED
 
 
 def identify_producer(workload: Workload) -> Producer | None:
     """Identify the producer from the metadata of the top-level object, the owner and the template."""
     source = workload.item.source
-    labels: dict[str, str] = {}
-    for obj in (workload.item.value, workload.owner, {"metadata": workload.metadata}):
-        metadata = get_mapping(obj, "metadata")
-        for key in ("annotations", "labels"):
-            labels |= {str(name): printable(str(text)) for name, text in get_mapping(metadata, key).items()}
+    labels = _collect_labels(workload)
     if any(name in labels for name in _GITLAB):
         return Producer(RUNNER, find_job_version(workload.spec))
     for label, name, where in _LABELS:
@@ -71,5 +68,18 @@ def identify_producer(workload: Workload) -> Producer | None:
             return Producer(name, labels[label], where)
     if source is not None:
         return Producer("Helm", printable(source), "the chart's template or its values")
-    managed = labels.get("app.kubernetes.io/managed-by")
-    return Producer(managed, "", f"the source from which {managed} generates it") if managed else None
+    manager = labels.get("app.kubernetes.io/managed-by")
+    if not manager:
+        return None
+    return Producer(manager, "", f"the source from which {manager} generates it")
+
+
+def _collect_labels(workload: Workload) -> dict[str, str]:
+    """Merge the annotations and labels around a pod spec. The innermost value of a name wins."""
+    labels = {}
+    for obj in (workload.item.value, workload.owner, {"metadata": workload.metadata}):
+        metadata = get_mapping(obj, "metadata")
+        for key in ("annotations", "labels"):
+            for name, text in get_mapping(metadata, key).items():
+                labels[str(name)] = printable(str(text))
+    return labels

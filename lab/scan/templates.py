@@ -20,6 +20,7 @@ _COMMENT = re.compile(r"(?:^|\s)#.*")
 _EMPTY = re.compile(r"\{?(?:[\"']?(?:requests|limits)[\"']?:(?:\{\}|null|~)?,?)*\}?,?")
 """Matches a line that has no quantity, after whitespace is removed."""
 _VALUE = re.compile(r"\$?(?:\.\w+)+|(?<=\s)\.(?=\s|$)")
+_GUARD = re.compile(r"(with|if)\s+(?!or\b|not (?!\(?empty)|ne\b|eq\b|empty\b|hasKey\b)")
 _REMOVE = "remove the empty `resources` next to `containers`"
 
 
@@ -28,32 +29,57 @@ def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
     lines = text.text.split("\n")
     scopes: list[str] = []
     for number, line in enumerate(lines):
-        match = _KEY.fullmatch(line)
-        if match and _is_next_to_containers(lines, number, len(match[1])):
-            block = [match[2], *_read_block(lines, number, len(match[1]))]
-            if not _is_guarded([*scopes, *_ACTION.findall("\n".join(block))]) and _may_be_empty(block):
-                literal = not _renders_values(block)
-                note = "its value may be empty, and the key is then rendered with an empty block"
-                yield Diagnosis(
-                    file=file,
-                    line=text.line(number),
-                    path="resources",
-                    affected=None,
-                    reason=TEMPLATE,
-                    classes={},
-                    note="this unrendered text has an empty block" if literal else note,
-                    effects=BEST_EFFORT_EFFECTS,
-                    fixes=(_REMOVE if literal else _suggest_guard(block),),
-                    no_help=TEMPLATE_NON_FIXES,
-                )
-        for action in _ACTION.findall(line):
-            keyword = action.partition(" ")[0]
-            if keyword in ("with", "if", "range", "define", "block"):
-                scopes.append(action)
-            elif keyword == "else" and scopes:
-                scopes[-1] = action.removeprefix("else").strip()
-            elif keyword == "end" and scopes:
-                scopes.pop()
+        block = _read_pod_level_block(lines, number)
+        if block is not None:
+            actions = scopes + _ACTION.findall("\n".join(block))
+            if not _is_guarded(actions) and _may_be_empty(block):
+                yield _diagnose_block(block, file, text.line(number))
+        _update_scopes(scopes, line)
+
+
+def _read_pod_level_block(lines: list[str], number: int) -> list[str] | None:
+    """Return the lines of the value if a line has the key ``resources`` next to ``containers``."""
+    match = _KEY.fullmatch(lines[number])
+    if match is None:
+        return None
+    spaces, value = match.groups()
+    indent = len(spaces)
+    if not _is_next_to_containers(lines, number, indent):
+        return None
+    return [value, *_read_block(lines, number, indent)]
+
+
+def _diagnose_block(block: list[str], file: str, line: int | None) -> Diagnosis:
+    if _renders_values(block):
+        note = "its value may be empty, and the key is then rendered with an empty block"
+        fix = _suggest_guard(block)
+    else:
+        note = "this unrendered text has an empty block"
+        fix = _REMOVE
+    return Diagnosis(
+        file=file,
+        line=line,
+        path="resources",
+        affected=None,
+        reason=TEMPLATE,
+        classes={},
+        note=note,
+        effects=BEST_EFFORT_EFFECTS,
+        fixes=(fix,),
+        no_help=TEMPLATE_NON_FIXES,
+    )
+
+
+def _update_scopes(scopes: list[str], line: str) -> None:
+    """Open and close the control structures of a line. The innermost open one comes last."""
+    for action in _ACTION.findall(line):
+        keyword, _, _ = action.partition(" ")
+        if keyword in ("with", "if", "range", "define", "block"):
+            scopes.append(action)
+        elif keyword == "else" and scopes:
+            scopes[-1] = action.removeprefix("else").strip()
+        elif keyword == "end" and scopes:
+            scopes.pop()
 
 
 def _suggest_guard(block: list[str]) -> str:
@@ -66,7 +92,9 @@ def _suggest_guard(block: list[str]) -> str:
 def _measure_indent(line: str) -> int | None:
     """Return a line's indentation; None if it is blank, a comment, or only actions."""
     bare = _ACTION.sub("", line).strip()
-    return None if not bare or bare.startswith("#") else len(line) - len(line.lstrip())
+    if not bare or bare.startswith("#"):
+        return None
+    return len(line) - len(line.lstrip())
 
 
 def _is_next_to_containers(lines: list[str], number: int, indent: int) -> bool:
@@ -82,17 +110,27 @@ def _is_next_to_containers(lines: list[str], number: int, indent: int) -> bool:
 
 def _read_block(lines: list[str], number: int, indent: int) -> Iterator[str]:
     for line in lines[number + 1 :]:
-        renders = "indent" in line and line.lstrip().startswith("{{")
-        is_comment = line.lstrip().startswith("#")
-        if line.strip() and not renders and not is_comment and len(line) - len(line.lstrip()) <= indent:
+        content = line.lstrip()
+        renders = "indent" in line and content.startswith("{{")
+        is_comment = content.startswith("#")
+        depth = len(line) - len(content)
+        if content and not renders and not is_comment and depth <= indent:
             return
         yield line
 
 
 def _may_be_empty(block: list[str]) -> bool:
-    literals = ["".join(_COMMENT.sub("", _ACTION.sub("", line)).split()) for line in block]
+    literals = [_extract_literal(line) for line in block]
     # A key without a value is null, which is not an empty block.
-    return (any(literals) or _renders_values(block)) and all(map(_EMPTY.fullmatch, literals))
+    has_value = any(literals) or _renders_values(block)
+    return has_value and all(map(_EMPTY.fullmatch, literals))
+
+
+def _extract_literal(line: str) -> str:
+    """Remove the actions, the comment and all whitespace from a line."""
+    without_actions = _ACTION.sub("", line)
+    words = _COMMENT.sub("", without_actions).split()
+    return "".join(words)
 
 
 def _renders_values(block: list[str]) -> bool:
@@ -100,18 +138,20 @@ def _renders_values(block: list[str]) -> bool:
 
 
 def _find_rendered_values(actions: list[str]) -> set[str]:
-    return {value for action in actions if _renders_values([action]) for value in _VALUE.findall(f"{action} ")}
+    values: set[str] = set()
+    for action in actions:
+        if _renders_values([action]):
+            values.update(_VALUE.findall(f"{action} "))
+    return values
 
 
 def _is_guarded(actions: list[str]) -> bool:
     """Return whether a ``with`` or ``if`` skips the rendered value when it is empty."""
     rendered = _find_rendered_values(actions)
-    guards = [
-        action
-        for action in actions
-        if re.match(r"(with|if)\s+(?!or\b|not (?!\(?empty)|ne\b|eq\b|empty\b|hasKey\b)", action)
-    ]
-    tested = {value.lstrip("$") for guard in guards for value in _VALUE.findall(guard)}
-    return any(
-        value.lstrip("$") in tested or (value == "." and guards and guards[-1].startswith("with")) for value in rendered
-    )
+    guards = [action for action in actions if _GUARD.match(action)]
+    if "." in rendered and guards and guards[-1].startswith("with"):
+        return True
+    tested: set[str] = set()
+    for guard in guards:
+        tested.update(value.lstrip("$") for value in _VALUE.findall(guard))
+    return any(value.lstrip("$") in tested for value in rendered)

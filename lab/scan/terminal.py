@@ -10,7 +10,7 @@ from lab.core.formatting import align, group_pairs, wrap
 from lab.manifest.unevaluated import format_groups
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
-from lab.scan.answer import Cause, Line, Report, title
+from lab.scan.answer import Cause, Line, Report, format_subject
 from lab.scan.diagnosis import RUNNER_CONFIG
 
 MAX_ROWS = 20
@@ -34,37 +34,52 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
     if report.is_incomplete and not (report.objects or report.unevaluated):
         # Only the errors are printed.
         return
-    headline, style = report.headline()
+    headline, style = report.format_headline()
     yield from _wrap(headline, width, style=style)
     for diagnosis in report.warnings:
-        warning = f"warning: {diagnosis.where}  {title(diagnosis)}: {diagnosis.warning}"
+        warning = f"warning: {diagnosis.where}  {format_subject(diagnosis)}: {diagnosis.warning}"
         yield from _wrap(warning, width, "  ", style="possible", hang=4)
-    listed = report.causes([*report.hits, *report.later_hits])
+    listed = report.group_by_cause([*report.hits, *report.later_hits])
     if not listed:
         yield from _render_unaffected_runners(report, width, details=details)
-    runners = [cause for cause in listed if needs_runner_upgrade(cause.fixes)]
-    others = [cause for cause in listed if not needs_runner_upgrade(cause.fixes)]
-    if runners:
-        yield from _render_runners(runners, width, details=details)
-    by_fix = group_pairs((cause.fixes if details else select_primary(cause.fixes), cause) for cause in others)
-    for fixes, causes in by_fix.items():
-        yield "", "plain"
-        yield from _render_list(causes, width, details=details)
-        yield from _render_fixes(report, fixes, causes, width)
-        if details:
-            yield from _render_details(causes, width, _INDENT)
+    yield from _render_causes(report, listed, width, details=details)
     if any(diagnosis.affected and diagnosis.wrong == BEST_EFFORT for diagnosis in report.diagnoses):
         yield "", "plain"
         yield from _wrap(_HARM, width)
     hidden = _name_details(listed)
     if hidden and not details:
         yield from _wrap(f"More: --details ({', '.join(hidden)}), -o json", width)
-    if cure := report.cure():
+    if cure := report.suggest_cure():
+        description, command = cure
         yield "", "plain"
-        yield from _wrap(cure[0], width)
-        yield f"  {cure[1]}", "fix"
+        yield from _wrap(description, width)
+        yield f"  {command}", "fix"
     for line, is_heading in format_groups(report.unevaluated, details=details):
-        yield from _wrap(line, width, style="possible") if is_heading else [(line, "plain")]
+        if is_heading:
+            yield from _wrap(line, width, style="possible")
+        else:
+            yield line, "plain"
+
+
+def _render_causes(report: Report, listed: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
+    """List the runners to upgrade, and then the other causes, grouped by their fixes."""
+    runners = []
+    by_fix: dict[tuple[str, ...], list[Cause]] = {}
+    for cause in listed:
+        fixes = cause.fixes
+        if needs_runner_upgrade(fixes):
+            runners.append(cause)
+            continue
+        shown = fixes if details else select_primary(fixes)
+        by_fix.setdefault(shown, []).append(cause)
+    if runners:
+        yield from _render_runners(runners, width, details=details)
+    for fixes, causes in by_fix.items():
+        yield "", "plain"
+        yield from _render_list(causes, width, details=details)
+        yield from _render_fixes(report, fixes, causes, width)
+        if details:
+            yield from _render_details(causes, width, _INDENT)
 
 
 def _render_runners(causes: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:
@@ -116,21 +131,29 @@ def _render_list(causes: Sequence[Cause], width: int, *, details: bool) -> Itera
 
 
 def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
-    for cause, start in zip(causes, align([(cause.place, cause.title) for cause in causes]), strict=True):
+    starts = align([(cause.place, cause.title) for cause in causes])
+    for cause, start in zip(causes, starts, strict=True):
         style = "affected" if cause.diagnoses[0].affected else "possible"
         if cell_len(f"{start}  should be Guaranteed") <= width:
             yield f"{start}  {cause.should_be}".rstrip(), style
         else:
             yield f"  {cause.place}", style
-            yield from _wrap(", ".join(filter(None, (cause.title, cause.should_be))), width, _INDENT)
-        for note in (*_list_row_notes(cause), *(f"with defaults from {name}" for name in cause.texts("defaults"))):
+            parts = [part for part in (cause.title, cause.should_be) if part]
+            yield from _wrap(", ".join(parts), width, _INDENT)
+        for note in _list_row_notes(cause):
             yield from _wrap(note, width, _INDENT)
+        for name in cause.list_texts("defaults"):
+            yield from _wrap(f"with defaults from {name}", width, _INDENT)
 
 
 def _list_row_notes(cause: Cause) -> list[str]:
     """Return what an uncertain answer depends on, and the class that a recreated pod would get."""
-    entries = (entry for entry in cause.diagnoses if entry.affected is None or entry.depends or entry.stored)
-    return list(dict.fromkeys(entry.note for entry in entries if entry.note))
+    notes = []
+    for diagnosis in cause.diagnoses:
+        is_uncertain = diagnosis.affected is None or diagnosis.depends
+        if diagnosis.note and (is_uncertain or diagnosis.stored):
+            notes.append(diagnosis.note)
+    return list(dict.fromkeys(notes))
 
 
 def _render_unaffected_runners(report: Report, width: int, *, details: bool) -> Iterator[Line]:
@@ -144,15 +167,18 @@ def _render_unaffected_runners(report: Report, width: int, *, details: bool) -> 
             yield from _wrap(f"{producer} ({len(members)} configurations): {note}", width, "  ", hang=4)
             continue
         for runner in members:
-            yield from _wrap(f"{runner.where}  {title(runner)}: {note}", width, "  ", hang=4)
+            yield from _wrap(f"{runner.where}  {format_subject(runner)}: {note}", width, "  ", hang=4)
 
 
 def _render_fixes(report: Report, fixes: Sequence[str], causes: Sequence[Cause], width: int) -> Iterator[Line]:
     label = "fix" if len(causes) == 1 else f"fix for these {len(causes)}"
     for number, fix in enumerate(fixes):
-        yield from _wrap(fix if number else f"{label}: {fix}", width, _INDENT, style="fix")
-    for namespace, restarted in group_pairs(cause.restarts for cause in causes if cause.restarts).items():
-        yield f"{_INDENT}{report.kubectl('rollout', 'restart', '-n', namespace, *restarted)}", "fix"
+        text = f"{label}: {fix}" if number == 0 else fix
+        yield from _wrap(text, width, _INDENT, style="fix")
+    by_namespace = group_pairs(cause.restarts for cause in causes if cause.restarts)
+    for namespace, names in by_namespace.items():
+        command = report.format_kubectl("rollout", "restart", "-n", namespace, *names)
+        yield f"{_INDENT}{command}", "fix"
 
 
 def _collect_details(causes: Sequence[Cause]) -> dict[str, list[str]]:
@@ -167,7 +193,10 @@ def _collect_details(causes: Sequence[Cause]) -> dict[str, list[str]]:
 
 
 def _merge_texts(causes: Sequence[Cause], name: str) -> list[str]:
-    return list(dict.fromkeys(text for cause in causes for text in cause.texts(name)))
+    texts = []
+    for cause in causes:
+        texts += cause.list_texts(name)
+    return list(dict.fromkeys(texts))
 
 
 def _name_details(causes: Sequence[Cause]) -> list[str]:

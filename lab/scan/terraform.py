@@ -17,9 +17,13 @@ _VERSION = re.compile(r'^\s*version\s*=\s*"(.*?)"', re.MULTILINE)
 
 def split_heredocs(text: str, is_wanted: Callable[[str], bool]) -> tuple[list[Text], str]:
     """Return the wanted heredocs, such as a chart's values, and the rest of the text."""
-    matches = [match for match in _HEREDOC.finditer(text) if is_wanted(match["text"])]
-    heredocs = [Text(textwrap.dedent(match["text"]), text.count("\n", 0, match.start("text")) + 1) for match in matches]
-    return heredocs, _HEREDOC.sub(lambda match: "" if is_wanted(match["text"]) else match[0], text)
+    heredocs = []
+    for match in _HEREDOC.finditer(text):
+        if is_wanted(match["text"]):
+            first_line = text.count("\n", 0, match.start("text")) + 1
+            heredocs.append(Text(textwrap.dedent(match["text"]), first_line))
+    rest = _HEREDOC.sub(lambda match: "" if is_wanted(match["text"]) else match[0], text)
+    return heredocs, rest
 
 
 def find_runner_version(text: str) -> str | None:

@@ -237,7 +237,8 @@ def test_names_are_escaped_in_every_format(run, tmp_path, form):
     folder.mkdir()
     (folder / "x.json").write_text(json.dumps(value))
     (folder / "y.json").write_text("{")
-    _, out, err = run(".", *(["-o", form] if form else []))
+    flags = ["-o", form] if form else []
+    _, out, err = run(".", *flags)
 
     assert not [character for character in out + err if character != "\n" and not character.isprintable()]
     (out + err).encode()
@@ -268,9 +269,11 @@ def test_promql_scans_nothing(run):
 @pytest.mark.parametrize(
     "argv",
     [
-        ["x.yaml", "-f", "values.yaml"], ["--promql", "x.yaml"], ["--promql", "-n", "team"],
+        ["x.yaml", "-f", "values.yaml"],
+        ["--promql", "x.yaml"],
+        ["--promql", "-n", "team"],
     ],
-)  # fmt: skip
+)
 def test_no_flag_is_ignored(run, tmp_path, monkeypatch, argv):
     monkeypatch.setenv("PATH", str(tmp_path))
     write(tmp_path, x_yaml=HARMLESS, values_yaml=POD)
@@ -387,10 +390,13 @@ def test_the_version_decides(run, tmp_path, version, code):
 @pytest.mark.parametrize(
     ("keys", "code"),
     [
-        ([], 1), (["pod_cpu_request", "cpu_request"], 0), (["pod_cpu_request", "cpu_limit"], 0),
-        (["pod_cpu_limit", "pod_memory_limit", "cpu_limit"], 0), (["memory_limit_overwrite_max_allowed"], 1),
+        ([], 1),
+        (["pod_cpu_request", "cpu_request"], 0),
+        (["pod_cpu_request", "cpu_limit"], 0),
+        (["pod_cpu_limit", "pod_memory_limit", "cpu_limit"], 0),
+        (["memory_limit_overwrite_max_allowed"], 1),
     ],
-)  # fmt: skip
+)
 def test_a_runner_is_judged_by_its_keys(run, tmp_path, keys, code):
     settings = "".join(f"{key} = '1'\n" for key in keys)
     write(tmp_path, config_toml=f"[[runners]]\n[runners.kubernetes]\n{settings}")
@@ -459,15 +465,19 @@ def live(name, spec=SPEC, *, owner=None, stored=None, namespace="n", labels=None
     if owner:
         kind, _, own = owner.partition("/")
         metadata["ownerReferences"] = [{"kind": kind, "name": own, "uid": own, "controller": True}]
-    return {"metadata": metadata, **({"spec": spec, "status": {"qosClass": stored}} if stored else {"spec": {"template": {"spec": spec}}})}  # fmt: skip
+    if stored:
+        return {"metadata": metadata, "spec": spec, "status": {"qosClass": stored}}
+    return {"metadata": metadata, "spec": {"template": {"spec": spec}}}
 
 
 def test_pods_are_grouped_by_their_topmost_owner(cluster):
-    code, data, _ = cluster({
-        "/apis/apps/v1/deployments": [live("web")],
-        "/apis/apps/v1/replicasets": [live("web-1", owner="Deployment/web")],
-        "/api/v1/pods": [live(f"web-1-{n}", owner="ReplicaSet/web-1", stored="BestEffort") for n in range(5)],
-    })  # fmt: skip
+    code, data, _ = cluster(
+        {
+            "/apis/apps/v1/deployments": [live("web")],
+            "/apis/apps/v1/replicasets": [live("web-1", owner="Deployment/web")],
+            "/api/v1/pods": [live(f"web-1-{n}", owner="ReplicaSet/web-1", stored="BestEffort") for n in range(5)],
+        }
+    )
     [cause] = data["causes"]
 
     assert (code, data["cluster_version"], cause["cause"]) == (1, "1.36", "Deployment web, namespace n")
@@ -477,16 +487,18 @@ def test_pods_are_grouped_by_their_topmost_owner(cluster):
 
 def test_job_pods_and_configuration_of_a_runner_are_one_cause(cluster):
     build = {"containers": [{**SPEC["containers"][0], "env": [{"name": "CI_RUNNER_VERSION", "value": "18.11.2"}]}]}
-    code, data, _ = cluster({
-        "/apis/apps/v1/deployments": [
-            live("runner", {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:alpine-v18.11.2"}]})
-        ],
-        "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": CONFIG}}],
-        "/api/v1/pods": [
-            live(f"job-{n}", {**SPEC, **build}, stored="BestEffort", labels={"job.runner.gitlab.com/pod": "x"})
-            for n in range(3)
-        ],
-    })  # fmt: skip
+    code, data, _ = cluster(
+        {
+            "/apis/apps/v1/deployments": [
+                live("runner", {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:alpine-v18.11.2"}]})
+            ],
+            "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": CONFIG}}],
+            "/api/v1/pods": [
+                live(f"job-{n}", {**SPEC, **build}, stored="BestEffort", labels={"job.runner.gitlab.com/pod": "x"})
+                for n in range(3)
+            ],
+        }
+    )
 
     assert code == 1
     [cause] = data["causes"]
@@ -513,7 +525,8 @@ def test_pods_that_only_need_a_restart_come_with_its_command(cluster, capsys):
 
 def test_after_the_cure_templates_are_unaffected_and_existing_pods_must_be_recreated(cluster):
     answers = {"/apis/apps/v1/deployments": [live("web")], "/api/v1/pods": [live("old", stored="BestEffort")]}
-    before, after = cluster(answers)[1], cluster({**answers, **CURED})[1]
+    before = cluster(answers)[1]
+    after = cluster({**answers, **CURED})[1]
 
     assert (before["affected"], after["affected"]) == (2, 1)
 
@@ -544,11 +557,14 @@ def test_exported_pods_get_the_same_result_as_live_pods(cluster, run, tmp_path, 
         for n, stored in enumerate(["BestEffort", "BestEffort", "Burstable"])
     ]
     fixed = {"containers": SPEC["containers"]}
-    code, expected, _ = cluster({
-        "/apis/apps/v1/deployments": [live("web", fixed)],
-        "/apis/apps/v1/replicasets": [live("web-1", owner="Deployment/web")],
-        "/api/v1/pods": pods,
-    }, version=f"v{version}.1")  # fmt: skip
+    code, expected, _ = cluster(
+        {
+            "/apis/apps/v1/deployments": [live("web", fixed)],
+            "/apis/apps/v1/replicasets": [live("web-1", owner="Deployment/web")],
+            "/api/v1/pods": pods,
+        },
+        version=f"v{version}.1",
+    )
     write(tmp_path, pods_json=json.dumps({"apiVersion": "v1", "kind": "PodList", "items": pods}))
     result = run("pods.json", "--json", "--cluster-version", version)
 
@@ -590,11 +606,13 @@ def test_the_cluster_decides_about_a_runner_without_requests(cluster, container,
     config = CONFIG.replace('cpu_request = "1"', 'namespace = "jobs"')
     limits = {"limits": [{"type": "Container", "default": {"cpu": "1"}}]}
     spec = {"containers": [{"name": "r", "image": "gitlab/gitlab-runner:v19.0.0", **container}]}
-    _, data, _ = cluster({
-        "/apis/apps/v1/deployments": [live("runner", spec)],
-        "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": config}}],
-        "/api/v1/limitranges": [{"metadata": {"namespace": namespace}, "spec": limits}],
-    })  # fmt: skip
+    _, data, _ = cluster(
+        {
+            "/apis/apps/v1/deployments": [live("runner", spec)],
+            "/api/v1/configmaps": [{"metadata": {"namespace": "n"}, "data": {"config.toml": config}}],
+            "/api/v1/limitranges": [{"metadata": {"namespace": namespace}, "spec": limits}],
+        }
+    )
 
     assert [finding["affected"] for finding in data["findings"]] == [affected]
 

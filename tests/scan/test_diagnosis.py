@@ -27,10 +27,16 @@ def workload(kind, api_version, spec):
 
 
 BUILT_IN = [
-    ("Deployment", "apps/v1"), ("StatefulSet", "apps/v1"), ("DaemonSet", "apps/v1"), ("ReplicaSet", "apps/v1"),
-    ("Job", "batch/v1"), ("CronJob", "batch/v1"), ("ReplicationController", "v1"), ("PodTemplate", "v1"),
+    ("Deployment", "apps/v1"),
+    ("StatefulSet", "apps/v1"),
+    ("DaemonSet", "apps/v1"),
+    ("ReplicaSet", "apps/v1"),
+    ("Job", "batch/v1"),
+    ("CronJob", "batch/v1"),
+    ("ReplicationController", "v1"),
+    ("PodTemplate", "v1"),
     ("Deployment", "extensions/v1beta1"),
-]  # fmt: skip
+]
 
 CUSTOM = {
     "spec.template.spec": {"spec": {"template": {"spec": SPEC}}},
@@ -88,8 +94,11 @@ def test_an_object_inside_another_keeps_its_name():
     assert str(results[0].producer) == "Helm c-1"
     assert [finding.affected for finding in results] == [True, True, False, True]
     assert [any(text.startswith("memory pressure") for text in finding.effects) for finding in results] == [
-        True, True, False, False,
-    ]  # fmt: skip
+        True,
+        True,
+        False,
+        False,
+    ]
 
 
 @pytest.mark.parametrize(
@@ -98,15 +107,26 @@ def test_an_object_inside_another_keeps_its_name():
         # A Prometheus object: spec.resources are those of the prometheus container.
         {"apiVersion": "monitoring.coreos.com/v1", "kind": "Prometheus", "spec": SPEC},
         {"apiVersion": "metrics.k8s.io/v1beta1", "kind": "PodMetrics", "containers": [{"name": "a"}]},
-        {"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-         "spec": {"template": {"spec": {"containers": {"items": {}}, "resources": {}}}}},
-        {"apiVersion": "example.com/v1", "kind": "Thing",
-         "spec": {"template": {"spec": {"resources": {}, "containers": ["a"]}}}},
+        {
+            "apiVersion": "apiextensions.k8s.io/v1",
+            "kind": "CustomResourceDefinition",
+            "spec": {"template": {"spec": {"containers": {"items": {}}, "resources": {}}}},
+        },
+        {
+            "apiVersion": "example.com/v1",
+            "kind": "Thing",
+            "spec": {"template": {"spec": {"resources": {}, "containers": ["a"]}}},
+        },
         {"apiVersion": "v1", "kind": "ConfigMap", "data": {"x": "resources: {}"}},
-        {"apiVersion": "v1", "kind": "Pod"}, {"apiVersion": "v1", "kind": "Pod", "spec": None}, [], None, "Pod", 3,
+        {"apiVersion": "v1", "kind": "Pod"},
+        {"apiVersion": "v1", "kind": "Pod", "spec": None},
+        [],
+        None,
+        "Pod",
+        3,
         {"kind": ["Pod"], "spec": {"kind": {"a": 1}, "template": {"kind": [1], "spec": {"containers": 1}}}},
     ],
-)  # fmt: skip
+)
 def test_objects_without_a_pod_spec_give_no_finding(value):
     assert findings(value) == []
 
@@ -122,14 +142,19 @@ def test_a_pod_in_a_pod_list_has_its_kind_from_the_list():
 # --- affected pods ----------------------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("block", [{}, {"requests": {}}, {"limits": {}}, {"requests": {}, "limits": {}}, {"claims": []},
-                                   {"requests": None}])  # fmt: skip
+@pytest.mark.parametrize(
+    "block", [{}, {"requests": {}}, {"limits": {}}, {"requests": {}, "limits": {}}, {"claims": []}, {"requests": None}]
+)
 def test_every_shape_of_an_empty_block_is_affected(block):
     [finding] = findings(pod({**SPEC, "resources": block}))
 
     assert finding.affected is True
-    assert finding.classes == {"<= 1.33": "Burstable", "1.34-1.36": "BestEffort", "1.37+": "Burstable",
-                               "1.37+ with the fix off": "BestEffort"}  # fmt: skip
+    assert finding.classes == {
+        "<= 1.33": "Burstable",
+        "1.34-1.36": "BestEffort",
+        "1.37+": "Burstable",
+        "1.37+ with the fix off": "BestEffort",
+    }
 
 
 def test_no_block_and_null_give_no_finding():
@@ -155,7 +180,7 @@ def test_an_empty_block_without_container_resources_is_unaffected_and_has_a_note
         ({"claims": [{"name": "x"}]}, RESOURCES, EMPTY_BLOCK, True),
         ({"claims": []}, RESOURCES, EMPTY_BLOCK, True),
     ],
-)  # fmt: skip
+)
 def test_a_block_that_api_servers_reject_is_reported_as_invalid(block, containers, reason, affected):
     [finding] = findings(pod({"resources": block, "containers": [{"name": "a", "resources": containers}]}))
 
@@ -253,8 +278,12 @@ def test_an_exported_pod_keeps_its_posted_class_up_to_1_36(posted):
     [finding] = findings(pod(BARE, status={"qosClass": posted}), minor=36)
 
     assert (finding.affected, finding.reason, finding.stored) == (True, POSTED_CLASS, None)
-    assert finding.classes == {"<= 1.33": posted, "1.34-1.36": posted, "1.37+": "Burstable",
-                               "1.37+ with the fix off": "Burstable"}  # fmt: skip
+    assert finding.classes == {
+        "<= 1.33": posted,
+        "1.34-1.36": posted,
+        "1.37+": "Burstable",
+        "1.37+ with the fix off": "Burstable",
+    }
     assert finding.fixes[0].startswith("delete `status`")
     assert bool(finding.effects) == (posted == "BestEffort")
 
@@ -282,11 +311,13 @@ def test_a_status_with_a_missing_or_correct_class_gives_no_finding():
 @pytest.mark.parametrize(
     "spec",
     [
-        {**SPEC, "resources": []}, {**SPEC, "resources": "x"}, {**SPEC, "resources": {"requests": {"cpu": "much"}}},
+        {**SPEC, "resources": []},
+        {**SPEC, "resources": "x"},
+        {**SPEC, "resources": {"requests": {"cpu": "much"}}},
         {**SPEC, "containers": {"a": 1}},
         {"resources": {}, "containers": [{"name": "a", "resources": {"limits": [1]}}]},
     ],
-)  # fmt: skip
+)
 def test_a_spec_that_no_version_accepts_is_an_error(spec):
     with pytest.raises(ParseError):
         findings(pod(spec))

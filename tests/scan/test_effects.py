@@ -47,11 +47,13 @@ def test_sidecars_and_init_containers_count():
     def container(cpu, **more):
         return {"name": "c", "resources": {"requests": {"cpu": cpu}}, **more}
 
-    text = describe_effects({
-        "resources": {},
-        "containers": [container("100m")],
-        "initContainers": [container("200m", restartPolicy="Always"), container("500m"), container("50m")],
-    })  # fmt: skip
+    text = describe_effects(
+        {
+            "resources": {},
+            "containers": [container("100m")],
+            "initContainers": [container("200m", restartPolicy="Always"), container("500m"), container("50m")],
+        }
+    )
 
     # max(100 + 200, 200 + 500) = 700m -> 716 shares -> weight 28
     assert numbers(text["weight"]) == [1, 28]
@@ -103,14 +105,16 @@ TREATED = {"OOM score", "memory pressure", "preemption", "swap"}
     [
         ({}, TREATED),
         # Custom and default PriorityClasses are never critical, whatever their value.
-        ({"priorityClassName": "my-highest"}, TREATED), ({"priority": 1_000_000_000}, TREATED),
+        ({"priorityClassName": "my-highest"}, TREATED),
+        ({"priority": 1_000_000_000}, TREATED),
         ({"priorityClassName": "system-cluster-critical"}, {"OOM score", "preemption"}),
         ({"priorityClassName": "system-node-critical"}, set()),
-        ({"priority": 2_000_000_000}, {"OOM score", "preemption"}), ({"priority": 2_000_001_000}, {"OOM score"}),
+        ({"priority": 2_000_000_000}, {"OOM score", "preemption"}),
+        ({"priority": 2_000_001_000}, {"OOM score"}),
         ({"priority": 0, "priorityClassName": "system-node-critical"}, TREATED),
         ({"priority": True, "priorityClassName": ["system-node-critical"]}, TREATED),
     ],
-)  # fmt: skip
+)
 def test_critical_pods_are_exempt_from_some_effects(spec, left):
     assert TREATED & describe_effects(burstable(**spec)).keys() == left
 
@@ -131,13 +135,17 @@ def test_a_mirror_pod_is_critical():
 @pytest.mark.parametrize(
     ("toleration", "tolerated"),
     [
-        ({"operator": "Exists"}, True), ({"key": PRESSURE, "operator": "Exists"}, True), ({"key": PRESSURE}, True),
+        ({"operator": "Exists"}, True),
+        ({"key": PRESSURE, "operator": "Exists"}, True),
+        ({"key": PRESSURE}, True),
         ({"key": PRESSURE, "operator": "Exists", "effect": "NoSchedule"}, True),
         ({"key": PRESSURE, "operator": "Exists", "effect": "NoExecute"}, False),
-        ({"key": PRESSURE, "value": "true"}, False), ({"key": "other", "operator": "Exists"}, False),
-        ({"key": PRESSURE, "operator": "Gt", "value": "1"}, False), ("text", False),
+        ({"key": PRESSURE, "value": "true"}, False),
+        ({"key": "other", "operator": "Exists"}, False),
+        ({"key": PRESSURE, "operator": "Gt", "value": "1"}, False),
+        ("text", False),
     ],
-)  # fmt: skip
+)
 def test_a_pod_that_tolerates_memory_pressure_is_not_rejected(toleration, tolerated):
     assert ("memory pressure" not in describe_effects(burstable(tolerations=[toleration]))) is tolerated
 
@@ -169,11 +177,13 @@ def test_the_static_policy_looks_at_each_container(cpus, whole):
 @pytest.mark.parametrize(
     ("resources", "swaps"),
     [
-        ({"requests": {"memory": "1Gi"}}, True), ({"requests": {"memory": "1Gi"}, "limits": {"memory": "2Gi"}}, True),
-        ({"limits": {"memory": "1Gi"}}, False), ({"requests": {"cpu": "1"}}, False),
+        ({"requests": {"memory": "1Gi"}}, True),
+        ({"requests": {"memory": "1Gi"}, "limits": {"memory": "2Gi"}}, True),
+        ({"limits": {"memory": "1Gi"}}, False),
+        ({"requests": {"cpu": "1"}}, False),
         ({"requests": {"memory": 0}, "limits": {"memory": "1Gi"}}, False),
     ],
-)  # fmt: skip
+)
 def test_swap_is_for_containers_below_their_memory_limit(resources, swaps):
     assert (
         "swap" in describe_effects({"resources": {}, "containers": [{"name": "a", "resources": resources}]})

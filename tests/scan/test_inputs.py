@@ -77,16 +77,22 @@ def config_map(text):
             'patches:\n- target: {kind: Pod}\n  patch: \'[{"op": "add", "path": "/spec/resources", "value": {}}]\'\n',
             (None, 3),
         ),
-        "a JSON patch alone": ("- op: replace\n  path: /spec/template/spec\n  value: {resources: {limits: {}}}\n", (None, 3)),
+        "a JSON patch alone": (
+            "- op: replace\n  path: /spec/template/spec\n  value: {resources: {limits: {}}}\n",
+            (None, 3),
+        ),
         "podSpecPatch of Argo": (
-            "kind: Workflow\napiVersion: argoproj.io/v1alpha1\nspec:\n  podSpecPatch: |\n    resources: {}\n", (None, 5)
+            "kind: Workflow\napiVersion: argoproj.io/v1alpha1\nspec:\n  podSpecPatch: |\n    resources: {}\n",
+            (None, 5),
         ),
         "podSpecPatch in a line": ("podSpecPatch: '{\"resources\": {}}'\n", (None, 1)),
         "pod-spec-patch of Buildkite": (
-            "config:\n  pod-spec-patch:\n    resources: {}\n    containers: [{name: a}]\n", (None, 3)
+            "config:\n  pod-spec-patch:\n    resources: {}\n    containers: [{name: a}]\n",
+            (None, 3),
         ),
         "podResource of Buildkite": (
-            "config:\n  resource-classes:\n    small:\n      resource: {}\n      podResource: {}\n", (None, 5)
+            "config:\n  resource-classes:\n    small:\n      resource: {}\n      podResource: {}\n",
+            (None, 5),
         ),
         "podSpec of a Buildkite pipeline": (
             "steps:\n- plugins:\n  - kubernetes:\n      podSpec:\n        resources: {}\n"
@@ -102,11 +108,18 @@ def config_map(text):
             (True, 5),
         ),
         "a merge that writes over": (
-            POD.replace("  resources: {}\n", "  resources: {limits: {cpu: 1}}\n  <<: {resources: {}}\n"), (True, 6)
+            POD.replace("  resources: {}\n", "  resources: {limits: {cpu: 1}}\n  <<: {resources: {}}\n"),
+            (True, 6),
         ),
-        "comments in JSON": ('{ // a\n "apiVersion": "v1", "kind": "Pod", /* b\n */\n "spec": {"resources": {},\n'
-                             ' "containers": [{"name": "a", "resources": {"limits": {"cpu": 1}}}]}}', (True, 4)),
-        "a directive of Terraform": (POD.replace("  containers:", "%{ if a ~}\n  # b\n%{ endif }\n  containers:"), (True, 5)),
+        "comments in JSON": (
+            '{ // a\n "apiVersion": "v1", "kind": "Pod", /* b\n */\n "spec": {"resources": {},\n'
+            ' "containers": [{"name": "a", "resources": {"limits": {"cpu": 1}}}]}}',
+            (True, 4),
+        ),
+        "a directive of Terraform": (
+            POD.replace("  containers:", "%{ if a ~}\n  # b\n%{ endif }\n  containers:"),
+            (True, 5),
+        ),
         "a placeholder in braces": (POD.replace("100m", "${CPU:-1}"), (True, 5)),
         "operations of a JSON patch in an object": (
             "patchesJson6902:\n- target: {kind: Deployment}\n  patch:\n"
@@ -114,7 +127,8 @@ def config_map(text):
             (None, 4),
         ),
         "a workload with a container that has no name": (
-            PATCH.replace("{}", "{}, containers: [{resources: {limits: {cpu: 1}}}]"), (True, 4)
+            PATCH.replace("{}", "{}, containers: [{resources: {limits: {cpu: 1}}}]"),
+            (True, 4),
         ),
         "a LimitRange that comes later": (
             POD.replace("{requests: {cpu: 100m}}", "{}") + "---\napiVersion: v1\nkind: LimitRange\n"
@@ -122,7 +136,8 @@ def config_map(text):
             (True, 5),
         ),
         "an object in a template": (
-            f"apiVersion: a/v1\nkind: AppWrapper\nspec:\n  components:\n  - template:\n{indented(POD, 6)}", (True, 10)
+            f"apiVersion: a/v1\nkind: AppWrapper\nspec:\n  components:\n  - template:\n{indented(POD, 6)}",
+            (True, 10),
         ),
         "a runner in an ApplicationSet": (
             "apiVersion: argoproj.io/v1alpha1\nkind: ApplicationSet\nspec:\n  template:\n    spec:\n      source:\n"
@@ -134,7 +149,7 @@ def config_map(text):
         "half an emoji": (json.dumps({**yaml.safe_load(POD), "metadata": {"name": "x\ud83d"}}), (True, 1)),
     }.items(),
     ids=lambda value: value if isinstance(value, str) else "",
-)  # fmt: skip
+)
 def test_affected_inputs_are_found(text, expected):
     assert answers(expected[0]) == [expected[1]], text
 
@@ -259,8 +274,10 @@ def test_strings_in_terraform_are_scanned(folder):
     report = scan_paths(".")
 
     assert [(diagnosis.file, diagnosis.line, diagnosis.affected) for diagnosis in report.diagnoses] == [
-        ("main.tf", 19, True), ("main.tf", 7, None), ("values.yaml.tftpl", 5, None)
-    ]  # fmt: skip
+        ("main.tf", 19, True),
+        ("main.tf", 7, None),
+        ("values.yaml.tftpl", 5, None),
+    ]
     assert (report.problems, report.files) == ([], 2)
 
 
@@ -291,10 +308,18 @@ def test_the_namespace_filter_keeps_objects_without_a_namespace():
         (PATCH.replace("resources: {}", "resources: {}, containers: {name: a}"), 4, "containers is not a list"),
     ],
     ids=[
-        "quantity", "tab", "aliases", "deep YAML", "deep JSON", "table", "control character", "fence", "no-break space",
+        "quantity",
+        "tab",
+        "aliases",
+        "deep YAML",
+        "deep JSON",
+        "table",
+        "control character",
+        "fence",
+        "no-break space",
         "containers without a dash",
     ],
-)  # fmt: skip
+)
 def test_a_problem_has_its_location_and_cause(text, line, cause):
     [problem] = scan(text).problems
 
@@ -365,8 +390,9 @@ AMOUNTS = st.dictionaries(st.sampled_from(["cpu", "memory"]), st.sampled_from(["
 RESOURCES = st.fixed_dictionaries({}, optional={"requests": AMOUNTS, "limits": AMOUNTS})
 CONTAINERS = st.lists(
     st.fixed_dictionaries({"name": st.sampled_from(["a", "no", "1.0"])}, optional={"resources": RESOURCES}),
-    min_size=1, max_size=3,
-)  # fmt: skip
+    min_size=1,
+    max_size=3,
+)
 TEMPLATES = st.fixed_dictionaries({"containers": CONTAINERS}, optional={"resources": RESOURCES})
 
 

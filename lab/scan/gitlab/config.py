@@ -58,15 +58,21 @@ class Runner:
 
 def find_variables(value: Any) -> tuple[str, ...]:
     """Return the names such as ``KUBERNETES_CPU_REQUEST`` that occur in a value, except in comments."""
-    if isinstance(value, dict | list | tuple):
-        children = value.items() if isinstance(value, dict) else value
-        return tuple(sorted({name for child in children for name in find_variables(child)}))
-    return tuple(_VARIABLE.findall(re.sub(r"#.*", "", str(value))))
+    if not isinstance(value, dict | list | tuple):
+        without_comments = re.sub(r"#.*", "", str(value))
+        return tuple(_VARIABLE.findall(without_comments))
+    children = value.items() if isinstance(value, dict) else value
+    names: set[str] = set()
+    for child in children:
+        names.update(find_variables(child))
+    return tuple(sorted(names))
 
 
 def may_configure_runners(text: str, file: str) -> bool:
     """Return whether a text looks like a runner configuration."""
-    return ("[[" in text and _HEADER.search(text) is not None) or (is_toml(file) and _KEYWORDS.search(text) is not None)
+    if "[[" in text and _HEADER.search(text):
+        return True
+    return is_toml(file) and _KEYWORDS.search(text) is not None
 
 
 def is_toml(file: str) -> bool:
@@ -84,22 +90,35 @@ def read_runners(
     except (ValueError, RecursionError) as error:
         cause, _, place = str(error).partition(" (at ")
         position = _LINE.match(place)
-        yield describe_error(text, file, int(position[1]) - 1 if position else 0, f"not TOML: {cause}")
+        line = int(position[1]) - 1 if position else 0
+        yield describe_error(text, file, line, f"not TOML: {cause}")
         return
     tables = config.get("runners")
     if not isinstance(tables, list):
         yield from _find_misspelt_tables(config, text, file)
         return
     runners = [table for table in tables if isinstance(table, dict)]
-    versions, variables = infer_versions(objects), find_variables(objects)
+    versions = infer_versions(objects)
+    variables = find_variables(objects)
     release = find_release(objects)
-    lines = [text.text.count("\n", 0, match.end()) for match in _HEADER.finditer(text.text)]
-    for runner, line in zip(runners, lines + [0] * len(runners), strict=False):
-        executor, has_table = str(runner.get("executor", "")), isinstance(runner.get("kubernetes"), dict)
+    header_lines = [text.text.count("\n", 0, match.end()) for match in _HEADER.finditer(text.text)]
+    for index, runner in enumerate(runners):
+        line = header_lines[index] if index < len(header_lines) else 0
+        executor = str(runner.get("executor", ""))
+        has_table = isinstance(runner.get("kubernetes"), dict)
         if executor == "kubernetes" or (has_table and _KUBERNETES.match(executor)):
-            name = str(runner.get("name") or get_mapping(parent or {}, "metadata").get("name") or "")
-            first = text.line(line) or None
-            yield Runner(file, first, namespace, name, runner, versions, variables, format_title(parent), release)
+            parent_name = get_mapping(parent or {}, "metadata").get("name")
+            yield Runner(
+                file=file,
+                line=text.line(line) or None,
+                namespace=namespace,
+                name=str(runner.get("name") or parent_name or ""),
+                table=runner,
+                versions=versions,
+                variables=variables,
+                inside=format_title(parent),
+                release=release,
+            )
         elif _MISSPELT.match(executor) or (has_table and not _OTHER_EXECUTOR.fullmatch(executor)):
             yield describe_error(text, file, line, f'unknown executor "{executor}": did you mean "kubernetes"?')
 
@@ -110,17 +129,21 @@ def _lower_keys(value: Any) -> Any:
         return [_lower_keys(child) for child in value]
     if not isinstance(value, dict):
         return value
-    # Feature flag names are case-sensitive.
-    return {
-        key.lower(): child if key.lower() == "feature_flags" else _lower_keys(child) for key, child in value.items()
-    }
+    lowered = {}
+    for key, child in value.items():
+        name = key.lower()
+        # Feature flag names are case-sensitive.
+        lowered[name] = child if name == "feature_flags" else _lower_keys(child)
+    return lowered
 
 
 def _find_misspelt_tables(config: Mapping[str, Any], text: Text, file: str) -> Iterator[Problem]:
     for name, value in config.items():
         tables = value if isinstance(value, list) else [value]
         # Other tools also have tables with "runner" in their name.
-        if "runner" in name and any(
-            isinstance(table, dict) and {"executor", "kubernetes"} & table.keys() for table in tables
-        ):
+        if "runner" in name and any(map(_has_runner_settings, tables)):
             yield describe_error(text, file, 0, f"GitLab Runner ignores [{name}]: runners belong under [[runners]]")
+
+
+def _has_runner_settings(table: Any) -> bool:
+    return isinstance(table, dict) and ("executor" in table or "kubernetes" in table)

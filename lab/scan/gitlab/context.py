@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import Object, Workload, get_mapping
@@ -18,6 +19,14 @@ Place = tuple[str, str | None]
 """A file and a namespace."""
 
 
+class _Job(NamedTuple):
+    """A stored job pod: the name and version of its runner, and whether it has a block."""
+
+    runner: str
+    version: str
+    has_block: bool
+
+
 class RunnerContext:
     """Collects evidence about runners during a scan."""
 
@@ -25,18 +34,22 @@ class RunnerContext:
         self.runners: list[Runner] = []
         self.versions: dict[Place, set[str]] = defaultdict(set)
         self._containers: dict[Place, list[Object]] = defaultdict(list)
-        self._jobs: dict[Place, set[tuple[str, str, bool]]] = defaultdict(set)
-        """The runner's name and version for stored job pods, and whether they have a block."""
+        self._jobs: dict[Place, set[_Job]] = defaultdict(set)
 
     def observe(self, workload: Workload, namespace: str | None) -> None:
         """Record a workload if it is a runner or a job pod."""
-        place, labels = (workload.item.file, namespace), get_mapping(workload.metadata, "labels")
+        place = (workload.item.file, namespace)
+        labels = get_mapping(workload.metadata, "labels")
         if JOB_LABEL not in labels:
             for container in find_runner_containers(workload.spec):
                 self._containers[place].append(container)
         elif workload.is_stored:
-            name, has_block = labels.get("manager.runner.gitlab.com/name"), workload.spec.get("resources") is not None
-            self._jobs[place].add((str(name), find_job_version(workload.spec), has_block))
+            job = _Job(
+                runner=str(labels.get("manager.runner.gitlab.com/name")),
+                version=find_job_version(workload.spec),
+                has_block=workload.spec.get("resources") is not None,
+            )
+            self._jobs[place].add(job)
 
     def has_evaluated(self, entry: Unevaluated) -> bool:
         """Return whether an entry is a Helm release that installs only runners, which are diagnosed here."""
@@ -51,24 +64,44 @@ class RunnerContext:
         """Diagnose the runners. ``scope`` is the namespace to which the scan is restricted."""
         sharing = Counter(runner.job_namespace for runner in self.runners)
         for runner in self.runners:
-            place, namespace, live = (runner.file, runner.namespace), runner.job_namespace, runner.file == "cluster"
-            containers = self._containers[place]
-            # The Helm chart names a runner only when it registers.
-            name = runner.table.get("name")
-            owns_all = not name and sharing[namespace] == 1
-            jobs = {job[1:] for job in self._jobs[runner.file, namespace] if owns_all or job[0] == name}
-            versions = runner.versions or infer_versions(containers) or self.versions[place]
-            versions = versions or {version for version, _ in jobs if version}
-            completed = replace(
-                runner,
-                versions=tuple(sorted(versions if versions or live else read_chart_versions(runner.file))),
-                variables=find_variables([runner.variables, containers]),
-                environment_known=bool(containers) and not any(entry.get("envFrom") for entry in containers),
-            )
-            moves = runner.settings.get("namespace_overwrite_allowed") or runner.settings.get("namespace_per_job")
+            namespace = runner.job_namespace
+            jobs = self._find_jobs(runner, is_alone=sharing[namespace] == 1)
+            is_live = runner.file == "cluster"
             yield diagnose_runner(
-                completed,
+                self._complete(runner, jobs),
                 tuple(find_ranges(runner.file, namespace)),
-                all_ranges=live and not moves and scope in (None, namespace),
-                clean_jobs={has_block for _, has_block in jobs} == {False},
+                all_ranges=is_live and not _may_move_jobs(runner) and scope in (None, namespace),
+                clean_jobs=bool(jobs) and not any(job.has_block for job in jobs),
             )
+
+    def _find_jobs(self, runner: Runner, *, is_alone: bool) -> list[_Job]:
+        """Return a runner's job pods. ``is_alone`` means that no other runner uses their namespace."""
+        jobs = self._jobs[runner.file, runner.job_namespace]
+        name = runner.table.get("name")
+        # The Helm chart names a runner only when it registers.
+        if not name and is_alone:
+            return list(jobs)
+        return [job for job in jobs if job.runner == name]
+
+    def _complete(self, runner: Runner, jobs: Sequence[_Job]) -> Runner:
+        """Add what the runner's own containers and its job pods show."""
+        place = (runner.file, runner.namespace)
+        containers = self._containers[place]
+        versions = runner.versions or infer_versions(containers) or self.versions[place]
+        if not versions:
+            versions = {job.version for job in jobs if job.version}
+        if not versions and runner.file != "cluster":
+            versions = read_chart_versions(runner.file)
+        has_env_from = any(container.get("envFrom") for container in containers)
+        return replace(
+            runner,
+            versions=tuple(sorted(versions)),
+            variables=find_variables([runner.variables, containers]),
+            environment_known=bool(containers) and not has_env_from,
+        )
+
+
+def _may_move_jobs(runner: Runner) -> bool:
+    """Return whether job pods may run outside the configured namespace."""
+    settings = runner.settings
+    return bool(settings.get("namespace_overwrite_allowed") or settings.get("namespace_per_job"))

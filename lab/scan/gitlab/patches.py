@@ -37,31 +37,44 @@ class Patch:
 
 def read_patches(runner: Mapping[str, Any]) -> list[Patch]:
     """Read the patches of one ``[[runners]]``, active or not."""
-    tables = enumerate(as_list(get_mapping(runner, "kubernetes").get("pod_spec")), 1)
-    return [_read_patch(table, number) for number, table in tables if isinstance(table, dict)]
+    tables = as_list(get_mapping(runner, "kubernetes").get("pod_spec"))
+    patches = []
+    for number, table in enumerate(tables, 1):
+        if isinstance(table, dict):
+            patches.append(_read_patch(table, number))
+    return patches
 
 
 def are_enabled(runner: Mapping[str, Any]) -> bool:
     """Return whether patches are active. ``feature_flags`` takes precedence over ``environment``."""
-    variables = dict(str(entry).partition("=")[::2] for entry in as_list(runner.get("environment")))
-    return get_mapping(runner, "feature_flags").get(PATCH_FLAG, variables.get(PATCH_FLAG) in _TRUE) is True
+    flags = get_mapping(runner, "feature_flags")
+    if PATCH_FLAG in flags:
+        return flags[PATCH_FLAG] is True
+    variables = {}
+    for entry in as_list(runner.get("environment")):
+        name, _, value = str(entry).partition("=")
+        variables[name] = value
+    return variables.get(PATCH_FLAG) in _TRUE
 
 
 def list_value_sources(patches: Sequence[Patch]) -> list[str]:
     """Return the titles of the patches that set pod-level values, or may do so."""
-    return [
-        patch.title + " (if it sets any: its content was not read)" * (patch.content is None)
-        for patch in patches
-        if patch.content is None or any(get_mapping(patch.content, "resources").values())
-    ]
+    titles = []
+    for patch in patches:
+        if patch.content is None:
+            titles.append(f"{patch.title} (if it sets any: its content was not read)")
+        elif any(get_mapping(patch.content, "resources").values()):
+            titles.append(patch.title)
+    return titles
 
 
 def merge(base: Any, patch: Any, depth: int = 4) -> Any:
     """Apply a patch to a spec whose containers are keyed by name. ``depth`` reaches the containers' quantities."""
     if not isinstance(patch, dict) or depth < 0:
         return patch
-    base = base if isinstance(base, dict) else {}
-    merged = base | {key: merge(base.get(key), value, depth - 1) for key, value in patch.items()}
+    merged = dict(base) if isinstance(base, dict) else {}
+    for key, value in patch.items():
+        merged[key] = merge(merged.get(key), value, depth - 1)
     return {key: value for key, value in merged.items() if value is not None}
 
 
@@ -71,20 +84,38 @@ def as_list(value: Any) -> list[Any]:
 
 
 def _read_patch(table: Mapping[str, Any], number: int) -> Patch:
-    title, text = f'pod_spec patch "{printable(str(table.get("name", number)))}"', str(table.get("patch", ""))
+    name = printable(str(table.get("name", number)))
+    title = f'pod_spec patch "{name}"'
+    text = str(table.get("patch", ""))
     try:
         patch = yaml.safe_load(text)
     except (yaml.YAMLError, RecursionError, ValueError):
         patch = None
     if isinstance(patch, list) and all(isinstance(operation, dict) for operation in patch):
-        verbs = [(op.get("op"), op["path"]) for op in patch if _BLOCK_PATH.fullmatch(str(op.get("path")))]
-        content = {} if not verbs else {"resources": None} if verbs[-1] == ("remove", "/resources") else None
-        return Patch(title, content, any(_CONTAINER_PATH.fullmatch(str(op.get("path"))) for op in patch))
+        return _read_json_patch(title, patch)
     if not isinstance(patch, dict) or "$patch" in patch or "$patch" in get_mapping(patch, "resources"):
-        return Patch(title + " in patch_path" * bool(table.get("patch_path")), None)
+        if table.get("patch_path"):
+            title += " in patch_path"
+        return Patch(title, None)
     block = {"resources": patch["resources"]} if "resources" in patch else {}
     if table.get("patch_type") == "merge" or "$patch" in text:
         return Patch(title, block, any(key in patch for key in _LISTS))
     for key in _LISTS:
-        block[key] = {str(entry.get("name")): entry for entry in as_list(patch.get(key)) if isinstance(entry, dict)}
+        containers = [entry for entry in as_list(patch.get(key)) if isinstance(entry, dict)]
+        block[key] = {str(container.get("name")): container for container in containers}
     return Patch(title, block)
+
+
+def _read_json_patch(title: str, operations: Sequence[Mapping[str, Any]]) -> Patch:
+    """Read a JSON patch. Its effect on the block is known only if it leaves it alone or finally removes it."""
+    content: Mapping[str, Any] | None = {}
+    hides_containers = False
+    for operation in operations:
+        path = str(operation.get("path"))
+        if path == "/resources" and operation.get("op") == "remove":
+            content = {"resources": None}
+        elif _BLOCK_PATH.fullmatch(path):
+            content = None
+        elif _CONTAINER_PATH.fullmatch(path):
+            hides_containers = True
+    return Patch(title, content, hides_containers)

@@ -23,7 +23,8 @@ _VALUE = re.compile(r"=.*")
 
 def read_toml(text: str) -> dict[str, Any]:
     """Parse TOML, or raise ValueError. Placeholders become 1, and the first of two template branches wins."""
-    filled = _ACTION_LINE.sub(f"{RENDERED} = 1", _CONTROL.sub("", text))
+    without_control = _CONTROL.sub("", text)
+    filled = _ACTION_LINE.sub(f"{RENDERED} = 1", without_control)
     # Nested quotes are valid in a template but not in TOML.
     filled = _ACTION.sub(lambda action: re.sub(r"[\"'\\]", "", action[0]), filled)
     filled = _PLACEHOLDER.sub(lambda match: match[1] or "1", filled)

@@ -19,7 +19,8 @@ _CHART = re.compile(r"(?:~> *(?=0\.\d+\.)|[~=v ]*)0\.(\d+)(?:\.(\d+))?(?:[.+-].*
 
 def infer_versions(objects: Sequence[Any]) -> tuple[str, ...]:
     """Infer the versions from runner images, or else from charts. A helper image can be pinned to any version."""
-    return tuple(sorted(set(_search_images(objects)) or set(_search_charts(objects))))
+    versions = set(_search_images(objects)) or set(_search_charts(objects))
+    return tuple(sorted(versions))
 
 
 def find_runner_containers(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
@@ -32,7 +33,9 @@ def find_runner_containers(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any
 def find_job_version(spec: Mapping[str, Any]) -> str:
     """Return the version of the runner that created a job pod, or an empty string."""
     for container in as_list(spec.get("containers")):
-        for variable in as_list(container.get("env")) if isinstance(container, dict) else ():
+        if not isinstance(container, dict):
+            continue
+        for variable in as_list(container.get("env")):
             if isinstance(variable, dict) and variable.get("name") == "CI_RUNNER_VERSION":
                 match = _VERSION.match(str(variable.get("value")))
                 return match[0] if match else ""
@@ -53,8 +56,9 @@ def convert_chart_version(version: str) -> str | None:
 
 def read_chart_versions(file: str) -> set[str]:
     """Infer the version from a sibling ``Chart.yaml``: the runner's chart, or one that depends on it."""
+    path = os.path.join(os.path.dirname(file), "Chart.yaml")
     try:
-        chart = yaml.safe_load(read_text(os.path.join(os.path.dirname(file), "Chart.yaml")))
+        chart = yaml.safe_load(read_text(path))
     except (UnreadableText, yaml.YAMLError):
         return set()
     return set(_search_charts(chart))
@@ -64,7 +68,8 @@ def _search_images(value: Any) -> Iterator[str]:
     for node in _walk_mappings(value):
         image = node.get("image")
         if isinstance(image, dict):
-            name = image.get("image") or image.get("repository") or ("gitlab-runner" if "runners" in node else "")
+            default = "gitlab-runner" if "runners" in node else ""
+            name = image.get("image") or image.get("repository") or default
             image = f"{name}:{image.get('tag')}"
         if match := _IMAGE.search(str(image)):
             yield match[1]
@@ -73,14 +78,20 @@ def _search_images(value: Any) -> Iterator[str]:
 def _search_charts(value: Any) -> Iterator[str]:
     """Yield versions from the chart references of Flux, Argo CD, Helmfile and Kustomize."""
     for node in _walk_mappings(value):
-        if any(str(node.get(key)).split("/")[-1] == "gitlab-runner" for key in ("chart", "name")):
-            version = convert_chart_version(str(node.get("version") or node.get("targetRevision")))
-            if version is not None:
-                yield version
+        names = [str(node.get(key)).split("/")[-1] for key in ("chart", "name")]
+        if "gitlab-runner" not in names:
+            continue
+        chart_version = node.get("version") or node.get("targetRevision")
+        version = convert_chart_version(str(chart_version))
+        if version is not None:
+            yield version
 
 
 def _walk_mappings(value: Any) -> Iterator[Mapping[str, Any]]:
     if isinstance(value, dict):
         yield value
-    for child in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
-        yield from _walk_mappings(child)
+        for child in value.values():
+            yield from _walk_mappings(child)
+    elif isinstance(value, list):
+        for child in value:
+            yield from _walk_mappings(child)

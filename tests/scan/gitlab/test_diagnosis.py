@@ -91,8 +91,8 @@ def test_the_room_for_services_is_shown():
 
 
 def test_the_policy_is_not_offered_for_pod_level_values():
-    assert scan(GUARANTEED).cure()
-    assert not scan(GUARANTEED + 'pod_memory_request = "2Gi"').cure()
+    assert scan(GUARANTEED).suggest_cure()
+    assert not scan(GUARANTEED + 'pod_memory_request = "2Gi"').suggest_cure()
 
 
 @pytest.mark.parametrize(("executor", "errors"), [("k8s", 1), ("cubernetes", 1), ("docker+machine", 0)])

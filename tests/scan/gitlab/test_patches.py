@@ -29,7 +29,7 @@ def scan(*texts, file="input"):
 
 def advice(report):
     assert report.hits
-    return " ".join(fix for cause in report.causes(report.hits) for fix in cause.fixes)
+    return " ".join(fix for cause in report.group_by_cause(report.hits) for fix in cause.fixes)
 
 
 def job_pod(resources):
@@ -43,7 +43,7 @@ def job_pod(resources):
 @pytest.mark.parametrize("config", [RUNNER, ENABLED + patch("hostname: a"), ENABLED + patch("resources: {limits: {}}")])
 def test_a_safe_patch_is_recommended_and_works(config):
     assert RECOMMENDATION in advice(scan(config))
-    assert scan(config + render_runner_patch()).headline()[0].startswith("Not affected")
+    assert scan(config + render_runner_patch()).format_headline()[0].startswith("Not affected")
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_the_patch_is_not_recommended_for_a_runner_that_shares_a_row_with_pod_le
     manager = json.dumps({"image": {"tag": "v19.1.0"}, "runners": {"config": RUNNER + values}})
     report = scan(manager, file="cluster")
 
-    assert [len(cause.diagnoses) for cause in report.causes(report.hits)] == [2]
+    assert [len(cause.diagnoses) for cause in report.group_by_cause(report.hits)] == [2]
     assert RECOMMENDATION not in advice(report)
 
 
@@ -97,7 +97,7 @@ def test_a_job_pod_does_not_show_that_the_patch_is_safe():
 )
 def test_deleted_values_are_named(settings, source):
     report = scan(RUNNER + settings + render_runner_patch())
-    assert report.headline()[0].startswith("WARNING")
+    assert report.format_headline()[0].startswith("WARNING")
     assert source in report.warnings[0].warning
     assert not scan(RUNNER + settings + render_runner_patch().replace("= true", "= false")).warnings
 
