@@ -9,7 +9,7 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import quote, urlencode
 
 from lab.core.model import ParseError, UsageError
@@ -56,18 +56,29 @@ class NodeInfo:
     runtime: str
 
 
+class _Owner(NamedTuple):
+    """A listed object, named as in ``Deployment/web``, and the UID of its own controller."""
+
+    name: str
+    controller_uid: str | None
+
+
 class ClusterReader:
     """Read-only access to a cluster. ``flags`` are additional kubectl flags, as ``--key=value``."""
 
     def __init__(
         self, context: str | None, kubeconfig: str | None, namespace: str | None = None, flags: Sequence[str] = ()
     ) -> None:
-        self.flags = [f"--{key}={value}" for key, value in (("context", context), ("kubeconfig", kubeconfig)) if value]
+        self.flags: list[str] = []
+        if context:
+            self.flags.append(f"--context={context}")
+        if kubeconfig:
+            self.flags.append(f"--kubeconfig={kubeconfig}")
         self.flags += flags
         self._require_cluster()
         self._namespace = namespace
         self._nodes: dict[str, NodeInfo] = {}
-        self._owners: dict[str, tuple[str, str | None]] = {}
+        self._owners: dict[str, _Owner] = {}
 
     def get_version(self) -> str:
         """Return the API server's version, such as ``v1.36.3``, or raise KubectlError."""
@@ -75,7 +86,8 @@ class ClusterReader:
 
     def get_default_namespace(self) -> str:
         """Return the namespace of the kubeconfig context."""
-        return self._view_config(".contexts[0].context.namespace").stdout.decode(errors="replace").strip() or "default"
+        result = self._view_config(".contexts[0].context.namespace")
+        return result.stdout.decode(errors="replace").strip() or "default"
 
     def get_pod(self, name: str) -> dict[str, Any]:
         """Return a pod of the reader's namespace, or else of the default one. Raise KubectlError on failure."""
@@ -87,34 +99,29 @@ class ClusterReader:
 
         Pods that have succeeded or failed are included only with ``finished``.
         """
-        for pod in self._list("api/v1", "pods", labelSelector=selector, fieldSelector=node and f"spec.nodeName={node}"):
-            if finished or get_mapping(pod, "status").get("phase") not in ("Succeeded", "Failed"):
+        field_selector = f"spec.nodeName={node}" if node else ""
+        for pod in self._list("api/v1", "pods", labelSelector=selector, fieldSelector=field_selector):
+            if finished or not _is_finished(pod):
                 yield {"apiVersion": "v1", "kind": "Pod", **pod}
 
     def get_node(self, name: str) -> NodeInfo:
         """Return a node's size and version, or raise KubectlError."""
         if name not in self._nodes:
-            status = get_mapping(self._get(f"api/v1/nodes/{name}"), "status")
-            capacity, info = get_mapping(status, "capacity"), get_mapping(status, "nodeInfo")
-            with suppress(KeyError, ParseError, UsageError):
-                if memory := parse_memory_bytes(capacity["memory"]):
-                    self._nodes[name] = NodeInfo(
-                        name=name,
-                        memory_bytes=memory,
-                        cpus=float(parse_quantity(capacity["cpu"])),
-                        version=info["kubeletVersion"],
-                        minor=parse_minor(info["kubeletVersion"]),
-                        runtime=info.get("containerRuntimeVersion", ""),
-                    )
-        if name not in self._nodes:
-            raise KubectlError(f"node {name} does not report its capacity and version")
+            node = _parse_node(name, self._get(f"api/v1/nodes/{name}"))
+            if node is None:
+                raise KubectlError(f"node {name} does not report its capacity and version")
+            self._nodes[name] = node
         return self._nodes[name]
 
     def list_system_ooms(self, node: str) -> list[str]:
         """Return the times of a node's SystemOOM events, or raise KubectlError. Events expire, by default in 1 hour."""
         selector = f"reason=SystemOOM,involvedObject.kind=Node,involvedObject.name={node}"
-        events = self._list("api/v1", "events", fieldSelector=selector)
-        return [str(event[key]) for event in events for key in ("firstTimestamp", "lastTimestamp") if event.get(key)]
+        times = []
+        for event in self._list("api/v1", "events", fieldSelector=selector):
+            for key in ("firstTimestamp", "lastTimestamp"):
+                if event.get(key):
+                    times.append(str(event[key]))
+        return times
 
     def query_kubelet(self, node: str, path: str) -> str:
         """Get a kubelet endpoint, which requires ``get nodes/proxy``. Raise KubectlError on failure."""
@@ -132,7 +139,8 @@ class ClusterReader:
         """Return the LimitRanges by namespace, or raise KubectlError."""
         ranges: dict[str, list[Mapping[str, Any]]] = {}
         for value in self._list("api/v1", "limitranges"):
-            ranges.setdefault(str(get_namespace(value)), []).append({**value, "kind": "LimitRange"})
+            namespace = str(get_namespace(value))
+            ranges.setdefault(namespace, []).append({**value, "kind": "LimitRange"})
         return ranges
 
     def list_items(self) -> Iterator[Item | Problem]:
@@ -142,19 +150,29 @@ class ClusterReader:
         """
         for api, resource, kind in RESOURCES:
             try:
-                for value in self._list(api, resource):
-                    owner, metadata = get_controller(value), get_mapping(value, "metadata")
-                    owner_uid = None if owner is None else str(owner.get("uid"))
-                    if kind != "Pod":
-                        self._owners[str(metadata.get("uid"))] = (f"{kind}/{metadata.get('name')}", owner_uid)
-                        if owner_uid in self._owners:
-                            continue
-                    elif get_mapping(value, "status").get("phase") in ("Succeeded", "Failed"):
-                        continue
-                    value = {"apiVersion": api.partition("/")[2], "kind": kind, **value}
-                    yield Item(value=value, file="cluster", kind=kind)
+                yield from self._list_resource(api, resource, kind)
             except KubectlError as error:
                 yield Problem("cluster", None, str(error))
+
+    def _list_resource(self, api: str, resource: str, kind: str) -> Iterator[Item]:
+        _, _, api_version = api.partition("/")
+        for value in self._list(api, resource):
+            if kind == "Pod":
+                is_skipped = _is_finished(value)
+            else:
+                owner = self._record_owner(kind, value)
+                is_skipped = owner.controller_uid in self._owners
+            if not is_skipped:
+                obj = {"apiVersion": api_version, "kind": kind, **value}
+                yield Item(value=obj, file="cluster", kind=kind)
+
+    def _record_owner(self, kind: str, value: Mapping[str, Any]) -> _Owner:
+        metadata = get_mapping(value, "metadata")
+        controller = get_controller(value)
+        controller_uid = None if controller is None else str(controller.get("uid"))
+        owner = _Owner(f"{kind}/{metadata.get('name')}", controller_uid)
+        self._owners[str(metadata.get("uid"))] = owner
+        return owner
 
     def get_owners(self, value: Mapping[str, Any]) -> tuple[str, ...]:
         """Return an object's owner chain among the listed objects, nearest first."""
@@ -163,9 +181,10 @@ class ClusterReader:
             return ()
         chain = [f"{owner.get('kind')}/{owner.get('name')}"]
         entry = self._owners.get(str(owner.get("uid")))
-        while entry is not None and entry[1] is not None:
-            entry = self._owners.get(entry[1])
-            chain += [entry[0]] if entry else []
+        while entry is not None and entry.controller_uid is not None:
+            entry = self._owners.get(entry.controller_uid)
+            if entry is not None:
+                chain.append(entry.name)
         return tuple(chain)
 
     def dry_run(self, pod: Mapping[str, Any]) -> subprocess.CompletedProcess[bytes]:
@@ -177,7 +196,11 @@ class ClusterReader:
         """Raise UsageError unless kubectl exists and has a server. Opens no connection."""
         if shutil.which("kubectl") is None:
             raise UsageError("--live reads the cluster through kubectl, which is not on PATH")
-        names = {name for name, _, value in (flag.partition("=") for flag in self.flags) if value}
+        names = set()
+        for flag in self.flags:
+            name, _, value = flag.partition("=")
+            if value:
+                names.add(name)
         if names & {"--server", "--cluster"} or os.environ.get("KUBERNETES_MASTER"):
             return
         # kubectl ignores the in-cluster configuration if a flag overrides any client setting.
@@ -196,7 +219,8 @@ class ClusterReader:
 
     def _list(self, api: str, resource: str, **selectors: str) -> Iterator[dict[str, Any]]:
         where = f"namespaces/{self._namespace}/{resource}" if self._namespace else resource
-        query = urlencode({"limit": PAGE, **{key: value for key, value in selectors.items() if value}})
+        given = {key: value for key, value in selectors.items() if value}
+        query = urlencode({"limit": PAGE, **given})
         token = ""
         while True:
             page = self._get(f"{api}/{where}?{query}{token}")
@@ -208,7 +232,8 @@ class ClusterReader:
 
     def _get(self, path: str) -> dict[str, Any]:
         with suppress(ValueError):
-            if isinstance(response := json.loads(self._request(path)), dict):
+            response = json.loads(self._request(path))
+            if isinstance(response, dict):
                 return response
         raise KubectlError(f"the response to /{path} is not a JSON object")
 
@@ -220,7 +245,8 @@ class ClusterReader:
 
     def _run(self, request: str, *args: str, stdin: bytes = b"") -> subprocess.CompletedProcess[bytes]:
         """Run kubectl. ``request`` names what it sends to the API server, if anything."""
-        argv, timeout_s = ["kubectl", *self.flags, *args], TIMEOUT_S if request else None
+        argv = ["kubectl", *self.flags, *args]
+        timeout_s = TIMEOUT_S if request else None
         try:
             return subprocess.run(argv, input=stdin, capture_output=True, check=False, timeout=timeout_s)
         except subprocess.TimeoutExpired:
@@ -229,7 +255,34 @@ class ClusterReader:
 
 def read_error(result: subprocess.CompletedProcess[bytes]) -> str:
     """Return the last line of kubectl's error output, which follows any warnings."""
-    return result.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+    output = result.stderr.decode(errors="replace").strip()
+    _, _, last_line = output.rpartition("\n")
+    return last_line
+
+
+def _parse_node(name: str, node: Mapping[str, Any]) -> NodeInfo | None:
+    """Return None if a node lacks its capacity or version."""
+    status = get_mapping(node, "status")
+    capacity = get_mapping(status, "capacity")
+    info = get_mapping(status, "nodeInfo")
+    try:
+        memory = parse_memory_bytes(capacity["memory"])
+        if not memory:
+            return None
+        return NodeInfo(
+            name=name,
+            memory_bytes=memory,
+            cpus=float(parse_quantity(capacity["cpu"])),
+            version=info["kubeletVersion"],
+            minor=parse_minor(info["kubeletVersion"]),
+            runtime=info.get("containerRuntimeVersion", ""),
+        )
+    except (KeyError, ParseError, UsageError):
+        return None
+
+
+def _is_finished(pod: Mapping[str, Any]) -> bool:
+    return get_mapping(pod, "status").get("phase") in ("Succeeded", "Failed")
 
 
 def _is_in_cluster() -> bool:

@@ -8,6 +8,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
+from typing import Any
 
 from lab.core.model import ParseError
 from lab.rules.cgroups import CPU_MAX, MAX_SHARES, MEMORY_MAX, MIN_SHARES, WEIGHT, Files
@@ -37,16 +38,21 @@ class Cgroup:
 def parse_working_sets(text: str) -> dict[str, dict[str, int]]:
     """Return bytes by pod UID and container name, which is empty for the pod itself. Raise ParseError if malformed."""
     try:
-        return {
-            pod["podRef"]["uid"]: {
-                entry.get("name", ""): int(size)
-                for entry in (pod, *(pod.get("containers") or ()))
-                if (size := (entry.get("memory") or {}).get("workingSetBytes")) is not None
-            }
-            for pod in json.loads(text)["pods"] or ()
-        }
+        pods = json.loads(text)["pods"] or ()
+        return {pod["podRef"]["uid"]: _read_working_sets(pod) for pod in pods}
     except (ValueError, LookupError, TypeError, AttributeError, OverflowError):
         raise ParseError("unexpected response from /stats/summary", text) from None
+
+
+def _read_working_sets(pod: Mapping[str, Any]) -> dict[str, int]:
+    containers = pod.get("containers") or ()
+    sizes = {}
+    for entry in (pod, *containers):
+        memory = entry.get("memory") or {}
+        size = memory.get("workingSetBytes")
+        if size is not None:
+            sizes[entry.get("name", "")] = int(size)
+    return sizes
 
 
 def parse_cgroups(text: str) -> dict[str, Cgroup]:
@@ -54,8 +60,10 @@ def parse_cgroups(text: str) -> dict[str, Cgroup]:
     samples: dict[str, dict[str, float]] = {}
     for metric, labels, value in _SAMPLE.findall(text):
         with suppress(ValueError, KeyError):
-            if math.isfinite(number := float(value)):
-                samples.setdefault(dict(_LABEL.findall(labels))["id"], {})[metric] = number
+            number = float(value)
+            if math.isfinite(number):
+                path = dict(_LABEL.findall(labels))["id"]
+                samples.setdefault(path, {})[metric] = number
     shares = {int(values[_SHARES]) for values in samples.values() if values.get(_SHARES)}
     weights = {value: recover_weight(value) for value in shares}
     # With cgroup v1 the shares are real, and only by chance do some of them look like converted weights.
@@ -67,8 +75,12 @@ def parse_cgroups(text: str) -> dict[str, Cgroup]:
 def recover_weight(shares: int) -> int | None:
     """Invert cAdvisor's ``convertCPUWeightToCPULimit``. Return None if no ``cpu.weight`` gives these shares."""
     span = MAX_SHARES - MIN_SHARES
+    # The division rounds up.
     steps = -((MIN_SHARES - shares) * 9999 // span)
-    return steps + 1 if 0 <= steps <= 9999 and MIN_SHARES + steps * span // 9999 == shares else None
+    if not 0 <= steps <= 9999:
+        return None
+    converted = MIN_SHARES + steps * span // 9999
+    return steps + 1 if converted == shares else None
 
 
 def find_cgroup(cgroups: Mapping[str, Cgroup], identifier: str) -> Cgroup | None:
@@ -83,13 +95,17 @@ def find_cgroup(cgroups: Mapping[str, Cgroup], identifier: str) -> Cgroup | None
 def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]) -> Cgroup:
     counts = {metric: int(value) for metric, value in values.items()}
     # cAdvisor omits an unlimited quota, and reports unlimited memory as 0.
-    period, memory = counts.get("spec_cpu_period"), counts.get("spec_memory_limit_bytes")
+    quota = counts.get("spec_cpu_quota") or "max"
+    period = counts.get("spec_cpu_period")
+    memory = counts.get("spec_memory_limit_bytes")
     files = {
         WEIGHT: weights.get(counts.get(_SHARES, 0)),
-        CPU_MAX: f"{counts.get('spec_cpu_quota') or 'max'} {period}" if period else None,
+        CPU_MAX: f"{quota} {period}" if period else None,
         MEMORY_MAX: None if memory is None else str(memory or "max"),
     }
-    periods, throttled = counts.get("cpu_cfs_periods_total"), counts.get("cpu_cfs_throttled_periods_total")
+    periods = counts.get("cpu_cfs_periods_total")
+    throttled = counts.get("cpu_cfs_throttled_periods_total")
     if not periods or throttled is None:
         return Cgroup(files, None)
-    return Cgroup(files, Throttling(periods, throttled, values.get("cpu_cfs_throttled_seconds_total")))
+    seconds = values.get("cpu_cfs_throttled_seconds_total")
+    return Cgroup(files, Throttling(periods, throttled, seconds))
