@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated
 
@@ -19,10 +19,11 @@ from lab.cluster.client import ClusterReader
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.explain import table
-from lab.explain import why as rules
 from lab.explain.diagnosis import diagnose
+from lab.explain.explanation import DEFAULT_NODE_MEMORY
 from lab.explain.inventory import Case, Explainer, Record, is_named, merge_replicas, rank_by_incidents
 from lab.explain.selection import Selection, select_from_cluster, select_from_files
+from lab.explain.why import assume_node, list_known_minors, parse_minors
 from lab.manifest.load import NO_PODS
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.rules.formulas import format_legend
@@ -63,18 +64,19 @@ def why(
     OOM kills, evictions and restarts in a pod's status come first.
     LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 unreadable input or no pod.
     """
-    minors = rules.parse_minors(versions)
+    minors = parse_minors(versions)
     memory = None if node_memory is None else parse_node_memory(node_memory)
-    paths, namespace = paths or [], None if all_namespaces else namespace
+    paths = paths or []
+    if all_namespaces:
+        namespace = None
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
     if live:
         if render:
             raise UsageError("--render reads files and --live reads a cluster: remove one of them")
-        if len(paths) + bool(name) > 1 or "-" in paths:
-            raise UsageError("--live takes no files and at most one name; select several pods with -l or -n")
+        name = _select_live_name(paths, name)
         flags = [f"--as={user}"] if user else []
-        name, cluster = paths[0] if paths else name, ClusterReader(context, kubeconfig, namespace, flags=flags)
+        cluster = ClusterReader(context, kubeconfig, namespace, flags=flags)
         selection = select_from_cluster(cluster, selector, name, all_namespaces=all_namespaces)
     elif selector or context or kubeconfig or user:
         raise UsageError("--selector, --context, --kubeconfig and --as require --live")
@@ -82,8 +84,8 @@ def why(
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
         selection = select_from_files(paths, namespace, name, render=render)
-    minors, memory = minors or selection.minors or rules.list_known_minors(), memory or selection.node_memory
-    explainer, walker = Explainer(minors, memory), selection.walker
+    minors = minors or selection.minors or list_known_minors()
+    explainer = Explainer(minors, memory or selection.node_memory)
     report = None
     if selection.pod:
         from lab.cli.why_live import inspect_named_pod
@@ -91,34 +93,73 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
+        show_problems(selection.walker.problems, details=details)
     else:
-        records = merge_replicas(selection.records)
-        if details or name or len(records) <= MAX_TREES:
-            has_errors = _show_trees(selection, records, explainer, report, details=details)
-        else:
-            has_errors = _show_table(records, explainer, live=live)
-        # For one workload, the last line counts what concerns the others.
-        listed = [entry for entry in walker.unevaluated if details or not records or _concerns(entry, name)]
-        show_unevaluated(listed, details=details)
-    show_problems(walker.problems, details=details)
-    has_errors |= not all(problem.harmless for problem in walker.problems)
-    if not as_json and (selection.records or walker.unevaluated):
-        show_last_line(
-            walker.unevaluated,
-            walker.problems,
-            "" if len(listed) == len(walker.unevaluated) else " Use --details to list them.",
-        )
-    if not (selection.records or has_errors):
+        has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
+    if has_errors or not all(problem.harmless for problem in selection.walker.problems):
+        return EXIT_USAGE
+    if not selection.records:
+        source = "cluster" if live else ", ".join(paths)
         filters = {"name": name, "namespace": namespace, "labels": selector}
-        wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
-        cause = f"no pod with {wanted}" if wanted else "no pod to explain" if live or walker.unevaluated else ""
-        raise UsageError(f"{'cluster' if live else ', '.join(paths)}: {cause or NO_PODS}")
-    return EXIT_USAGE if has_errors else EXIT_OK
+        raise UsageError(f"{source}: {_explain_empty(selection, filters, live=live)}")
+    return EXIT_OK
+
+
+def _select_live_name(paths: Sequence[str], name: str | None) -> str | None:
+    """Return the name to look for in a cluster, which is the argument or the value of --name."""
+    names = list(paths)
+    if name:
+        names.append(name)
+    if len(names) > 1 or "-" in paths:
+        raise UsageError("--live takes no files and at most one name; select several pods with -l or -n")
+    return paths[0] if paths else name
+
+
+def _explain_empty(selection: Selection, filters: Mapping[str, str | None], *, live: bool) -> str:
+    """Say why no pod was selected."""
+    wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
+    if wanted:
+        return f"no pod with {wanted}"
+    if live or selection.walker.unevaluated:
+        return "no pod to explain"
+    return NO_PODS
 
 
 def _concerns(entry: Unevaluated, name: str | None) -> bool:
     """Return whether input that was not evaluated is about the named workload, or applies to its pods."""
-    return not name or entry.reason in OF_PODS or is_named(entry.title.partition(": ")[0], name)
+    if not name or entry.reason in OF_PODS:
+        return True
+    title, _, _ = entry.title.partition(": ")
+    return is_named(title, name)
+
+
+def _show_text(
+    selection: Selection,
+    explainer: Explainer,
+    report: LiveReport | None,
+    name: str | None,
+    *,
+    details: bool,
+    live: bool,
+) -> bool:
+    """Print trees or a table, and then what was not explained. Return whether a pod is unreadable."""
+    records = merge_replicas(selection.records)
+    if details or name or len(records) <= MAX_TREES:
+        has_errors = _show_trees(selection, records, explainer, report, details=details)
+    else:
+        has_errors = _show_table(records, explainer, live=live)
+    unevaluated = selection.walker.unevaluated
+    problems = selection.walker.problems
+    listed = list(unevaluated)
+    if records and not details:
+        # For one workload, the last line counts what concerns the others.
+        listed = [entry for entry in unevaluated if _concerns(entry, name)]
+    show_unevaluated(listed, details=details)
+    show_problems(problems, details=details)
+    if records or unevaluated:
+        hint = "" if len(listed) == len(unevaluated) else " Use --details to list them."
+        show_last_line(unevaluated, problems, hint)
+    return has_errors
 
 
 def _show_trees(
@@ -132,10 +173,12 @@ def _show_trees(
             console.show("")
         result = explainer.explain(record)
         has_actual = report is not None and bool(report.cgroups) and selection.is_named_pod(record)
-        show_explanation(record, result, diagnose(record, explainer), details=details, has_actual=has_actual)
-        has_errors |= bool(result.error)
+        diagnoses = diagnose(record, explainer)
+        show_explanation(record, result, diagnoses, details=details, has_actual=has_actual)
+        if result.error:
+            has_errors = True
     if details and records:
-        node = rules.assume_node(explainer.minors[-1], rules.DEFAULT_NODE_MEMORY)
+        node = assume_node(explainer.minors[-1], DEFAULT_NODE_MEMORY)
         console.show(f"\n{format_legend(node)}", "dim")
     if report and selection.pod:
         from lab.cli.why_live import show_report
@@ -164,7 +207,8 @@ def _show_json(selection: Selection, explainer: Explainer, report: LiveReport | 
     documents: dict[Case, str] = {}
     sizes = set()
     has_errors = False
-    for case, record in {record.case: record for record in selection.records}.items():
+    record_by_case = {record.case: record for record in selection.records}
+    for case, record in record_by_case.items():
         result = explainer.explain(record)
         documents[case] = encode_json(result.as_json())
         if result.error:
@@ -174,14 +218,15 @@ def _show_json(selection: Selection, explainer: Explainer, report: LiveReport | 
 
     def encode_pod(record: Record) -> str:
         own = record.as_json()
-        own["problems"] = [entry.as_json() for entry in diagnose(record, explainer)] if record.incidents else []
+        diagnoses = diagnose(record, explainer) if record.incidents else []
+        own["problems"] = [diagnosis.as_json() for diagnosis in diagnoses]
         if report and selection.is_named_pod(record):
             own["live"] = asdict(report)
         return merge_encoded(encode_json(own), documents[record.case])
 
     # An entry without a title, such as a chart, may contain the named workload.
     unexplained = [entry for entry in selection.walker.unevaluated if not entry.title or _concerns(entry, name)]
-    default_size = explainer.node_memory or rules.DEFAULT_NODE_MEMORY
+    default_size = explainer.node_memory or DEFAULT_NODE_MEMORY
     console.show_json_lines(
         {
             "node_memory": sizes.pop() if len(sizes) == 1 else default_size,

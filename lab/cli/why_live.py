@@ -33,9 +33,10 @@ def show_report(report: LiveReport, workload: Workload) -> None:
     if not report.last_oom_kill:
         console.show("No OOM kill in the pod's status, which keeps only each container's last termination.")
     if report.cgroups:
-        console.show_table(
-            ["", "computed", "actual", ""], [row for entry in report.cgroups for row in _format_rows(entry)]
-        )
+        rows: list[list[str]] = []
+        for entry in report.cgroups:
+            rows += _format_rows(entry)
+        console.show_table(["", "computed", "actual", ""], rows)
     if report.weight_formula == LINEAR.name:
         console.show("This node's runtime uses the linear formula for container weights, as runc before 1.3.2.", "dim")
     if report.is_critical:
@@ -54,7 +55,8 @@ def _format_rows(entry: Comparison) -> Iterator[list[str]]:
     for file, computed in entry.computed.items():
         actual = entry.actual[file]
         mark = "" if actual in (None, computed) else "≠"
-        yield [f"  {file}", format_value(("", file), computed), format_value(("", file), actual), mark]
+        key = ("", file)
+        yield [f"  {file}", format_value(key, computed), format_value(key, actual), mark]
     if throttling := entry.throttling:
         share = throttling.throttled_periods / throttling.periods
         yield ["  CPU throttled", "", f"{share:.1%} of {throttling.periods} periods"]
@@ -64,10 +66,17 @@ def _format_rows(entry: Comparison) -> Iterator[list[str]]:
 def _show_order(order: Sequence[Candidate], workload: Workload) -> None:
     rows = []
     for index, pod in enumerate(order):
-        mark = "this pod" if (pod.namespace, pod.name) == (workload.namespace, workload.name) else ""
-        if mark or index < SHOWN_CANDIDATES:
-            sizes = map(_format_size, (pod.working_set_bytes, pod.request_bytes))
-            rows.append([str(pod.position), f"{pod.namespace}/{pod.name}", str(pod.priority), *sizes, mark])
+        is_own = pod.namespace == workload.namespace and pod.name == workload.name
+        if is_own or index < SHOWN_CANDIDATES:
+            row = [
+                str(pod.position),
+                f"{pod.namespace}/{pod.name}",
+                str(pod.priority),
+                _format_size(pod.working_set_bytes),
+                _format_size(pod.request_bytes),
+                "this pod" if is_own else "",
+            ]
+            rows.append(row)
     console.show_table(["", "pod", "priority", "working set", "request", ""], rows)
     if len(rows) < len(order):
         console.show(f"{len(order) - len(rows)} more (--json).", "dim")

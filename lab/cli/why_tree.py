@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import groupby
 
 from rich.table import Table
@@ -14,12 +15,12 @@ from rich.text import Text
 from lab.cli import console
 from lab.core.formatting import wrap
 from lab.core.texts import printable
-from lab.explain import why as rules
 from lab.explain.diagnosis import Diagnosis
+from lab.explain.explanation import Answer, Explanation, format_versions
 from lab.explain.incidents import CAUSED_BY_RESOURCES
 from lab.explain.inventory import Record
 from lab.explain.tree import build_rows, format_value
-from lab.explain.why import Answer, Explanation
+from lab.explain.why import format_memory
 from lab.manifest.fragments import find_doubt
 from lab.manifest.scope import cite
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
@@ -27,6 +28,7 @@ from lab.rules.advice import Change, describe_limits
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
 from lab.rules.expected import CONTAINER, Key, PodTree
 from lab.rules.mistakes import find_blank_quantities
+from lab.rules.reasons import Reason
 
 SHOWN_PARTS = 3
 """The number of containers that a reason lists without --details."""
@@ -36,9 +38,7 @@ def show_explanation(
     record: Record, result: Explanation, diagnoses: Sequence[Diagnosis], *, details: bool, has_actual: bool = False
 ) -> None:
     """Print the full answer for a workload. With ``has_actual``, the values from its node follow."""
-    is_group = record.is_owned and record.replicas != 1
-    console.show(printable(f"{record.workload}, {record.replicas} pods" if is_group else record.title), "bold")
-    console.show_line(printable(f"namespace {record.namespace}, " * bool(record.namespace) + record.location))
+    _show_heading(record)
     for diagnosis in diagnoses:
         _show_diagnosis(diagnosis)
     if record.doubt:
@@ -48,55 +48,99 @@ def show_explanation(
         return
     for warning in result.warnings:
         console.show(f"Warning: {printable(warning)}.", "yellow")
-    answers = result.answers
-    prefix = "This template alone: " if record.doubt else "Stored as " * result.is_stored
-
-    def summarize(answer: Answer) -> object:
-        return answer.refused or (answer.reason if details else replace(answer.reason, budget=None))
-
-    groups = [list(group) for _, group in groupby(answers, key=summarize)]
-    for group in groups:
-        answer = group[0]
-        minors = [minor for member in group for minor in member.minors]
-        where = "" if len(groups) == 1 else f" on {rules.format_versions(minors)}"
-        if answer.refused:
-            console.show(f"{prefix}Rejected{where}: {printable('; '.join(answer.refused))}.", "red")
-            continue
-        parts = answer.reason.because
-        if len(parts) > SHOWN_PARTS and not details:
-            parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
-        console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
-        for line in () if record.doubt else _format_advice(answer, details=details):
-            console.show_line(printable(line))
-        budget = [answer.reason.budget] if answer.reason.budget and details else []
-        if not record.doubt and (consequence := describe_limits([*answer.reason.changes, *budget])):
-            console.show(consequence, "yellow")
+    _show_classes(record, result, details=details)
     if record.lacks_resources and not diagnoses:
         console.show("No advice: another pod of this workload was killed, evicted or throttled.", "dim")
     if result.defaults:
         console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
     if result.has_placeholders or (record.doubt and not details):
         return
-    admitted = [answer for answer in answers if not answer.refused]
+    _show_cgroups(result, details=details, has_actual=has_actual, has_problems=bool(diagnoses))
+
+
+def _show_heading(record: Record) -> None:
+    title = record.title
+    if record.is_owned and record.replicas != 1:
+        title = f"{record.workload}, {record.replicas} pods"
+    console.show(printable(title), "bold")
+    place = record.location
+    if record.namespace:
+        place = f"namespace {record.namespace}, {place}"
+    console.show_line(printable(place))
+
+
+def _show_classes(record: Record, result: Explanation, *, details: bool) -> None:
+    """Print the class with its reason and advice, once for adjacent versions that agree on them."""
+    if record.doubt:
+        prefix = "This template alone: "
+    elif result.is_stored:
+        prefix = "Stored as "
+    else:
+        prefix = ""
+
+    def summarize(answer: Answer) -> object:
+        if answer.refused:
+            return answer.refused
+        return answer.reason if details else replace(answer.reason, budget=None)
+
+    groups = [list(group) for _, group in groupby(result.answers, key=summarize)]
+    for group in groups:
+        answer = group[0]
+        where = "" if len(groups) == 1 else f" on {_format_group_versions(group)}"
+        if answer.refused:
+            errors = printable("; ".join(answer.refused))
+            console.show(f"{prefix}Rejected{where}: {errors}.", "red")
+            continue
+        parts = answer.reason.because
+        if len(parts) > SHOWN_PARTS and not details:
+            parts = (*parts[:SHOWN_PARTS], f"{len(parts) - SHOWN_PARTS} more (--details)")
+        console.show(f"{prefix}{answer.reason.qos}{where}, because {printable(_join(parts))}.")
+        if not record.doubt:
+            _show_advice(answer.reason, details=details)
+
+
+def _format_group_versions(answers: Sequence[Answer]) -> str:
+    minors: list[int] = []
+    for answer in answers:
+        minors += answer.minors
+    return format_versions(minors)
+
+
+def _show_advice(reason: Reason, *, details: bool) -> None:
+    for line in _format_advice(reason, details=details):
+        console.show_line(printable(line))
+    changes = list(reason.changes)
+    if reason.budget and details:
+        changes.append(reason.budget)
+    if consequence := describe_limits(changes):
+        console.show(consequence, "yellow")
+
+
+def _show_cgroups(result: Explanation, *, details: bool, has_actual: bool, has_problems: bool) -> None:
+    """Print the cgroup settings. They are kept short next to a pod's problems or actual values."""
+    admitted = [answer for answer in result.answers if not answer.refused]
     is_brief = len(admitted) == 1 and not details
     if is_brief and has_actual:
         # The kubelet does not report this value.
         scores = [f"{branch.name} {branch.files[OOM]}" for branch in admitted[0].tree.branches]
         console.show(printable(f"Computed oom_score_adj: {', '.join(scores)}."))
-    elif is_brief and diagnoses:
+    elif is_brief and has_problems:
         _show_settings(admitted[0].tree)
     elif admitted:
-        formulas = (lambda key: _join_formulas(admitted, key)) if details else None
-        show_tree([answer.versions for answer in admitted], [answer.tree for answer in admitted], note=formulas)
+        columns = [answer.versions for answer in admitted]
+        trees = [answer.tree for answer in admitted]
+        formulas = partial(_join_formulas, admitted) if details else None
+        show_tree(columns, trees, note=formulas)
     if any(answer.reason.qos == BURSTABLE for answer in admitted):
-        size = rules.format_memory(result.node_memory)
+        size = format_memory(result.node_memory)
         console.show(f"oom_score_adj is for a node with {size} of memory (--node-memory).", "dim")
 
 
 def _show_diagnosis(diagnosis: Diagnosis) -> None:
     style = "red" if diagnosis.incident.kind in CAUSED_BY_RESOURCES else "yellow"
     width = console.output().width
-    console.show("\n".join(wrap(printable(diagnosis.summary), width, hang=2)), style)
+    summary = wrap(printable(diagnosis.summary), width, hang=2)
+    console.show("\n".join(summary), style)
     for line in wrap(printable(f"{diagnosis.cause} {diagnosis.purpose}"), width, "  "):
         console.show_line(line)
     if diagnosis.command:
@@ -112,34 +156,49 @@ def _show_settings(tree: PodTree) -> None:
         levels.append((f"  {printable(branch.name)}{suffix}", branch.files))
     rows = []
     for title, values in levels:
-        rows.append([title, *(format_value(("", file), values.get(file)) for file in files)])
+        cells = [format_value(("", file), values.get(file)) for file in files]
+        rows.append([title, *cells])
     console.show_table(["", *files], rows)
 
 
 def _join(parts: Sequence[str]) -> str:
-    return parts[0] if len(parts) == 1 else f"{', '.join(parts[:-1])} and {parts[-1]}"
+    if len(parts) == 1:
+        return parts[0]
+    return f"{', '.join(parts[:-1])} and {parts[-1]}"
 
 
-def _format_advice(answer: Answer, *, details: bool) -> Iterator[str]:
-    reason = answer.reason
+def _format_advice(reason: Reason, *, details: bool) -> Iterator[str]:
     written = [change for change in reason.changes if change.whole]
-    steps = ["remove the empty `resources` next to `containers`"] if len(written) < len(reason.changes) else []
-    if reason.changes:
-        yield f"  To be {reason.higher}, {' and '.join([*steps, *(['write:'] if written else [])])}"
-    yield from (f"    {change.title}: {_format_resources(change)}" for change in written)
+    steps = []
+    if len(written) < len(reason.changes):
+        steps.append("remove the empty `resources` next to `containers`")
+    if written:
+        steps.append("write:")
+    if steps:
+        yield f"  To be {reason.higher}, {' and '.join(steps)}"
+    for change in written:
+        yield f"    {change.title}: {_format_resources(change)}"
     if reason.budget and details:
         yield "  Or, to be Guaranteed, set pod-level resources next to `containers`:"
         yield f"    {_format_resources(reason.budget)}"
 
 
 def _format_resources(change: Change) -> str:
-    kinds = [
-        f"{kind}: {{{', '.join(f'{name}: {_format_scalar(quantity)}' for name, quantity in value.items())}}}"
-        if isinstance(value, dict)
-        else f"{kind}: {json.dumps(value)}"
-        for kind, value in change.whole.items()
-    ]
-    return f"resources: {{{', '.join(kinds)}}}{'  # for example' * change.is_example}"
+    entries = []
+    for kind, value in change.whole.items():
+        if isinstance(value, dict):
+            quantities = [f"{name}: {_format_scalar(quantity)}" for name, quantity in value.items()]
+            entries.append(f"{kind}: {_format_flow_mapping(quantities)}")
+        else:
+            entries.append(f"{kind}: {json.dumps(value)}")
+    text = f"resources: {_format_flow_mapping(entries)}"
+    if change.is_example:
+        text += "  # for example"
+    return text
+
+
+def _format_flow_mapping(entries: Sequence[str]) -> str:
+    return "{" + ", ".join(entries) + "}"
 
 
 def _format_scalar(quantity: object) -> str:
@@ -149,8 +208,12 @@ def _format_scalar(quantity: object) -> str:
 
 
 def _join_formulas(answers: Sequence[Answer], key: Key) -> str:
-    texts = dict.fromkeys(printable(answer.formulas.get(key, "")) for answer in answers)
-    return "\n".join(filter(None, texts))
+    texts = []
+    for answer in answers:
+        text = printable(answer.formulas.get(key, ""))
+        if text and text not in texts:
+            texts.append(text)
+    return "\n".join(texts)
 
 
 def show_tree(
@@ -166,23 +229,31 @@ def show_tree(
     for column in columns:
         table.add_column(column, overflow="fold")
     table.add_column("" if note is None else "how it is computed", overflow="fold")
-    differing = unexpected = 0
+    computed_trees = expected or [None] * len(trees)
+    differing = 0
+    unexpected = 0
     for row in build_rows(trees):
         if row.key is None:
             table.add_row(Text(printable(row.text)))
             continue
         values = [tree.value(row.key) for tree in trees]
         differs = len(set(values)) > 1
-        differing += differs
+        if differs:
+            differing += 1
         cells = []
-        for value, computed in zip(values, expected or [None] * len(values), strict=True):
-            cell = Text(printable(format_value(row.key, value)), "yellow" if differs else "")
-            if computed is not None and value is not None and computed.value(row.key) not in (None, value):
+        for value, computed_tree in zip(values, computed_trees, strict=True):
+            text = printable(format_value(row.key, value))
+            cell = Text(text, "yellow" if differs else "")
+            computed = None if computed_tree is None else computed_tree.value(row.key)
+            if computed is not None and value is not None and computed != value:
                 unexpected += 1
-                cell.append(f" (`lab why`: {format_value(row.key, computed.value(row.key))})", "red")
+                cell.append(f" (`lab why`: {format_value(row.key, computed)})", "red")
             cells.append(cell)
-        mark = Text("≠" if differs else "", "yellow")
-        table.add_row(Text(printable(row.text)), *cells, mark if note is None else Text(note(row.key), "dim"))
+        if note is None:
+            remark = Text("≠" if differs else "", "yellow")
+        else:
+            remark = Text(note(row.key), "dim")
+        table.add_row(Text(printable(row.text)), *cells, remark)
     console.output().print(table)
     return differing, unexpected
 
@@ -191,7 +262,8 @@ def show_caveats(workload: Workload) -> None:
     """Name the objects that `lab try` applies to a pod, and warn if the pod may differ from the real one."""
     title = printable(workload.title)
     if objects := workload.get_context("Namespace", *NAMESPACED_KINDS):
-        console.show(printable(f"With {', '.join(map(cite, objects))}."))
+        names = ", ".join(map(cite, objects))
+        console.show(printable(f"With {names}."))
     if doubt := find_doubt(workload):
         console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
     for warning in (*workload.warnings, *find_blank_quantities(workload.spec)):

@@ -43,6 +43,7 @@ class Diagnosis:
     def as_json(self) -> dict[str, Any]:
         """Return the JSON representation."""
         incident = self.incident
+        limits = {limit.scope: math.ceil(limit.size) for limit in self.limits}
         return {
             "kind": incident.kind.value,
             "container": incident.container,
@@ -50,7 +51,7 @@ class Diagnosis:
             "restarts": incident.restarts,
             "exit_code": incident.exit_code,
             "reason": incident.reason or None,
-            "memory_limits": {limit.scope: math.ceil(limit.size) for limit in self.limits} or None,
+            "memory_limits": limits or None,
             "summary": self.summary,
             "cause": self.cause or None,
             "command": self.command or None,
@@ -68,9 +69,12 @@ def diagnose(record: Record, explainer: Explainer) -> list[Diagnosis]:
 
 def format_mark(record: Record) -> str:
     """Name a record's most serious incident in a few words, as in ``OOM-killed (1 of 3)``."""
-    kind = min((incident.kind for incident in record.incidents), key=lambda kind: kind.rank)
-    pods = {incident.pod for incident in record.incidents if incident.kind is kind}
-    return LABELS[kind] if record.replicas == 1 else f"{LABELS[kind]} ({len(pods)} of {record.replicas})"
+    worst = min(record.incidents, key=lambda incident: incident.kind.rank)
+    label = LABELS[worst.kind]
+    if record.replicas == 1:
+        return label
+    pods = {incident.pod for incident in record.incidents if incident.kind is worst.kind}
+    return f"{label} ({len(pods)} of {record.replicas})"
 
 
 def _diagnose_group(record: Record, group: Sequence[Incident], explainer: Explainer) -> Diagnosis:
@@ -116,7 +120,8 @@ def _summarize(incident: Incident, role: str, pods: str) -> str:
     label = LABELS[incident.kind]
     subject = f"{label}: {role} `{incident.container}`" if incident.container else label
     time = f"at {incident.time}" if incident.time else ""
-    text = _join(" ", [subject, _join(", ", [pods, time])])
+    circumstances = _join(", ", [pods, time])
+    text = _join(" ", [subject, circumstances])
     facts = _join(", ", _list_facts(incident))
     return f"{text} ({facts})." if facts else f"{text}."
 
@@ -160,8 +165,10 @@ def _describe_limit(limit: Limit, incident: Incident) -> str:
         text = f"Its memory limit is {limit.text}, set by a LimitRange"
     else:
         text = f"Its memory limit is {limit.text}"
-    return f"{text} (the resize to {limit.pending} has not taken effect)." if limit.pending else f"{text}."
+    if limit.pending:
+        text += f" (the resize to {limit.pending} has not taken effect)"
+    return f"{text}."
 
 
 def _join(separator: str, parts: Iterable[str]) -> str:
-    return separator.join(filter(None, parts))
+    return separator.join(part for part in parts if part)

@@ -115,6 +115,10 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
         return None
     generation = _get_integer(get_mapping(pod, "metadata"), "generation") or 1
     is_in_shortage = disruption and end is current and "low on resource: memory" in disruption.message
+    message = ""
+    if end.get("reason") == "StartError":
+        message = str(end.get("message") or "")
+    waiting = get_mapping(get_mapping(entry, "state"), "waiting")
     return Incident(
         kind=kind,
         pod=_get_name(pod),
@@ -123,8 +127,8 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
         restarts=restarts,
         exit_code=_get_integer(end, "exitCode"),
         reason=_get_text(end, "reason") or "",
-        message=str(end.get("message") or "") if end.get("reason") == "StartError" else "",
-        waiting=_get_text(get_mapping(get_mapping(entry, "state"), "waiting"), "reason") or "",
+        message=message,
+        waiting=_get_text(waiting, "reason") or "",
         has_default_limit=_has_default_limit(pod, name),
         is_spec_changed=generation > 1,
         node_shortage="the kubelet evicted the pod for that reason" if is_in_shortage else "",

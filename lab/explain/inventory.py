@@ -8,9 +8,10 @@ from dataclasses import replace
 from typing import Any, NamedTuple
 
 from lab.core.formatting import encode_json
+from lab.explain.explanation import Explanation, remove_advice
 from lab.explain.incidents import Incident, read_incidents
 from lab.explain.running import STATUSES, read_resize_state
-from lab.explain.why import FINISHED, Explanation, explain_workload, remove_advice
+from lab.explain.why import FINISHED, explain_workload
 from lab.manifest.fragments import find_doubt
 from lab.manifest.read import Item
 from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings
@@ -96,25 +97,33 @@ class Explainer(NamedTuple):
         if errors and result.answers:
             answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(errors))
             result = replace(result, answers=[answer])
-        return replace(result, warnings=[*record.warnings, *result.warnings]) if record.warnings else result
+        if record.warnings:
+            result = replace(result, warnings=[*record.warnings, *result.warnings])
+        return result
 
 
 def is_named(title: str, name: str) -> bool:
     """Return whether a title such as ``Deployment web`` matches ``web``, ``deploy/web`` or ``deployment.apps/web``."""
-    kind, _, bare = name.rpartition("/")
-    kind = kind.lower().partition(".")[0]
-    actual_kind, _, actual = title.partition(" ")
-    return actual == bare and f"{actual_kind.lower()}s".startswith(_SHORT_NAMES.get(kind, kind))
+    wanted_kind, _, wanted_name = name.rpartition("/")
+    kind, _, _ = wanted_kind.lower().partition(".")
+    actual_kind, _, actual_name = title.partition(" ")
+    plural = f"{actual_kind.lower()}s"
+    return actual_name == wanted_name and plural.startswith(_SHORT_NAMES.get(kind, kind))
 
 
 def make_record(workload: Workload) -> Record:
     """Return a record that holds no reference to the parsed object."""
-    item, title, doubt = workload.item, workload.title, find_doubt(workload)
+    item = workload.item
+    title = workload.title
+    doubt = find_doubt(workload)
     is_pod = workload.is_pod
     status = workload.status
     controller = _format_controller(workload) if is_pod else ""
     # An object can have several templates. Only then is it parsed again for their lines.
-    line = workload.location[1] if doubt or workload.owner is not item.value else item.first_line
+    if doubt or workload.owner is not item.value:
+        _, line = workload.location
+    else:
+        line = item.first_line
     shape = {
         "kind": "Pod" if is_pod else None,
         "metadata": {"uid": workload.is_stored},
@@ -153,15 +162,19 @@ def rank_by_incidents(record: Record) -> int:
 def _merge_group(group: Sequence[Record]) -> Record:
     if len(group) == 1:
         return group[0]
-    incidents = tuple(incident for record in group for incident in record.incidents)
-    return group[0]._replace(replicas=len(group), incidents=incidents)
+    incidents: list[Incident] = []
+    for record in group:
+        incidents += record.incidents
+    return group[0]._replace(replicas=len(group), incidents=tuple(incidents))
 
 
 def _format_controller(pod: Workload) -> str:
     owner = get_controller(pod.owner)
     if owner is None or owner.get("kind") == "Node":
         return ""
-    name, suffix = str(owner.get("name")), f"-{get_mapping(pod.metadata, 'labels').get('pod-template-hash')}"
+    name = str(owner.get("name"))
+    template_hash = get_mapping(pod.metadata, "labels").get("pod-template-hash")
+    suffix = f"-{template_hash}"
     if owner.get("kind") == "ReplicaSet" and name.endswith(suffix):
         return f"Deployment {name.removesuffix(suffix)}"
     return f"{owner.get('kind')} {name}"
@@ -178,7 +191,10 @@ def _reduce(owner: Object) -> dict[str, Any]:
 
 
 def _reduce_spec(spec: Object) -> Object:
-    reduced = _reduce(spec) | {key: list(map(_reduce, spec[key])) for key in STATUSES if spec.get(key)}
+    reduced = _reduce(spec)
+    for key in STATUSES:
+        if spec.get(key):
+            reduced[key] = [_reduce(container) for container in spec[key]]
     if claims := list_mappings(spec, "resourceClaims"):
         reduced["resourceClaims"] = [{"name": claim.get("name")} for claim in claims]
     if volumes := list_sized_volumes(spec):
@@ -191,7 +207,9 @@ def _add_volumes(reduced: dict[str, Any], spec: Object, volumes: Sequence[Object
     reduced["volumes"] = volumes
     names = [volume.get("name") for volume in volumes]
     for key in STATUSES:
-        for original, container in zip(spec.get(key) or (), reduced.get(key) or (), strict=True):
+        originals = spec.get(key) or ()
+        containers = reduced.get(key) or ()
+        for original, container in zip(originals, containers, strict=True):
             mounts = list_mappings(original, "volumeMounts")
             container["volumeMounts"] = [mount for mount in mounts if mount.get("name") in names]
 
@@ -211,11 +229,12 @@ def _reduce_status(status: Object, spec: Object) -> Object:
         if status_key not in status:
             continue
         desired = {str(entry.get("name")): entry.get("resources") for entry in spec.get(key) or ()}
-        differing = [
-            {"name": entry.get("name"), "resources": entry["resources"]}
-            for entry in list_mappings(status, status_key)
-            if entry.get("resources") not in (None, desired.get(str(entry.get("name"))))
-        ]
+        differing = []
+        for entry in list_mappings(status, status_key):
+            name = entry.get("name")
+            actual = entry.get("resources")
+            if actual is not None and actual != desired.get(str(name)):
+                differing.append({"name": name, "resources": actual})
         if differing:
             reduced[status_key] = differing
     return reduced

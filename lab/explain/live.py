@@ -22,6 +22,8 @@ from lab.rules.pods import CRITICAL_PRIORITY, compute_eviction_request
 from lab.rules.ranking import RankedPod, rank_as_kubelet
 
 T = TypeVar("T")
+WorkingSets = Mapping[str, Mapping[str, int]]
+"""Bytes by pod UID and container name."""
 PROXY = "get nodes/proxy"
 KUBELET_PARTS = "actual weights and limits, CPU throttling, working set and eviction order"
 MIRROR = "kubernetes.io/config.mirror"
@@ -80,54 +82,90 @@ class LiveReport:
 def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     """Report on a stored pod. ``reader`` must cover all namespaces."""
     report = LiveReport(last_oom_kill=find_last_oom_kill(pod), is_critical=is_critical(pod))
-
-    def fetch(what: str, permission: str, request: Callable[[], T]) -> T | None:
-        try:
-            return request()
-        except (KubectlError, ParseError) as error:
-            report.missing.append(Gap(what, str(error), permission if "(Forbidden)" in str(error) else None))
-            return None
-
     node = pod["spec"].get("nodeName")
     if node:
-        report.node = fetch("the node's size and version", "get nodes", lambda: reader.get_node(node))
+        report.node = _fetch(report, "the node's size and version", "get nodes", lambda: reader.get_node(node))
     incidents = read_incidents(pod, pod["status"])
     if node and any(incident.kind is Kind.OOM_KILL for incident in incidents):
-        what = "whether the node ran out of memory"
-        report.system_ooms = fetch(what, "list events in all namespaces", lambda: reader.list_system_ooms(node))
-    if not node or pod["status"].get("phase") in ("Succeeded", "Failed"):
-        report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated" if node else "the pod is not scheduled"))
+        report.system_ooms = _fetch(
+            report,
+            "whether the node ran out of memory",
+            "list events in all namespaces",
+            lambda: reader.list_system_ooms(node),
+        )
+    if not node:
+        report.missing.append(Gap(KUBELET_PARTS, "the pod is not scheduled"))
         return report
-    usage = fetch(KUBELET_PARTS, PROXY, lambda: parse_working_sets(reader.query_kubelet(node, "stats/summary")))
-    if usage is None:
+    if pod["status"].get("phase") in ("Succeeded", "Failed"):
+        report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated"))
         return report
 
-    what = "actual weights and limits, and CPU throttling"
-    cgroups = fetch(what, PROXY, lambda: parse_cgroups(reader.query_kubelet(node, "metrics/cadvisor")))
-    version = report.node.version if report.node else fetch("cgroups", "get /version", reader.get_version)
+    def read_usage() -> WorkingSets:
+        return parse_working_sets(reader.query_kubelet(node, "stats/summary"))
+
+    usage = _fetch(report, KUBELET_PARTS, PROXY, read_usage)
+    if usage is not None:
+        _add_cgroups(report, pod, reader, usage)
+        _add_eviction_order(report, pod, reader, usage)
+    return report
+
+
+def _fetch(report: LiveReport, what: str, permission: str, request: Callable[[], T]) -> T | None:
+    """Return the result of a request. If it fails, record the gap in the report and return None."""
+    try:
+        return request()
+    except (KubectlError, ParseError) as error:
+        reason = str(error)
+        is_forbidden = "(Forbidden)" in reason
+        report.missing.append(Gap(what, reason, permission if is_forbidden else None))
+        return None
+
+
+def _add_cgroups(report: LiveReport, pod: Object, reader: ClusterReader, usage: WorkingSets) -> None:
+    def read_cgroups() -> dict[str, Cgroup]:
+        return parse_cgroups(reader.query_kubelet(pod["spec"]["nodeName"], "metrics/cadvisor"))
+
+    cgroups = _fetch(report, "actual weights and limits, and CPU throttling", PROXY, read_cgroups)
+    version: str | None
+    if report.node:
+        version = report.node.version
+    else:
+        version = _fetch(report, "cgroups", "get /version", reader.get_version)
     if version:
-        by_formula = {
-            formula.name: list(
-                _compare(pod, parse_minor(version), formula, cgroups or {}, usage.get(get_node_uid(pod), {}))
-            )
-            for formula in (LOG_QUADRATIC, LINEAR)
-        }
-        matches = {
-            name: sum(row.actual[WEIGHT] == row.computed[WEIGHT] for row in rows) for name, rows in by_formula.items()
-        }
-        best = max(matches, key=lambda name: matches[name])
-        report.cgroups = by_formula[best]
-        report.weight_formula = best if len(set(matches.values())) > 1 else None
+        own_usage = usage.get(get_node_uid(pod), {})
+        report.weight_formula, report.cgroups = _select_formula(pod, parse_minor(version), cgroups or {}, own_usage)
     if cgroups is not None and any(None in row.actual.values() for row in report.cgroups):
         reason = "cAdvisor does not report them, as for a new or sandboxed container, or weights with cgroup v1"
         report.missing.append(Gap("some actual values", reason))
 
-    report.eviction_order = fetch(
-        "eviction order", "list pods in all namespaces", lambda: predict_order(reader.list_pods(node=node), usage)
-    )
+
+def _select_formula(
+    pod: Object, minor: int, cgroups: Mapping[str, Cgroup], usage: Mapping[str, int]
+) -> tuple[str | None, list[Comparison]]:
+    """Return the name of the formula that gives more of the actual weights, None for a tie, and its comparisons."""
+    quadratic = list(_compare(pod, minor, LOG_QUADRATIC, cgroups, usage))
+    linear = list(_compare(pod, minor, LINEAR, cgroups, usage))
+    quadratic_matches = _count_equal_weights(quadratic)
+    linear_matches = _count_equal_weights(linear)
+    if linear_matches > quadratic_matches:
+        return LINEAR.name, linear
+    if quadratic_matches > linear_matches:
+        return LOG_QUADRATIC.name, quadratic
+    return None, quadratic
+
+
+def _count_equal_weights(rows: Iterable[Comparison]) -> int:
+    return sum(row.actual[WEIGHT] == row.computed[WEIGHT] for row in rows)
+
+
+def _add_eviction_order(report: LiveReport, pod: Object, reader: ClusterReader, usage: WorkingSets) -> None:
+    def rank_pods() -> list[Candidate]:
+        return predict_order(reader.list_pods(node=pod["spec"]["nodeName"]), usage)
+
+    report.eviction_order = _fetch(report, "eviction order", "list pods in all namespaces", rank_pods)
     positions = {(entry.namespace, entry.name): entry.position for entry in report.eviction_order or ()}
-    report.eviction_position = positions.get((pod["metadata"]["namespace"], pod["metadata"]["name"]))
-    return report
+    metadata = pod["metadata"]
+    report.eviction_position = positions.get((metadata["namespace"], metadata["name"]))
 
 
 def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: str) -> list[Incident]:
@@ -139,10 +177,14 @@ def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: st
             result.append(incident._replace(node_shortage=f"it has a SystemOOM event at {times[0]}"))
         else:
             result.append(incident)
-    throttled = list(filter(None, (_read_throttling(entry, pod) for entry in report.cgroups)))
+    throttled = []
+    for entry in report.cgroups:
+        if throttling := _read_throttling(entry, pod):
+            throttled.append(throttling)
     # The pod's cgroup matters if its containers share a limit, or if the throttled one is not running now.
     of_containers = [incident for incident in throttled if incident.container]
-    return [*result, *(of_containers or throttled)]
+    result += of_containers or throttled
+    return result
 
 
 def _read_throttling(entry: Comparison, pod: str) -> Incident | None:
@@ -172,12 +214,12 @@ def _is_same_time(first: str, second: str | None) -> bool:
 
 def find_last_oom_kill(pod: Object) -> OomKill | None:
     """Return the latest OOM kill among the current and previous states of the containers."""
-    kills = [
-        OomKill(name, end.get("finishedAt"), status.get("restartCount", 0))
-        for name, status in index_statuses(pod).items()
-        for state in ("state", "lastState")
-        if (end := get_mapping(get_mapping(status, state), "terminated")).get("reason") == "OOMKilled"
-    ]
+    kills = []
+    for name, status in index_statuses(pod).items():
+        for state in ("state", "lastState"):
+            end = get_mapping(get_mapping(status, state), "terminated")
+            if end.get("reason") == "OOMKilled":
+                kills.append(OomKill(name, end.get("finishedAt"), status.get("restartCount", 0)))
     return max(kills, key=lambda kill: kill.time or "", default=None)
 
 
@@ -186,13 +228,15 @@ def _compare(
 ) -> Iterator[Comparison]:
     # The node's memory affects only oom_score_adj, which the kubelet does not report.
     rules = NodeRules(kubelet_minor=minor, formula=formula, memory_bytes=1, pod_level=minor >= 34)
-    spec, statuses = build_allocated_spec(pod), index_statuses(pod)
+    spec = build_allocated_spec(pod)
+    statuses = index_statuses(pod)
     tree = compute_expected(spec, read_pod(spec), pod["status"]["qosClass"], rules)
     levels = [("", get_node_uid(pod), tree.files)]
     for branch in tree.branches:
         status = statuses.get(branch.name, {})
         if "running" in get_mapping(status, "state"):
-            levels.append((branch.name, status.get("containerID", "").rpartition("/")[2], branch.files))
+            _, _, container_id = status.get("containerID", "").rpartition("/")
+            levels.append((branch.name, container_id, branch.files))
     for name, identifier, files in levels:
         computed = {file: value for file, value in files.items() if file != OOM}
         cgroup = find_cgroup(cgroups, identifier) or Cgroup(dict.fromkeys(computed), None)
@@ -217,59 +261,83 @@ class Candidate:
     working_set_bytes: int | None
 
 
-def predict_order(pods: Iterable[Object], working_sets: Mapping[str, Mapping[str, int]]) -> list[Candidate]:
+def predict_order(pods: Iterable[Object], working_sets: WorkingSets) -> list[Candidate]:
     """Rank the pods that can be evicted. The kubelet puts those without statistics first, by priority."""
-    candidates = {
-        get_node_uid(pod): Candidate(
-            namespace=pod["metadata"]["namespace"],
-            name=pod["metadata"]["name"],
-            priority=pod["spec"].get("priority", 0),
-            request_bytes=compute_eviction_request(
-                read_pod(build_allocated_spec(pod)), parse_resource_list(pod["spec"], "overhead")
-            ),
-            working_set_bytes=working_sets.get(get_node_uid(pod), {}).get(""),
-        )
-        for pod in pods
-        if not is_critical(pod)
-    }
+    candidates = {}
+    for pod in pods:
+        if not is_critical(pod):
+            candidates[get_node_uid(pod)] = _build_candidate(pod, working_sets)
+    order: list[Candidate] = []
+    for uids in _rank(candidates):
+        position = len(order) + 1
+        order += [replace(candidates[uid], position=position) for uid in sorted(uids)]
+    return order
+
+
+def _build_candidate(pod: Object, working_sets: WorkingSets) -> Candidate:
+    resources = read_pod(build_allocated_spec(pod))
+    overhead = parse_resource_list(pod["spec"], "overhead")
+    usage = working_sets.get(get_node_uid(pod), {})
+    return Candidate(
+        namespace=pod["metadata"]["namespace"],
+        name=pod["metadata"]["name"],
+        priority=pod["spec"].get("priority", 0),
+        request_bytes=compute_eviction_request(resources, overhead),
+        working_set_bytes=usage.get(""),
+    )
+
+
+def _rank(candidates: Mapping[str, Candidate]) -> Iterator[Iterable[str]]:
+    """Yield the UIDs in the order of eviction, those that tie together."""
     measured = []
     unmeasured: dict[int, list[str]] = {}
-    for uid, pod in candidates.items():
-        if (usage := pod.working_set_bytes) is None:
-            unmeasured.setdefault(pod.priority, []).append(uid)
-        else:
-            request = pod.request_bytes
-            measured.append(
-                RankedPod(name=uid, qos="", memory_request_bytes=request, usage_bytes=usage, priority=pod.priority)
-            )
-    order: list[Candidate] = []
-    for group in (*(uids for _, uids in sorted(unmeasured.items())), *rank_as_kubelet(measured)):
-        order += [replace(candidates[uid], position=len(order) + 1) for uid in sorted(group)]
-    return order
+    for uid, candidate in candidates.items():
+        if candidate.working_set_bytes is None:
+            unmeasured.setdefault(candidate.priority, []).append(uid)
+            continue
+        ranked = RankedPod(
+            name=uid,
+            qos="",
+            memory_request_bytes=candidate.request_bytes,
+            usage_bytes=candidate.working_set_bytes,
+            priority=candidate.priority,
+        )
+        measured.append(ranked)
+    for priority in sorted(unmeasured):
+        yield unmeasured[priority]
+    yield from rank_as_kubelet(measured)
 
 
 def is_critical(pod: Object) -> bool:
     """Return whether the kubelet exempts a pod from eviction (``IsCriticalPod``)."""
-    return MIRROR in get_mapping(pod["metadata"], "annotations") or pod["spec"].get("priority", 0) >= CRITICAL_PRIORITY
+    is_mirror = MIRROR in get_mapping(pod["metadata"], "annotations")
+    return is_mirror or pod["spec"].get("priority", 0) >= CRITICAL_PRIORITY
 
 
 def get_node_uid(pod: Object) -> str:
     """Return a pod's UID on its node, which differs for the mirror of a static pod."""
-    return str(get_mapping(pod["metadata"], "annotations").get(MIRROR) or pod["metadata"].get("uid"))
+    annotations = get_mapping(pod["metadata"], "annotations")
+    return str(annotations.get(MIRROR) or pod["metadata"].get("uid"))
 
 
 def index_statuses(pod: Object) -> dict[str, Object]:
     """Return the statuses of containers and init containers by name."""
     status = get_mapping(pod, "status")
-    return {entry["name"]: entry for key in STATUSES.values() for entry in status.get(key) or ()}
+    by_name = {}
+    for key in STATUSES.values():
+        for entry in status.get(key) or ():
+            by_name[entry["name"]] = entry
+    return by_name
 
 
 def build_allocated_spec(pod: Object) -> Object:
     """Return the spec with the resources that the kubelet has admitted, without any pending resize."""
     spec, _ = apply_status(pod["spec"], get_mapping(pod, "status"))
     statuses = index_statuses(pod)
-    for container in (entry for key in STATUSES for entry in spec.get(key, ())):
-        # While a resize is in progress, the allocation is ahead of the actual resources.
-        if allocated := statuses.get(container["name"], {}).get("allocatedResources"):
-            container.setdefault("resources", {})["requests"] = allocated
+    for key in STATUSES:
+        for container in spec.get(key, ()):
+            status = statuses.get(container["name"], {})
+            # While a resize is in progress, the allocation is ahead of the actual resources.
+            if allocated := status.get("allocatedResources"):
+                container.setdefault("resources", {})["requests"] = allocated
     return spec

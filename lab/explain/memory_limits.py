@@ -36,7 +36,9 @@ def find_memory_limits(workload: Workload, container: str, minor: int) -> list[L
     notation = Notation(spec, limit_ranges)
 
     def build_limit(scope: str, size: Fraction, wanted: Fraction | None, *, is_default: bool = False) -> Limit:
-        pending = Notation(desired).format("memory", wanted) if wanted and wanted != size else ""
+        pending = ""
+        if wanted and wanted != size:
+            pending = Notation(desired).format("memory", wanted)
         return Limit(scope, size, notation.format("memory", size), is_default, pending)
 
     def get_size(resources: PodResources) -> Fraction | None:
@@ -50,7 +52,8 @@ def find_memory_limits(workload: Workload, container: str, minor: int) -> list[L
     overhead = parse_resource_list(spec, "overhead")
     shared = compute_pod_limits(pod, qos, overhead, minor).get("memory")
     if shared and (not own or _is_overcommitted(pod, shared)):
-        limits.append(build_limit("pod", shared, compute_pod_limits(resized, qos, overhead, minor).get("memory")))
+        wanted = compute_pod_limits(resized, qos, overhead, minor).get("memory")
+        limits.append(build_limit("pod", shared, wanted))
     return limits
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from lab.manifest.workloads import Object, Workload, drop_nulls, get_mapping, list_mappings
 from lab.rules.defaults import COMPUTE, apply_defaults, parse_resource_list
-from lab.rules.qos import classify_defaulted, select_behaviour
+from lab.rules.qos import Behaviour, classify_defaulted, select_behaviour
 from lab.rules.validation import find_resource_errors
 
 STATUSES = {"containers": "containerStatuses", "initContainers": "initContainerStatuses"}
@@ -33,7 +33,8 @@ def apply_status(desired: Object, status: Object) -> tuple[Object, list[str]]:
         actual = {str(entry.get("name")): entry for entry in list_mappings(status, status_key)}
         for container in spec.get(key, ()):
             name = str(container.get("name"))
-            changes += [f"`{name}` {text}" for text in _overwrite(container, actual.get(name, {}), is_resizing)]
+            differences = _overwrite(container, actual.get(name, {}), is_resizing)
+            changes += [f"`{name}` {text}" for text in differences]
     # The pod-level status is read back from the cgroup, so it is less exact than the spec.
     if is_resizing and spec.get("resources"):
         changes += [f"pod-level {text}" for text in _overwrite(spec, status, is_resizing=False)]
@@ -42,28 +43,35 @@ def apply_status(desired: Object, status: Object) -> tuple[Object, list[str]]:
 
 def classify_recreated(workload: Workload, minors: Sequence[int]) -> dict[str, list[int]]:
     """Return the classes other than the stored one that a new pod with this spec gets, with their versions."""
-    spec, limit_ranges = workload.spec, workload.get_context("LimitRange")
-    # Versions differ only in how they treat pod-level resources.
-    behaviours = {minor: select_behaviour(minor if "resources" in spec else minors[-1], {}) for minor in minors}
+    spec = workload.spec
+    limit_ranges = workload.get_context("LimitRange")
+    by_behaviour: dict[Behaviour, list[int]] = {}
+    for minor in minors:
+        # Versions differ only in how they treat pod-level resources.
+        deciding = minor if "resources" in spec else minors[-1]
+        by_behaviour.setdefault(select_behaviour(deciding, {}), []).append(minor)
     classes: dict[str, list[int]] = {}
-    for behaviour in dict.fromkeys(behaviours.values()):
+    for behaviour, group in by_behaviour.items():
         pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
         is_rejected = limit_ranges and any(find_resource_errors(spec, pod, limit_ranges))
         qos = REJECTED if is_rejected else classify_defaulted(pod, behaviour)
         if qos != workload.status["qosClass"]:
-            classes.setdefault(qos, []).extend(minor for minor in minors if behaviours[minor] is behaviour)
+            classes.setdefault(qos, []).extend(group)
     return classes
 
 
 def _overwrite(owner: dict[str, Any], status: Object, is_resizing: bool) -> Iterator[str]:
     """Write the actual resources into a container or spec, and describe each difference."""
-    actual, desired = status.get("resources"), owner.get("resources")
+    actual = status.get("resources")
+    desired = owner.get("resources")
     if not isinstance(actual, dict) or not isinstance(desired, dict) or actual == desired:
         return
     for kind, name in product(("requests", "limits"), COMPUTE):
-        old, new = (parse_resource_list(resources, kind).get(name) for resources in (actual, desired))
+        old = parse_resource_list(actual, kind).get(name)
+        new = parse_resource_list(desired, kind).get(name)
         # A resize cannot remove a quantity: one that only the status has is inherited from the pod.
         if new is not None and old != new and (old is not None or is_resizing):
             written = get_mapping(actual, kind).get(name)
-            yield f"{name} {kind[:-1]} from {written or 'none'} to {desired[kind][name]}"
+            singular = kind.removesuffix("s")
+            yield f"{name} {singular} from {written or 'none'} to {desired[kind][name]}"
             desired[kind][name] = written

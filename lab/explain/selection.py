@@ -33,13 +33,16 @@ class Selection:
 
     def is_named_pod(self, record: Record) -> bool:
         """Return whether a record is that of ``pod``."""
-        return self.pod is not None and (record.title, record.namespace) == (self.pod.title, self.pod.namespace)
+        if self.pod is None:
+            return False
+        return record.title == self.pod.title and record.namespace == self.pod.namespace
 
     def update_incidents(self, update: Callable[[Sequence[Incident]], Sequence[Incident]]) -> None:
         """Replace the incidents of ``pod``, after its node was read."""
         for index, record in enumerate(self.records):
             if self.is_named_pod(record):
-                self.records[index] = record._replace(incidents=tuple(update(record.incidents)))
+                incidents = tuple(update(record.incidents))
+                self.records[index] = record._replace(incidents=incidents)
         self.records = _mark_workloads(self.records)
 
 
@@ -48,13 +51,17 @@ def select_from_files(
 ) -> Selection:
     """Read manifests. Workloads without a namespace are placed in ``namespace``."""
     walker = Walker(paths, "why", namespace, render=render)
-    records = _mark_workloads(list(map(make_record, walker.stream())))
+    records = [make_record(workload) for workload in walker.stream()]
+    records = _mark_workloads(records)
     workloads_per_file = Counter(record.file for record in records)
     if name:
         records = [record for record in records if record.has_name(name)]
-    records = _add_try_commands(_place(walker, records), workloads_per_file, ())
-    command = shlex.join(["lab", "try", *map(format_argument, paths), *(["-n", namespace] if namespace else [])])
-    walker.skip_context(("ResourceQuota", "Namespace"), command)
+    records = _place(walker, records)
+    records = _add_try_commands(records, workloads_per_file, ())
+    args = ["lab", "try", *map(format_argument, paths)]
+    if namespace:
+        args += ["-n", namespace]
+    walker.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
     return Selection(walker, records)
 
 
@@ -64,11 +71,13 @@ def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
     for record in records:
         kind, _, name = record.title.partition(" ")
         for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
-            context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass")) if objects else ()
-            is_same = namespace == record.namespace and not (context or warnings)
-            placed.append(
-                record if is_same else record._replace(namespace=namespace, context=context, warnings=warnings)
-            )
+            context: tuple[Object, ...] = ()
+            if objects:
+                context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))
+            if namespace == record.namespace and not (context or warnings):
+                placed.append(record)
+            else:
+                placed.append(record._replace(namespace=namespace, context=context, warnings=warnings))
     return placed
 
 
@@ -95,7 +104,9 @@ def _list_controllers(pod: Record) -> Iterator[str]:
     yield pod.workload
     kind, _, name = pod.workload.partition(" ")
     if kind == "Deployment":
-        yield f"ReplicaSet {pod.title.partition(' ')[2].rpartition('-')[0]}"
+        _, _, pod_name = pod.title.partition(" ")
+        replica_set, _, _ = pod_name.rpartition("-")
+        yield f"ReplicaSet {replica_set}"
     elif kind == "Job" and (match := re.fullmatch(r"(.+)-\d{8,}", name)):
         yield f"CronJob {match[1]}"
 
@@ -109,16 +120,21 @@ def _add_try_commands(
         if not record.incidents:
             result.append(record)
             continue
-        if 0 < workloads_per_file.get(record.file, 0) <= MAX_TRIED and os.path.isfile(record.file):
-            path = f"./{record.file}" if record.file.startswith("-") else record.file
-            command = f"lab try {shlex.quote(path)}"
-        else:
-            namespace = ["-n", record.namespace] if record.namespace else []
-            get = ["kubectl", *kubectl_flags, "get", "pod", record.incidents[0].pod, *namespace, "-o", "yaml"]
-            command = f"{shlex.join(get)} | lab try -"
+        command = _format_try_command(record, workloads_per_file.get(record.file, 0), kubectl_flags)
         incidents = tuple(incident._replace(try_command=command) for incident in record.incidents)
         result.append(record._replace(incidents=incidents))
     return result
+
+
+def _format_try_command(record: Record, workloads_in_file: int, kubectl_flags: Sequence[str]) -> str:
+    if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
+        path = f"./{record.file}" if record.file.startswith("-") else record.file
+        return f"lab try {shlex.quote(path)}"
+    args = ["kubectl", *kubectl_flags, "get", "pod", record.incidents[0].pod]
+    if record.namespace:
+        args += ["-n", record.namespace]
+    args += ["-o", "yaml"]
+    return f"{shlex.join(args)} | lab try -"
 
 
 def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool) -> Selection:
@@ -128,10 +144,9 @@ def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None,
     named = []
     try:
         selection.minors = (parse_minor(cluster.get_version()),)
-        pods = _fetch_pods(cluster, selector, None if all_namespaces or selector else name)
-        for workload in (
-            workload for pod in pods for workload in walker.split(Item(value=pod, file="cluster", kind="Pod"))
-        ):
+        pod_name = None if all_namespaces or selector else name
+        pods = _fetch_pods(cluster, selector, pod_name)
+        for workload in _split_pods(walker, pods):
             record = make_record(workload)
             if not name or record.has_name(name):
                 selection.records.append(record)
@@ -140,16 +155,10 @@ def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None,
     except KubectlError as error:
         walker.problems.append(Problem("cluster", None, str(error)))
         return selection
-    try:
-        for obj in (obj for objects in cluster.list_limit_ranges().values() for obj in objects):
-            walker.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
-    except KubectlError as error:
-        walker.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+    _add_limit_ranges(walker, cluster)
     records = _place(walker, _mark_workloads(selection.records))
     selection.records = _add_try_commands(records, {}, cluster.flags)
-    unfinished = [workload for workload in named if workload.status.get("phase") not in FINISHED]
-    candidates = unfinished or named
-    selection.pod = candidates[0] if len(candidates) == 1 else None
+    selection.pod = _select_only_pod(named)
     if selection.pod and (node := selection.pod.spec.get("nodeName")):
         # The report on the pod names a missing permission.
         with suppress(KubectlError):
@@ -157,10 +166,35 @@ def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None,
     return selection
 
 
+def _split_pods(walker: Walker, pods: Iterable[Object]) -> Iterator[Workload]:
+    for pod in pods:
+        yield from walker.split(Item(value=pod, file="cluster", kind="Pod"))
+
+
+def _add_limit_ranges(walker: Walker, cluster: ClusterReader) -> None:
+    try:
+        by_namespace = cluster.list_limit_ranges()
+    except KubectlError as error:
+        walker.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+        return
+    for objects in by_namespace.values():
+        for obj in objects:
+            walker.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
+
+
+def _select_only_pod(pods: Sequence[Workload]) -> Workload | None:
+    """Return the pod if there is only one. Finished pods count only if there is no other."""
+    unfinished = [pod for pod in pods if pod.status.get("phase") not in FINISHED]
+    candidates = unfinished or pods
+    return candidates[0] if len(candidates) == 1 else None
+
+
 def _fetch_pods(cluster: ClusterReader, selector: str, name: str | None) -> Iterator[Object]:
-    if name and is_named(f"Pod {(bare := name.rpartition('/')[2])}", name):
-        with suppress(KubectlError):
-            return iter([cluster.get_pod(bare)])
+    if name:
+        _, _, bare_name = name.rpartition("/")
+        if is_named(f"Pod {bare_name}", name):
+            with suppress(KubectlError):
+                return iter([cluster.get_pod(bare_name)])
     return filter(_is_of_interest, cluster.list_pods(selector, finished=True))
 
 

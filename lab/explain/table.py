@@ -10,13 +10,16 @@ from rich.cells import cell_len
 from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
+from lab.explain.explanation import Explanation, format_versions
 from lab.explain.incidents import CAUSED_BY_RESOURCES, Kind
 from lab.explain.inventory import Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
-from lab.explain.why import Explanation, format_versions, strip_quantities
+from lab.explain.why import strip_quantities
 
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "PROBLEM", "REASON", "LOCATION")
+_GAP = 2
+_INDENT = " " * 4
 _ABBREVIATIONS = {
     "every container has CPU and memory limits and equal requests": "requests equal limits",
     "CPU or memory requests or limits": "requests or limits",
@@ -40,14 +43,17 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Workl
     """Return a row for each record, those with incidents first, then by namespace."""
     summaries: dict[Case, Summary] = {}
     rows = []
-    for record in sorted(records, key=lambda record: (rank_by_incidents(record), record.namespace or "")):
-        if (case := record.case) not in summaries:
+    ordered = sorted(records, key=lambda record: (rank_by_incidents(record), record.namespace or ""))
+    for record in ordered:
+        case = record.case
+        if case not in summaries:
             summaries[case] = _summarize(explainer.explain(record, brief=True))
         summary = summaries[case]
         if record.doubt and summary.qos != ERROR:
             summary = Summary("unknown", record.doubt)
         if record.incidents:
-            summary = summary._replace(notes=[*_describe_incidents(record, explainer), *summary.notes])
+            notes = [*_describe_incidents(record, explainer), *summary.notes]
+            summary = summary._replace(notes=notes)
         rows.append((record, summary))
     return rows
 
@@ -58,9 +64,11 @@ def format_problems(rows: Sequence[WorkloadRow]) -> str:
     for record, _ in rows:
         for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
             worst.setdefault((record.file, record.namespace, incident.pod), incident.kind)
+    if not worst:
+        return ""
     counts = Counter(worst.values())
     parts = [f"{counts[kind]} {label}" for kind, label in LABELS.items() if counts[kind]]
-    return f"Pods with problems: {len(worst)} ({', '.join(parts)})" if worst else ""
+    return f"Pods with problems: {len(worst)} ({', '.join(parts)})"
 
 
 def _describe_incidents(record: Record, explainer: Explainer) -> Iterator[str]:
@@ -69,60 +77,98 @@ def _describe_incidents(record: Record, explainer: Explainer) -> Iterator[str]:
         if diagnosis.incident.kind not in CAUSED_BY_RESOURCES:
             continue
         limits = [f"{limit.scope.capitalize()} memory limit: {limit.text}." for limit in diagnosis.limits]
-        yield " ".join([diagnosis.summary, *(limits or [diagnosis.incident.message])]).strip()
+        details = " ".join(limits) or diagnosis.incident.message
+        yield f"{diagnosis.summary} {details}".strip()
 
 
 def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) -> Iterator[str]:
     """Yield the lines of the table. Cells that do not fit continue below their row; nothing is truncated."""
-    first = 0 if any(record.namespace for record, _ in rows) else 1
     is_shown = dict.fromkeys(_HEADER, True)
-    is_shown["NAMESPACE"] = first == 0
+    is_shown["NAMESPACE"] = any(record.namespace for record, _ in rows)
     is_shown["PROBLEM"] = any(record.incidents for record, _ in rows)
     is_shown["LOCATION"] = has_files
-    table = [list(compress(cells, is_shown.values())) for cells in (_HEADER, *map(_format_cells, rows))]
-    # In a long table, a few long names shift their own rows instead of widening all.
-    sizes = [sorted(map(cell_len, column)) for column in zip(*table, strict=True)]
-    widths = [max(column[len(table) * 9 // 10], len(name)) for column, name in zip(sizes, table[0], strict=True)]
-    count = len(widths)
-    while count > 4 - first and sum(widths[:count]) + 2 * (count - 1) > width:
-        count -= 1
-    if sum(column[-1] + 2 for column in sizes[:count]) - 2 <= width:
-        widths = [column[-1] for column in sizes]
-    for cells, notes in zip(table, [(), *(summary.notes for _, summary in rows)], strict=True):
-        line, start = "", 0
-        for index, cell in enumerate(cells):
-            padding = " " * max(start - cell_len(line) if index < count else 0, 2 * bool(index))
-            if index and (index == count or cell_len(line + padding + cell) > width):
-                yield line
-                *full, line = _wrap(cell, width)
-                yield from full
-            else:
-                line += padding + cell
-            start += widths[index] + 2
-        yield line
-        for note in notes:
+    header = list(compress(_HEADER, is_shown.values()))
+    body = [list(compress(_format_cells(row), is_shown.values())) for row in rows]
+    starts = _place_columns(header, body, width)
+    yield from _format_row(header, starts, width)
+    for cells, (_, summary) in zip(body, rows, strict=True):
+        yield from _format_row(cells, starts, width)
+        for note in summary.notes:
             yield from _wrap(printable(note), width)
+
+
+def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> list[int]:
+    """Return where the columns start that fit on a line. Those up to the class are always among them."""
+    longest = []
+    usual = []
+    for column in zip(header, *body, strict=True):
+        sizes = sorted(map(cell_len, column))
+        longest.append(sizes[-1])
+        # In a long table, a few long names shift their own rows instead of widening all.
+        ninetieth_percentile = sizes[len(sizes) * 9 // 10]
+        usual.append(max(ninetieth_percentile, len(column[0])))
+    required = header.index("CLASS") + 1
+    count = len(header)
+    while count > required and _measure_line(usual[:count]) > width:
+        count -= 1
+    widths = longest if _measure_line(longest[:count]) <= width else usual
+    starts = []
+    start = 0
+    for column_width in widths[:count]:
+        starts.append(start)
+        start += column_width + _GAP
+    return starts
+
+
+def _measure_line(widths: Sequence[int]) -> int:
+    return sum(widths) + _GAP * (len(widths) - 1)
+
+
+def _format_row(cells: Sequence[str], starts: Sequence[int], width: int) -> Iterator[str]:
+    """Yield the lines of a row. The first cell without a column begins a new line, as does any that does not fit."""
+    line = cells[0]
+    for index, cell in enumerate(cells[1:], 1):
+        gap = _GAP
+        if index < len(starts):
+            gap = max(starts[index] - cell_len(line), _GAP)
+        extended = line + " " * gap + cell
+        if index == len(starts) or cell_len(extended) > width:
+            yield line
+            *full_lines, line = _wrap(cell, width)
+            yield from full_lines
+        else:
+            line = extended
+    yield line
 
 
 def format_totals(rows: Sequence[WorkloadRow]) -> Iterator[str]:
     """Yield the number of workloads and of known replicas per class."""
+    workloads: Counter[str] = Counter()
     replicas: Counter[str] = Counter()
     for record, summary in rows:
+        workloads[summary.qos] += 1
         replicas[summary.qos] += record.replicas or 0
-    for noun, counts in (("Workloads", Counter(summary.qos for _, summary in rows)), ("Replicas", +replicas)):
-        if counts:
-            yield f"{noun}: {counts.total()} ({', '.join(f'{count} {qos}' for qos, count in counts.most_common())})"
+    for noun, counts in (("Workloads", workloads), ("Replicas", replicas)):
+        positive = {qos: count for qos, count in counts.most_common() if count > 0}
+        if positive:
+            parts = [f"{count} {qos}" for qos, count in positive.items()]
+            yield f"{noun}: {sum(positive.values())} ({', '.join(parts)})"
 
 
 def _wrap(text: str, width: int) -> list[str]:
-    return [f"    {text}"] if len(text) + 4 <= width else wrap(text, max(width, 5), "    ") or ["    "]
+    line = _INDENT + text
+    if len(line) <= width:
+        return [line]
+    usable_width = max(width, len(_INDENT) + 1)
+    return wrap(text, usable_width, _INDENT) or [_INDENT]
 
 
 def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     record, summary = row
     replicas = "-" if record.replicas is None else str(record.replicas)
     problem = format_mark(record) if record.incidents else "-"
-    cells = record.namespace or "-", record.workload, replicas, summary.qos, problem, summary.reason, record.location
+    namespace = record.namespace or "-"
+    cells = (namespace, record.workload, replicas, summary.qos, problem, summary.reason, record.location)
     return tuple(map(printable, cells))
 
 
@@ -131,18 +177,27 @@ def _summarize(result: Explanation) -> Summary:
         return Summary(ERROR, result.error)
     classes: dict[str, list[int]] = {}
     for answer in result.answers:
-        classes.setdefault(REJECTED if answer.refused else answer.reason.qos, []).extend(answer.minors)
-    deciding = next((answer for answer in result.answers if answer.refused), result.answers[0])
-    reason, *others = deciding.refused or deciding.reason.because
-    reason = strip_quantities(reason).removeprefix("container ") if "`" in reason else reason
-    for long, short in _ABBREVIATIONS.items():
-        reason = reason.replace(long, short)
-    reason += f" (+{len(others)})" if others else ""
-    notes = [
-        *(f"with defaults from {name}" for name in result.defaults),
-        *(f"warning: {text}" for text in result.warnings),
-    ]
+        qos = REJECTED if answer.refused else answer.reason.qos
+        classes.setdefault(qos, []).extend(answer.minors)
+    reason = _abbreviate_reason(result)
+    notes = [f"with defaults from {name}" for name in result.defaults]
+    notes += [f"warning: {text}" for text in result.warnings]
     if len(classes) == 1:
-        return Summary(next(iter(classes)), reason, notes)
+        [qos] = classes
+        return Summary(qos, reason, notes)
     versions = ", ".join(f"{qos} on {format_versions(minors)}" for qos, minors in classes.items())
     return Summary("varies", f"{versions}: {reason}", notes)
+
+
+def _abbreviate_reason(result: Explanation) -> str:
+    """Shorten the first reason for a rejection, or else for the class, and count the other reasons."""
+    refusals = [answer.refused for answer in result.answers if answer.refused]
+    reasons = refusals[0] if refusals else result.answers[0].reason.because
+    reason, *others = reasons
+    if "`" in reason:
+        reason = strip_quantities(reason).removeprefix("container ")
+    for long, short in _ABBREVIATIONS.items():
+        reason = reason.replace(long, short)
+    if others:
+        reason += f" (+{len(others)})"
+    return reason

@@ -13,7 +13,8 @@ from lab.rules.expected import CLASS, CONTAINER, SLICE, Branch, Key, PodTree
 if TYPE_CHECKING:
     from lab.observe.node import ObservedPod
 
-VOLUME, VARIABLE = "memory volume ", "$"
+VOLUME = "memory volume "
+VARIABLE = "$"
 ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME, VARIABLE)
 """Prefixes of row names. Other cgroup files are shown only if they are set."""
 UNSET = ("0", "max", None)
@@ -29,10 +30,14 @@ class TreeLine:
 
 def build_observed(pod: ObservedPod) -> PodTree:
     """Build the tree from values read on a node."""
-    volumes = {
-        f"{VOLUME}{name}": None if sizes["size_mib"].value is None else f"{sizes['size_mib'].value:g} MiB"
-        for name, sizes in pod.inside.volumes.items()
-    }
+    volumes = {}
+    for name, sizes in pod.inside.volumes.items():
+        size_mib = sizes["size_mib"].value
+        volumes[f"{VOLUME}{name}"] = None if size_mib is None else f"{size_mib:g} MiB"
+    parent = None
+    if pod.slice is not None:
+        _, _, suffix = pod.slice.rpartition("kubepods")
+        parent = suffix.removeprefix("-")
     branches = []
     for container in pod.containers:
         variables = pod.inside.env.get(container.name, {})
@@ -41,7 +46,7 @@ def build_observed(pod: ObservedPod) -> PodTree:
         branches.append(Branch(container.name, container.kind, files))
     return PodTree(
         qos=pod.status_class,
-        parent=None if pod.slice is None else pod.slice.rpartition("kubepods")[2].removeprefix("-"),
+        parent=parent,
         files={**pod.cgroup.files, **volumes},
         branches=tuple(branches),
     )
@@ -53,33 +58,44 @@ def build_rows(trees: Sequence[PodTree]) -> Iterator[TreeLine]:
     yield TreeLine("kubepods")
     yield TreeLine("└─ slice of the class", ("", SLICE))
     yield TreeLine("   └─ pod")
-    yield from (TreeLine(f"      │ {file}", ("", file)) for file in _select([tree.files for tree in trees]))
+    for file in _select_shown([tree.files for tree in trees]):
+        yield TreeLine(f"      │ {file}", ("", file))
     branches = trees[0].branches
     for branch in branches:
-        fork, trunk = ("└─", "  ") if branch is branches[-1] else ("├─", "│ ")
-        yield TreeLine(f"      {fork} {branch.name}" + ("" if branch.kind == CONTAINER else f" ({branch.kind})"))
-        levels = [other.files for tree in trees for other in tree.branches if other.name == branch.name]
-        yield from (TreeLine(f"      {trunk}   {file}", (branch.name, file)) for file in _select(levels))
+        is_last = branch is branches[-1]
+        fork = "└─" if is_last else "├─"
+        trunk = "  " if is_last else "│ "
+        suffix = "" if branch.kind == CONTAINER else f" ({branch.kind})"
+        yield TreeLine(f"      {fork} {branch.name}{suffix}")
+        levels: list[Files] = []
+        for tree in trees:
+            levels += [other.files for other in tree.branches if other.name == branch.name]
+        for file in _select_shown(levels):
+            yield TreeLine(f"      {trunk}   {file}", (branch.name, file))
 
 
 def format_value(key: Key, value: int | str | None) -> str:
     """Format a value with its unit: ``max`` means unlimited and ``-`` unreadable."""
     if value is None:
         return "-"
-    file, text = key[1], str(value)
+    _, file = key
+    text = str(value)
     if file == SLICE:
         return text or "none"
     if file == CPU_MAX:
         cpus = parse_cpus(text)
-        return text.partition(" ")[0] if cpus is None else count(cpus, "CPU")
+        quota, _, _ = text.partition(" ")
+        return quota if cpus is None else count(cpus, "CPU")
     if not (file.startswith("memory.") and text.isdigit()):
         return text
     size = int(text)
     return format_mib(size) if size >= MIB else f"{size / 1024:g} KiB"
 
 
-def _select(levels: Sequence[Files]) -> list[str]:
-    names = dict.fromkeys(name for files in levels for name in files)
-    return [
-        name for name in names if name.startswith(ALWAYS_SHOWN) or any(files.get(name) not in UNSET for files in levels)
-    ]
+def _select_shown(levels: Sequence[Files]) -> list[str]:
+    """Return the names of the rows for one cgroup on several versions, in the order of their first occurrence."""
+    is_set: dict[str, bool] = {}
+    for files in levels:
+        for name, value in files.items():
+            is_set[name] = is_set.get(name, False) or value not in UNSET
+    return [name for name in is_set if is_set[name] or name.startswith(ALWAYS_SHOWN)]

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from fractions import Fraction
 from functools import cache, partial
 from itertools import groupby
@@ -14,6 +14,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
+from lab.explain.explanation import DEFAULT_NODE_MEMORY, Answer, Explanation, drop_advice, format_versions
 from lab.explain.running import apply_status, classify_recreated, read_resize_state
 from lab.manifest.quantities import (
     fill_placeholders,
@@ -24,7 +25,6 @@ from lab.manifest.quantities import (
 from lab.manifest.read import format_path
 from lab.manifest.scope import cite
 from lab.manifest.workloads import Object, Workload, drop_nulls
-from lab.rules.advice import Change, describe_limits
 from lab.rules.cgroups import LOG_QUADRATIC
 from lab.rules.defaults import (
     PodLevelDefaults,
@@ -49,92 +49,21 @@ from lab.rules.validation import find_resource_errors, find_validation_errors, f
 from lab.rules.volumes import find_oversized_volumes
 
 RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
-DEFAULT_NODE_MEMORY = 4 << 30
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001
 """Stands for a placeholder, which must not equal a written quantity by accident."""
-_NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
-    """The result for versions that agree. ``refused`` lists the reasons why their API servers reject the pod."""
-
-    minors: tuple[int, ...]
-    refused: tuple[str, ...] = ()
-    reason: Reason
-    tree: PodTree = field(default_factory=lambda: _NO_TREE)
-    derive: Callable[[], Mapping[Key, str]] = field(default=dict, compare=False)
-
-    @property
-    def formulas(self) -> Mapping[Key, str]:
-        """How each value is computed."""
-        return self.derive()
-
-    @property
-    def versions(self) -> str:
-        """The versions, formatted for display."""
-        return format_versions(self.minors)
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the JSON representation."""
-        if self.refused:
-            return {"versions": [f"1.{minor}" for minor in self.minors], "refused": list(self.refused)}
-        changes = [_serialize_change(change) for change in self.reason.changes]
-        return {
-            "versions": [f"1.{minor}" for minor in self.minors],
-            "class": self.reason.qos,
-            "because": list(self.reason.because),
-            "higher": {"class": self.reason.higher, "write": changes} if self.reason.higher else None,
-            "slice": self.tree.parent,
-            "pod": dict(self.tree.files),
-            "containers": [{"name": branch.name, "kind": branch.kind, **branch.files} for branch in self.tree.branches],
-        }
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Explanation:
-    """A pod's answers on a node with ``node_memory`` bytes, or the ``error`` that makes the pod unreadable."""
-
-    answers: Sequence[Answer] = ()
-    warnings: Sequence[str] = ()
-    node_memory: int = DEFAULT_NODE_MEMORY
-    error: str = ""
-    defaults: Sequence[str] = ()
-    """The LimitRanges that add requests or limits, with their locations."""
-    has_placeholders: bool = False
-    is_stored: bool = False
-    recreated: Mapping[str, Sequence[int]] = field(default_factory=dict)
-
-    def as_json(self) -> dict[str, Any]:
-        """Return the JSON representation."""
-        if self.error:
-            return {"error": self.error}
-        return {
-            "answers": [answer.as_json() for answer in self.answers],
-            "warnings": list(self.warnings),
-            "defaults": list(self.defaults),
-            "node_memory": self.node_memory,
-            "stored": self.is_stored,
-            "recreated": {f"1.{minor}": qos for qos, minors in self.recreated.items() for minor in minors},
-        }
-
-
-def format_versions(minors: Sequence[int]) -> str:
-    """Format consecutive minor versions as ``1.34 to 1.36``, and others as a list."""
-    if len(minors) > 1 and minors[-1] - minors[0] == len(minors) - 1:
-        return f"1.{minors[0]} to 1.{minors[-1]}"
-    return ", ".join(f"1.{minor}" for minor in minors)
 
 
 def list_known_minors() -> tuple[int, ...]:
     """Return the minor versions of the pinned releases."""
-    return parse_minors(",".join(tomllib.loads(RELEASES.read_text(encoding="utf-8"))["upstream"]))
+    releases = tomllib.loads(RELEASES.read_text(encoding="utf-8"))
+    return parse_minors(",".join(releases["upstream"]))
 
 
 def parse_minors(text: str) -> tuple[int, ...]:
     """Parse a list such as ``1.36,v1.37.1`` into sorted minor versions."""
-    return tuple(sorted({parse_minor(version) for version in text.replace(",", " ").split()}))
+    versions = text.replace(",", " ").split()
+    return tuple(sorted({parse_minor(version) for version in versions}))
 
 
 def explain_workload(
@@ -144,13 +73,15 @@ def explain_workload(
 
     A ``brief`` explanation has neither advice nor cgroup values, which take most of the time.
     """
-    filled, concrete = drop_nulls(workload.spec), workload
+    filled = drop_nulls(workload.spec)
+    concrete = workload
     if path := find_mapping_placeholder(filled):
         return Explanation(error=f"{format_path(path)} is a placeholder; substitute it to get the class")
     if has_placeholders := fill_placeholders(filled, _UNUSUAL_QUANTITY):
         owner = {**workload.owner, "spec": filled} if workload.is_pod else workload.owner
         concrete = replace(workload, spec=filled, owner=owner)
-    if (qos := workload.status.get("qosClass")) and qos not in CLASSES:
+    qos = workload.status.get("qosClass")
+    if qos and qos not in CLASSES:
         return Explanation(error=f"status.qosClass is {qos!r}; expected one of {', '.join(CLASSES)}")
     compute = _explain_running if workload.is_stored else _explain_new
     try:
@@ -174,9 +105,11 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
     answers = explain_versions(workload, minors, memory, brief=brief)
     notation = Notation(spec, limit_ranges)
     mistakes = list(find_unit_mistakes(spec, pod, notation))
-    return Explanation(
+    if mistakes:
         # Advice would copy the wrong unit from a request to a limit.
-        answers=list(map(_drop_advice, answers)) if mistakes else answers,
+        answers = [drop_advice(answer) for answer in answers]
+    return Explanation(
+        answers=answers,
         warnings=[
             *mistakes,
             *find_oversized_volumes(spec, pod, notation, minors[-1]),
@@ -185,48 +118,68 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
             *_find_omissions(workload, minors),
         ],
         node_memory=memory,
-        defaults=list(map(cite, select_defaulting(spec, limit_ranges))),
+        defaults=[cite(obj) for obj in select_defaulting(spec, limit_ranges)],
     )
 
 
 def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int | None, brief: bool) -> Explanation:
     """Explain a stored pod. It has passed admission, so only the kubelet's version matters."""
-    status, (spec, changes) = workload.status, apply_status(workload.spec, workload.status)
+    status = workload.status
+    spec, changes = apply_status(workload.spec, status)
     pod = apply_defaults(spec, PodLevelDefaults.DROPPED)
     if "resources" in spec:
         pod = replace(pod, block=read_pod(spec).block)
     memory, too_large = _size_node(spec, pod, node_memory)
-    qos, limit_ranges = status["qosClass"], workload.get_context("LimitRange")
+    qos = status["qosClass"]
+    limit_ranges = workload.get_context("LimitRange")
     # LimitRanges bound the advice, unless they are newer than the pod and would change it.
-    is_outdated = limit_ranges and apply_defaults(spec, PodLevelDefaults.DROPPED, limit_ranges) != replace(
-        pod, block=None
-    )
-    computed = _find_reason(spec, qos, minors[-1], () if is_outdated else limit_ranges, advise=not brief)
+    is_outdated = _would_get_defaults(spec, pod, limit_ranges)
+    bounds = () if is_outdated else limit_ranges
+    computed = _find_reason(spec, qos, minors[-1], bounds, advise=not brief)
     reason = computed or Reason(qos=qos, because=("a pod keeps the class that it was created with",), higher="")
     if brief:
         answers = [Answer(minors=tuple(minors), reason=reason)]
-    elif _is_same_on_all_kubelets(pod):
-        answer = _build_answer(spec, pod, reason, minors[-1], assume_node(minors[-1], memory))
-        answers = [replace(answer, minors=tuple(minors))]
     else:
-        answers = _merge_versions(minors, memory, spec, partial(_build_answer, spec, pod, reason))
+        answers = _explain_kubelets(spec, pod, reason, minors, memory)
+
     notation = Notation(spec, ())
     warnings = list(find_unit_mistakes(spec, pod, notation))
     if changes:
-        warnings.append(f"a resize is pending ({read_resize_state(status) or 'Proposed'}): {', '.join(changes)}")
+        state = read_resize_state(status) or "Proposed"
+        warnings.append(f"a resize is pending ({state}): {', '.join(changes)}")
     if warnings or is_outdated:
-        answers = list(map(_drop_advice, answers))
+        answers = [drop_advice(answer) for answer in answers]
     warnings += find_oversized_volumes(spec, pod, notation, minors[-1])
     may_differ = computed is None or pod.block or changes or limit_ranges
     recreated = classify_recreated(workload, minors) if may_differ else {}
-    warnings += [f"a recreated pod would be {new} on {format_versions(group)}" for new, group in recreated.items()]
+    for new_qos, group in recreated.items():
+        warnings.append(f"a recreated pod would be {new_qos} on {format_versions(group)}")
     if is_outdated:
         warnings.append("a recreated pod would get defaults from a LimitRange")
     if status.get("phase") in FINISHED:
         warnings.append(f"the pod has terminated ({status['phase']}) and no longer has cgroups")
-    return Explanation(
-        answers=answers, warnings=[*warnings, *too_large], node_memory=memory, is_stored=True, recreated=recreated
-    )
+    warnings += too_large
+    return Explanation(answers=answers, warnings=warnings, node_memory=memory, is_stored=True, recreated=recreated)
+
+
+def _would_get_defaults(spec: Object, pod: PodResources, limit_ranges: Sequence[Object]) -> bool:
+    """Return whether LimitRanges would change the containers of a stored pod."""
+    if not limit_ranges:
+        return False
+    defaulted = apply_defaults(spec, PodLevelDefaults.DROPPED, limit_ranges)
+    return defaulted != replace(pod, block=None)
+
+
+def _explain_kubelets(
+    spec: Object, pod: PodResources, reason: Reason, minors: Sequence[int], memory_bytes: int
+) -> list[Answer]:
+    """Compute the cgroup settings of a stored pod for each version of the kubelet."""
+    compute = partial(_build_answer, spec, pod, reason)
+    if not _is_same_on_all_kubelets(pod):
+        return _merge_versions(minors, memory_bytes, spec, compute)
+    newest = minors[-1]
+    answer = compute(newest, assume_node(newest, memory_bytes))
+    return [replace(answer, minors=tuple(minors))]
 
 
 def _is_same_on_all_kubelets(pod: PodResources) -> bool:
@@ -234,25 +187,21 @@ def _is_same_on_all_kubelets(pod: PodResources) -> bool:
     return pod.block is None and not pod.sidecars
 
 
-def remove_advice(result: Explanation) -> Explanation:
-    """Return the explanation without the changes that raise the class."""
-    return replace(result, answers=list(map(_drop_advice, result.answers)))
-
-
-def _drop_advice(answer: Answer) -> Answer:
-    return replace(answer, reason=replace(answer.reason, changes=(), budget=None))
-
-
 def _hide_quantities(answer: Answer, workload: Workload) -> Answer:
     """Keep the class, and remove whatever was computed from the quantities that stand for placeholders."""
-    branches = tuple(replace(branch, files=dict.fromkeys(branch.files)) for branch in answer.tree.branches)
-    blank = replace(answer.tree, files=dict.fromkeys(answer.tree.files), branches=branches)
     reason = replace(answer.reason, because=tuple(map(strip_quantities, answer.reason.because)))
-    known, minor = drop_nulls(workload.spec), answer.minors[0]
+    known = drop_nulls(workload.spec)
     remove_placeholders(known)
-    certain = explain(replace(workload, spec=known), minor, select_behaviour(minor, {}), None).refused
-    refused = tuple(error for error in answer.refused if error in certain)
-    return _drop_advice(replace(answer, tree=blank, reason=reason, refused=refused))
+    minor = answer.minors[0]
+    certain = explain(replace(workload, spec=known), minor, select_behaviour(minor, {}), None)
+    refused = tuple(error for error in answer.refused if error in certain.refused)
+    return drop_advice(replace(answer, tree=_clear_values(answer.tree), reason=reason, refused=refused))
+
+
+def _clear_values(tree: PodTree) -> PodTree:
+    """Return the tree with None as the value of every file."""
+    branches = [replace(branch, files=dict.fromkeys(branch.files)) for branch in tree.branches]
+    return replace(tree, files=dict.fromkeys(tree.files), branches=tuple(branches))
 
 
 def strip_quantities(clause: str) -> str:
@@ -284,44 +233,54 @@ def _merge_versions(
     def select_rules(minor: int) -> tuple[Behaviour, bool, list[str]]:
         """Return everything that depends on the version, so that equal versions are computed once."""
         errors = list(find_version_errors(spec, minor))
-        return select_behaviour(minor, {}), assume_node(minor, memory_bytes).protects_sidecars, errors
+        node = assume_node(minor, memory_bytes)
+        return select_behaviour(minor, {}), node.protects_sidecars, errors
 
-    groups = (tuple(group) for _, group in groupby(minors, key=select_rules))
-    return _merge_answers(
-        replace(compute(group[0], assume_node(group[0], memory_bytes)), minors=group) for group in groups
-    )
+    answers = []
+    for _, members in groupby(minors, key=select_rules):
+        group = tuple(members)
+        answer = compute(group[0], assume_node(group[0], memory_bytes))
+        answers.append(replace(answer, minors=group))
+    return _merge_answers(answers)
 
 
 def _merge_answers(candidates: Iterable[Answer]) -> list[Answer]:
     answers: list[Answer] = []
     for answer in candidates:
-        last = answers[-1] if answers else None
-        is_same = last is not None and (last.reason, last.tree) == (answer.reason, answer.tree)
-        if last is not None and last.refused == answer.refused and (answer.refused or is_same):
-            answers[-1] = replace(answer, minors=(*last.minors, *answer.minors))
+        if answers and _agree(answers[-1], answer):
+            answers[-1] = replace(answer, minors=answers[-1].minors + answer.minors)
         else:
             answers.append(answer)
     return answers
+
+
+def _agree(first: Answer, second: Answer) -> bool:
+    if first.refused or second.refused:
+        return first.refused == second.refused
+    return first.reason == second.reason and first.tree == second.tree
 
 
 def explain(
     workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules | None, posted: str | None = None
 ) -> Answer:
     """Explain a new pod on one version, briefly if there is no node. A ``posted`` class overrides the computed one."""
-    limit_ranges, runtime_classes = workload.get_context("LimitRange"), workload.get_context("RuntimeClass")
+    limit_ranges = workload.get_context("LimitRange")
+    runtime_classes = workload.get_context("RuntimeClass")
     spec = apply_overhead(drop_nulls(workload.spec), runtime_classes)
     pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
-    why = explain_class(spec, behaviour, limit_ranges, advise=node is not None)
-    if posted and posted != why.qos:
-        because = f"the API server keeps the manifest's `status.qosClass`; without `status` it is {why.qos}"
-        why = Reason(qos=posted, because=(because,), higher="")
+    reason = explain_class(spec, behaviour, limit_ranges, advise=node is not None)
+    if posted and posted != reason.qos:
+        because = f"the API server keeps the manifest's `status.qosClass`; without `status` it is {reason.qos}"
+        reason = Reason(qos=posted, because=(because,), higher="")
     refused = (
         *find_validation_errors(spec),
         *find_version_errors(spec, minor),
         *find_overhead_errors(workload.spec, runtime_classes, is_template=not workload.is_pod),
         *find_resource_errors(spec, pod, limit_ranges),
     )
-    answer = _build_answer(spec, pod, why, minor, node) if node else Answer(minors=(minor,), reason=why)
+    if node is None:
+        return Answer(minors=(minor,), reason=reason, refused=refused)
+    answer = _build_answer(spec, pod, reason, minor, node)
     return replace(answer, refused=refused)
 
 
@@ -346,9 +305,13 @@ def explain_stored(spec: Mapping[str, Any], qos: str) -> str:
 
 def _find_reason(spec: Object, qos: str, minor: int, limit_ranges: Sequence[Object], *, advise: bool) -> Reason | None:
     """Return the reason of a version that assigns ``qos``, preferring ``minor``."""
-    behaviours = select_behaviour(minor, {}), Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34
-    reasons = (explain_class(spec, behaviour, limit_ranges, advise=advise) for behaviour in dict.fromkeys(behaviours))
-    return next((reason for reason in reasons if reason.qos == qos), None)
+    preferred = select_behaviour(minor, {})
+    behaviours = (preferred, Behaviour.FIXED, Behaviour.EMPTY_BLOCK_SHADOWS, Behaviour.BEFORE_1_34)
+    for behaviour in dict.fromkeys(behaviours):
+        reason = explain_class(spec, behaviour, limit_ranges, advise=advise)
+        if reason.qos == qos:
+            return reason
+    return None
 
 
 def assume_node(minor: int, memory_bytes: int) -> NodeRules:
@@ -359,7 +322,9 @@ def assume_node(minor: int, memory_bytes: int) -> NodeRules:
 def _size_node(spec: Object, pod: PodResources, node_memory: int | None) -> tuple[int, list[str]]:
     """Return the node's memory, and a warning if the pod does not fit."""
     request = compute_pod_request(pod, "memory", parse_resource_list(spec, "overhead"))
-    limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
+    limits = dict(aggregate(pod, "limits"))
+    if pod.block:
+        limits.update(pod.block.limits)
     if max([request, *limits.values()]) > 10**100:
         raise ParseError("a quantity is too large", "above 1e100")
     memory = node_memory or _fit_node_memory(request, limits.get("memory", request))
@@ -386,7 +351,8 @@ def _find_omissions(workload: Workload, minors: Sequence[int]) -> Iterator[str]:
             f"the overhead of RuntimeClass {name} is unknown and not included in the pod's cgroup; "
             "add the RuntimeClass to the input"
         )
-    if (dropping := [minor for minor in minors if minor in (32, 33)]) and read_pod(spec).filled_block:
+    dropping = [minor for minor in minors if minor in (32, 33)]
+    if dropping and read_pod(spec).filled_block:
         yield (
             f"on {format_versions(dropping)} the API server drops `resources` next to `containers`, "
             "because the PodLevelResources feature gate is disabled by default"
@@ -396,7 +362,8 @@ def _find_omissions(workload: Workload, minors: Sequence[int]) -> Iterator[str]:
 def _locate_error(workload: Workload) -> str:
     """Name the quantity, LimitRange or RuntimeClass that cannot be parsed; empty if the cause is elsewhere."""
     if invalid := find_invalid_quantity(dict(workload.spec)):
-        return f"{format_path(invalid[0])} is not a Kubernetes quantity: {invalid[1]!r}"
+        path, quantity = invalid
+        return f"{format_path(path)} is not a Kubernetes quantity: {quantity!r}"
     for obj in workload.get_context("LimitRange", "RuntimeClass"):
         try:
             if obj["kind"] == "LimitRange":
@@ -407,9 +374,3 @@ def _locate_error(workload: Workload) -> str:
         except ParseError as error:
             return f"{obj['kind']} {get_name(obj)}: {error}"
     return ""
-
-
-def _serialize_change(change: Change) -> dict[str, Any]:
-    path = format_path(("spec", *change.path))
-    resources, consequence = dict(change.whole) or None, describe_limits([change]) or None
-    return {"path": path, "resources": resources, "is_example": change.is_example, "consequence": consequence}

@@ -55,7 +55,8 @@ def run(tmp_path, capsys):
 def test_overhead_is_added_or_reported_as_unknown(run):
     kata = make("RuntimeClass", "kata", overhead={"podFixed": {"cpu": "250m", "memory": "160Mi"}})
     web = pod({"limits": {"cpu": "500m", "memory": "256Mi"}}, runtimeClassName="kata")
-    [known], [unknown] = run(web, kata), run(web)
+    [known] = run(web, kata)
+    [unknown] = run(web)
     assert known["answers"][0]["pod"] == {"cpu.weight": 30, "cpu.max": "75000 100000", "memory.max": str(416 << 20)}
     assert not known["warnings"]
     assert "RuntimeClass kata is unknown" in unknown["warnings"][0]

@@ -56,7 +56,8 @@ def why(tmp_path, monkeypatch, capsys):
 
     def run(*objects, flags="", code=0):
         Path("pods.json").write_text(json.dumps({"kind": "List", "items": objects}))
-        assert main(["why", *(["pods.json"] if objects else []), *flags.split()]) == code
+        paths = ["pods.json"] if objects else []
+        assert main(["why", *paths, *flags.split()]) == code
         output = capsys.readouterr().out
         return json.loads(output)["pods"] if "--json" in flags else " ".join(output.split())
 

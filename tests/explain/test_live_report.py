@@ -62,7 +62,8 @@ def test_a_terminated_pod_is_explained_from_its_status():
         key: {"terminated": {"reason": "OOMKilled", "finishedAt": time}}
         for key, time in (("state", "2"), ("lastState", "1"))
     }
-    pod, reader = build_pod("job", {**ends, "restartCount": 3}), Mock(ClusterReader)
+    pod = build_pod("job", {**ends, "restartCount": 3})
+    reader = Mock(ClusterReader)
     pod["status"]["phase"] = "Failed"
 
     assert inspect_pod(pod, reader).last_oom_kill == OomKill("app", "2", 3)
