@@ -32,14 +32,16 @@ class ContainerLog:
             if match := _ASSIGNMENT.match(record["text"]):
                 values[match[1]] = _parse_value(match[2].strip())
                 value_lines[match[1]] = record["line"]
-        return cls(values=values, value_lines=value_lines, tail=[item["text"] for item in records if item["tail"]])
+        tail = [record["text"] for record in records if record["tail"]]
+        return cls(values=values, value_lines=value_lines, tail=tail)
 
 
 def _parse_value(text: str) -> float | str | None:
     if MASK in text or text.endswith("…"):
         return None
     if match := _NUMBER.fullmatch(text):
-        return float(text) if match.lastindex else int(text)
+        fraction, exponent = match.groups()
+        return float(text) if fraction or exponent else int(text)
     return text
 
 
@@ -57,8 +59,10 @@ class Instance:
 
     def read_values(self) -> dict[str, Sourced]:
         """Return the values that the container printed, with their sources."""
-        lines = self.log.value_lines
-        return {name: Sourced(value, f"{self.file}:{lines[name]}") for name, value in self.log.values.items()}
+        values = {}
+        for name, value in self.log.values.items():
+            values[name] = Sourced(value, f"{self.file}:{self.log.value_lines[name]}")
+        return values
 
 
 def parse_logs(file: str, text: str) -> dict[str, dict[str, list[Instance]]]:

@@ -46,8 +46,10 @@ class Engine:
         output = "\n".join([reported, *log])
         causes = []
         if _MISSING_CALL.search(output):
-            outdated = f", and this outdated kernel also lacks {self.kernel_lacks}" if self.kernel_lacks else ""
-            causes.append(f"User-Mode Linux lacks {UNSUPPORTED}{outdated}")
+            cause = f"User-Mode Linux lacks {UNSUPPORTED}"
+            if self.kernel_lacks:
+                cause += f", and this outdated kernel also lacks {self.kernel_lacks}"
+            causes.append(cause)
         if _MISSING_IPV6.search(output) and "IPv6" in self.kernel_lacks:
             causes.append("the kernel from the exported folder is outdated and lacks IPv6")
         if _SLOW.search(reported) and (limit := _find_small_cpu_limit(spec)):
@@ -61,8 +63,11 @@ class Engine:
 def _find_small_cpu_limit(spec: Object) -> str:
     """Return the lowest CPU limit of a pod and its containers, if it is small."""
     limits = {}
-    for owner in (spec, *list_mappings(spec, "containers"), *list_mappings(spec, "initContainers")):
-        limit = get_mapping(get_mapping(owner, "resources"), "limits").get("cpu")
+    containers = list_mappings(spec, "containers")
+    init_containers = list_mappings(spec, "initContainers")
+    for owner in (spec, *containers, *init_containers):
+        resources = get_mapping(owner, "resources")
+        limit = get_mapping(resources, "limits").get("cpu")
         with suppress(ParseError):
             limits[parse_quantity(limit or "0")] = str(limit)
     small = [cpus for cpus in limits if 0 < cpus < SMALL_CPU_LIMIT]

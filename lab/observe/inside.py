@@ -34,20 +34,25 @@ class Inside:
 
 def list_memory_volumes(spec: Mapping[str, Any]) -> list[str]:
     """Return the names of the emptyDirs with ``medium: Memory``."""
-    volumes = _list_mappings(spec, "volumes")
-    return [str(volume.get("name")) for volume in volumes if _get(volume.get("emptyDir"), "medium") == "Memory"]
+    names = []
+    for volume in _list_mappings(spec, "volumes"):
+        if _get(volume.get("emptyDir"), "medium") == "Memory":
+            names.append(str(volume.get("name")))
+    return names
 
 
 def list_variables(spec: Mapping[str, Any]) -> dict[str, list[str]]:
     """Return the names of the ``resourceFieldRef`` variables by container."""
-    return {
-        container["name"]: [
-            str(variable.get("name"))
-            for variable in _list_mappings(container, "env")
-            if _get(variable.get("valueFrom"), "resourceFieldRef")
-        ]
-        for container in _list_mappings(spec, "containers", "initContainers")
-    }
+    containers = _list_mappings(spec, "containers", "initContainers")
+    return {container["name"]: _list_resource_variables(container) for container in containers}
+
+
+def _list_resource_variables(container: Mapping[str, Any]) -> list[str]:
+    names = []
+    for variable in _list_mappings(container, "env"):
+        if _get(variable.get("valueFrom"), "resourceFieldRef"):
+            names.append(str(variable.get("name")))
+    return names
 
 
 def list_writers(spec: Mapping[str, Any]) -> list[str]:
@@ -66,7 +71,12 @@ def _get(owner: Any, key: str) -> Any:
 
 
 def _list_mappings(owner: Mapping[str, Any], *keys: str) -> list[dict[str, Any]]:
-    return [item for key in keys if isinstance(owner.get(key), list) for item in owner[key] if isinstance(item, dict)]
+    mappings = []
+    for key in keys:
+        items = owner.get(key)
+        if isinstance(items, list):
+            mappings += [item for item in items if isinstance(item, dict)]
+    return mappings
 
 
 def parse_inside(text: str | None, file: str = FILE) -> list[Record]:
@@ -76,44 +86,58 @@ def parse_inside(text: str | None, file: str = FILE) -> list[Record]:
 
 def observe_inside(pod: ListedPod, records: Sequence[Record]) -> Inside:
     """Return an entry for every value that the pod's spec calls for."""
-    own = {(record["kind"], record["name"]): record for record in records if record.get("pod") == pod.name}
-    return Inside(
-        volumes={
-            name: {f"{key}_mib": _read_size(own.get(("volume", name)), key) for key in ("size", "used")}
-            for name in list_memory_volumes(pod.spec)
-        },
-        env={
-            container: {name: _read_variable(own.get(("container", container)), name) for name in names}
-            for container, names in list_variables(pod.spec).items()
-        },
-        writes={
-            container.name: _read_write(pod, container, own.get(("container", container.name)))
-            for container in pod.containers
-            if container.name in list_writers(pod.spec)
-        },
-    )
+    own = {}
+    for record in records:
+        if record.get("pod") == pod.name:
+            own[record["kind"], record["name"]] = record
+
+    volumes = {}
+    for name in list_memory_volumes(pod.spec):
+        volume = own.get(("volume", name))
+        volumes[name] = {"size_mib": _read_size(volume, "size"), "used_mib": _read_size(volume, "used")}
+
+    env = {}
+    for name, variables in list_variables(pod.spec).items():
+        seen = own.get(("container", name))
+        env[name] = {variable: _read_variable(seen, variable) for variable in variables}
+
+    writes = {}
+    writers = list_writers(pod.spec)
+    for container in pod.containers:
+        if container.name in writers:
+            seen = own.get(("container", container.name))
+            writes[container.name] = _read_write(pod, container, seen)
+    return Inside(volumes=volumes, env=env, writes=writes)
 
 
 def _read_size(record: Record | None, key: str) -> Sourced:
     if record is None:
         return Sourced()
     size = record[key]
-    return Sourced(round(size / MIB, 3) if size % MIB else size // MIB, record["source"])
+    size_mib = round(size / MIB, 3) if size % MIB else size // MIB
+    return Sourced(size_mib, record["source"])
 
 
 def _read_variable(record: Record | None, name: str) -> Sourced:
-    if record is None or (text := record["env"].get(name)) is None:
+    if record is None:
         return Sourced()
-    return Sourced(int(text) if text.isdecimal() else text, record["source"])
+    text = record["env"].get(name)
+    if text is None:
+        return Sourced()
+    value = int(text) if text.isdecimal() else text
+    return Sourced(value, record["source"])
 
 
 def _read_write(pod: ListedPod, container: Container, record: Record | None) -> Sourced:
     """Return the outcome in the running instance of a container, or in the last one if none runs."""
     if container.status.is_running:
-        match = WRITE_REPORT.search(record["report"] or "") if record else None
-        return Sourced(match[1], record["source"]) if record and match else Sourced()
+        if not record:
+            return Sourced()
+        match = WRITE_REPORT.search(record["report"] or "")
+        return Sourced(match[1], record["source"]) if match else Sourced()
     ended = container.status.last_termination
-    match = WRITE_REPORT.search(ended.message)
-    if not match and ended.reason != "OOMKilled":
-        return Sourced()
-    return Sourced(match[1] if match else ended.reason, pod.source(*container.path))
+    if match := WRITE_REPORT.search(ended.message):
+        return Sourced(match[1], pod.source(*container.path))
+    if ended.reason == "OOMKilled":
+        return Sourced(ended.reason, pod.source(*container.path))
+    return Sourced()

@@ -35,6 +35,7 @@ LINE = re.compile(
     rf'"(?P<message>(?:[^"\\]|\\.)*)"(?P<pairs>(?: [\w.]+=(?:{VALUE}))*)\s*'
 )
 PAIR = re.compile(rf" ([\w.]+)=({VALUE})")
+POD_NAME = re.compile(r"[a-z0-9.-]+/[a-z0-9.-]+")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,8 +51,12 @@ class EvictionEvent:
 
 def select_lines(log: str, marks: Sequence[str]) -> str:
     """Return the lines with any of the marks, except the indented frames of a goroutine dump."""
-    lines = log.splitlines(keepends=True)
-    return "".join(line for line in lines if "]: \t" not in line and any(mark in line for mark in marks))
+    selected = []
+    for line in log.splitlines(keepends=True):
+        is_frame = "]: \t" in line
+        if not is_frame and any(mark in line for mark in marks):
+            selected.append(line)
+    return "".join(selected)
 
 
 def parse_events(text: str, marks: Sequence[str] = MARKS) -> list[EvictionEvent]:
@@ -63,14 +68,16 @@ def parse_events(text: str, marks: Sequence[str] = MARKS) -> list[EvictionEvent]
         match = LINE.fullmatch(line)
         if match is None:
             raise ParseError("truncated kubelet log line", line)
-        kind, required = MESSAGES.get(match["message"], ("", ""))
-        if not kind:
+        if match["message"] not in MESSAGES:
             continue
+        kind, required = MESSAGES[match["message"]]
         detail = {key: value.strip('"') for key, value in PAIR.findall(match["pairs"])}
         if required not in detail:
             raise ParseError(f"kubelet log line without {required}", line)
-        pods = tuple(re.findall(r"[a-z0-9.-]+/[a-z0-9.-]+", detail.get("pod", "") + detail.get("pods", "")))
+        pod_text = detail.get("pod", "") + detail.get("pods", "")
+        pods = tuple(POD_NAME.findall(pod_text))
         if required in ("pod", "pods") and not pods:
             raise ParseError("kubelet log line without a pod name", line)
-        events.append(EvictionEvent(time_s=float(match["time"]), kind=kind, pods=pods, detail=detail, line=number))
+        time_s = float(match["time"])
+        events.append(EvictionEvent(time_s=time_s, kind=kind, pods=pods, detail=detail, line=number))
     return events

@@ -25,10 +25,12 @@ def parse_records(text: str, program: str, version: int = 1, *, or_version: int 
         if not isinstance(record, dict) or "kind" not in record:
             raise ParseError(f"{program}: a line is not a record", line)
         parsed.append({**record, "line": number})
-    if not parsed or parsed[0]["kind"] != "start" or parsed[0].get("program") != program:
+    start = parsed[0] if parsed else {}
+    if start.get("kind") != "start" or start.get("program") != program:
         raise ParseError(f"not the output of {program}", text)
-    if parsed[0].get("version") not in (version, or_version or version):
-        raise ParseError(f"{program}: format version {parsed[0].get('version')}, this lab reads {version}", text)
+    found_version = start.get("version")
+    if found_version not in (version, or_version or version):
+        raise ParseError(f"{program}: format version {found_version}, this lab reads {version}", text)
     if parsed[-1]["kind"] != "end":
         raise ParseError(f"{program}: truncated output, the end record is missing", text[-200:])
     return parsed

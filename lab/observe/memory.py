@@ -65,7 +65,8 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     levels = [sample.used_mib for sample in samples]
     sixth = len(levels) // 6
     last_third = len(levels) - 2 * sixth
-    end = min(levels[-min(3, sixth) :])
+    end_count = min(3, sixth)
+    end = min(levels[-end_count:])
     noise = max(NOISE_MIB, NOISE_SHARE * end)
     before = max(levels[last_third - sixth : last_third])
     has_new_maximum = end > max(levels[:last_third]) + noise
@@ -73,7 +74,8 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     if not (has_new_maximum or has_risen_minimum):
         return None
     start = samples[last_third - 1]
-    return Growth(from_mib=start.used_mib, to_mib=levels[-1], seconds=samples[-1].time_s - start.time_s)
+    seconds = samples[-1].time_s - start.time_s
+    return Growth(from_mib=start.used_mib, to_mib=levels[-1], seconds=seconds)
 
 
 def estimate_peak(peak_mib: float | None, samples: Sequence[Sample]) -> float | None:
@@ -86,4 +88,5 @@ def estimate_peak(peak_mib: float | None, samples: Sequence[Sample]) -> float | 
     sampled_mib = max(sample.used_mib for sample in samples)
     if peak_mib is None:
         return sampled_mib
-    return max(sampled_mib, peak_mib - max(sample.cache_mib for sample in samples))
+    cache_mib = max(sample.cache_mib for sample in samples)
+    return max(sampled_mib, peak_mib - cache_mib)

@@ -85,7 +85,10 @@ class ObservedPod:
     @property
     def slice(self) -> str | None:
         """The parent slice, such as ``kubepods-burstable``; ``kubepods`` for a Guaranteed pod."""
-        return None if self.path is None else self.path.split("/")[-2].removesuffix(".slice")
+        if self.path is None:
+            return None
+        parent = self.path.split("/")[-2]
+        return parent.removesuffix(".slice")
 
     @property
     def first(self) -> ObservedContainer | None:
@@ -98,7 +101,9 @@ class ObservedPod:
 
     def locate_termination_message(self, name: str) -> str:
         """Return the ``file:line`` of the status with an init container's termination message, or an empty string."""
-        for container in self.listed.containers if self.listed else ():
+        if self.listed is None:
+            return ""
+        for container in self.listed.containers:
             if container.name == name and container.termination_message:
                 return self.source(*container.path)
         return ""
@@ -115,69 +120,99 @@ class NodeSnapshot:
     container_formula: str
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _NodeOutput:
+    """What the node scripts read. ``extra`` holds the additional files by cgroup and name."""
+
+    levels: Sequence[Record]
+    processes: Sequence[Record]
+    extra: Mapping[str, Mapping[str, AdditionalFile]]
+    inside: Sequence[Record]
+
+
 def detect_behaviour(raw: Raw) -> Behaviour:
     """Return the API server's QoS behaviour, from its reported version and feature gates."""
     version = Version.parse(json.loads(raw["apiserver-version.json"])["gitVersion"])
     gates = parse_feature_gates(raw["gates-apiserver.txt"])
-    pod_level, fix = (qos.is_gate_enabled(gate, version.minor, gates) for gate in (qos.POD_LEVEL_GATE, qos.FIX_GATE))
+    pod_level = qos.is_gate_enabled(qos.POD_LEVEL_GATE, version.minor, gates)
+    fix = qos.is_gate_enabled(qos.FIX_GATE, version.minor, gates)
     return qos.select_stored_behaviour(version.minor, pod_level, fix)
 
 
 def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     """Parse pods and cgroups from a stage's raw output. The names of the stored files start with ``prefix``."""
-    if DEFAULT_PERIOD in raw.get("configz.json", DEFAULT_PERIOD):
-        raw = {**raw, **{name: DOUBLED.sub(_restore_period, raw[name]) for name in ("cgroups.jsonl", "pods.json")}}
-    behaviour, facts = detect_behaviour(raw), parse_node_facts(raw["node-facts.txt"])
+    raw = _restore_periods(raw)
+    behaviour = detect_behaviour(raw)
+    facts = parse_node_facts(raw["node-facts.txt"])
     node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
     all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json")
+    records = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
+    records = add_sources(records, f"{prefix}cgroups.jsonl")
+    output = _NodeOutput(
+        levels=filter_by_kind(records, "level"),
+        processes=filter_by_kind(records, "process"),
+        extra=_parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt"),
+        inside=parse_inside(raw.get(FILE), prefix + FILE),
+    )
+
     listed = {pod.name: pod for pod in all_pods if pod.is_measured}
-    parsed = add_sources(parse_records(raw["cgroups.jsonl"], "pod-cgroups"), f"{prefix}cgroups.jsonl")
-    levels, processes = filter_by_kind(parsed, "level"), filter_by_kind(parsed, "process")
-    extra = _parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt")
-    inside = parse_inside(raw.get(FILE), prefix + FILE)
-
-    def observe_pod(name: str) -> ObservedPod:
-        pod, pod_levels = listed.get(name), [record for record in levels if record["pod"] == name]
-        level = next((record for record in pod_levels if record["level"] == "pod"), None)
-        computed = (
-            compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node) if pod else None
-        )
-        pod_processes = [record for record in processes if record["pod"] == name]
-        pairs = zip(pod.containers, computed.branches, strict=True) if pod and computed else ()
-        return ObservedPod(
-            name=name,
-            listed=pod,
-            path=level["path"] if level else None,
-            cgroup=_parse_cgroup(level, extra),
-            containers=tuple(
-                _observe_container(container, branch.files, pod_levels, pod_processes, extra)
-                for container, branch in pairs
-            ),
-            expected=computed,
-            inside=observe_inside(pod, inside) if pod else Inside(),
-        )
-
-    names = dict.fromkeys([*listed, *(record["pod"] for record in parsed if record.get("pod"))])
+    names_on_node = [record["pod"] for record in records if record.get("pod")]
+    pods = {}
+    for name in [*listed, *names_on_node]:
+        if name not in pods:
+            pods[name] = _observe_pod(name, listed.get(name), output, behaviour, node)
     return NodeSnapshot(
-        pods={name: observe_pod(name) for name in names},
-        parents={
-            record["path"].rsplit("/", 1)[1]: _parse_cgroup(record, extra)
-            for record in levels
-            if record["level"] == "parent"
-        },
+        pods=pods,
+        parents=_observe_parents(output),
         parents_expected=_compute_parent_weights(all_pods, facts.cpus),
         behaviour=behaviour,
         container_formula=f"{node.formula.name} (runc {facts.runc})",
     )
 
 
+def _observe_pod(
+    name: str, pod: ListedPod | None, output: _NodeOutput, behaviour: Behaviour, node: NodeRules
+) -> ObservedPod:
+    levels = [record for record in output.levels if record["pod"] == name]
+    processes = [record for record in output.processes if record["pod"] == name]
+    level = next((record for record in levels if record["level"] == "pod"), None)
+    path = level["path"] if level else None
+    cgroup = _parse_cgroup(level, output.extra)
+    if pod is None:
+        return ObservedPod(name=name, listed=None, path=path, cgroup=cgroup, containers=(), expected=None)
+
+    expected = compute_expected(pod.spec, read_pod(pod.spec), qos.classify(pod.spec, behaviour), node)
+    containers = []
+    for container, branch in zip(pod.containers, expected.branches, strict=True):
+        containers.append(_observe_container(container, branch.files, levels, processes, output.extra))
+    return ObservedPod(
+        name=name,
+        listed=pod,
+        path=path,
+        cgroup=cgroup,
+        containers=tuple(containers),
+        expected=expected,
+        inside=observe_inside(pod, output.inside),
+    )
+
+
+def _observe_parents(output: _NodeOutput) -> dict[str, ObservedCgroup]:
+    parents = {}
+    for record in output.levels:
+        if record["level"] == "parent":
+            name = record["path"].rsplit("/", 1)[1]
+            parents[name] = _parse_cgroup(record, output.extra)
+    return parents
+
+
 def build_node_rules(facts: NodeFacts, gates: Mapping[str, bool]) -> NodeRules:
     """Return the properties of a node that affect the cgroup values of its pods."""
+    minor = Version.parse(facts.kubelet).minor
     return NodeRules(
-        kubelet_minor=Version.parse(facts.kubelet).minor,
+        kubelet_minor=minor,
         formula=cgroups.select_weight_formula(facts.runc),
         memory_bytes=facts.memory_kib * 1024,
-        pod_level=qos.is_gate_enabled(qos.POD_LEVEL_GATE, Version.parse(facts.kubelet).minor, gates),
+        pod_level=qos.is_gate_enabled(qos.POD_LEVEL_GATE, minor, gates),
     )
 
 
@@ -187,7 +222,8 @@ def _parse_extra_files(text: str, file: str) -> dict[str, dict[str, AdditionalFi
     for number, line in enumerate(text.splitlines(), start=1):
         if match := EXTRA_FILE_LINE.match(line):
             folder, name, content = match.groups()
-            lines.setdefault((folder, name.replace(".", "_")), []).append(Sourced(content, f"{file}:{number}"))
+            key = (folder, name.replace(".", "_"))
+            lines.setdefault(key, []).append(Sourced(content, f"{file}:{number}"))
     files: dict[str, dict[str, AdditionalFile]] = {}
     for (folder, name), own_lines in lines.items():
         files.setdefault(folder, {})[name] = _parse_extra_file(own_lines)
@@ -202,24 +238,40 @@ def _parse_extra_file(lines: Sequence[Sourced]) -> AdditionalFile:
     numbers = {}
     for line in lines:
         if match := KEYED_VALUE.match(str(line.value)):
-            numbers[match[1].replace(".", "_")] = Sourced(int(match[2]), line.source)
+            key, number = match.groups()
+            numbers[key.replace(".", "_")] = Sourced(int(number), line.source)
     return numbers or lines[-1]
 
 
+def _restore_periods(raw: Raw) -> Raw:
+    """Undo the kernel's doubling, unless the kubelet is configured with another period."""
+    if "configz.json" in raw and DEFAULT_PERIOD not in raw["configz.json"]:
+        return raw
+    restored = dict(raw)
+    for name in ("cgroups.jsonl", "pods.json"):
+        restored[name] = DOUBLED.sub(_restore_period, raw[name])
+    return restored
+
+
 def _restore_period(match: re.Match[str]) -> str:
-    return f"{match[1]}{int(match[2]) // int(match[3])} 100000"
+    label, quota, factor = match.groups()
+    return f"{label}{int(quota) // int(factor)} 100000"
 
 
 def _parse_files(contents: Mapping[str, str | None]) -> Files:
-    weight = contents.get(WEIGHT)
-    return {**{name: contents.get(name) for name in FILES}, WEIGHT: None if weight is None else int(weight)}
+    files: dict[str, Any] = {name: contents.get(name) for name in FILES}
+    if files[WEIGHT] is not None:
+        files[WEIGHT] = int(files[WEIGHT])
+    return files
 
 
 def _parse_cgroup(record: Record | None, extra: Mapping[str, Mapping[str, Any]]) -> ObservedCgroup:
     if record is None:
         return ObservedCgroup()
     return ObservedCgroup(
-        files=_parse_files(record["files"]), more=extra.get(record["path"], {}), source=record["source"]
+        files=_parse_files(record["files"]),
+        more=extra.get(record["path"], {}),
+        source=record["source"],
     )
 
 
@@ -231,39 +283,55 @@ def _observe_container(
     extra: Mapping[str, Mapping[str, Any]],
 ) -> ObservedContainer:
     """Collect a container's values. An init container reports them in its termination message."""
+    container_id = container.status.id
     if container.termination_message:
-        reported = dict(line.split(" ", 1) for line in container.termination_message.splitlines() if " " in line)
+        lines = container.termination_message.splitlines()
+        reported = dict(line.split(" ", 1) for line in lines if " " in line)
         cgroup = ObservedCgroup(files=_parse_files(reported))
         tasks = [{"oom_score_adj": reported.get("oom_score_adj"), "oom_score": None}]
+    elif container_id:
+        cgroup = _parse_cgroup(_find_container_level(container_id, levels), extra)
+        tasks = [task for task in processes if container_id in (task["cgroup"] or "")]
     else:
-        container_id = container.status.id
-        matches = (record for record in levels if container_id and container_id in record["path"])
-        cgroup = _parse_cgroup(next((record for record in matches if record["level"] == "container"), None), extra)
-        tasks = [task for task in processes if container_id and container_id in (task["cgroup"] or "")]
-    scores = [int(task["oom_score"]) for task in tasks if task["oom_score"] is not None]
+        cgroup = ObservedCgroup()
+        tasks = []
+    scores = _list_numbers(tasks, "oom_score")
     return ObservedContainer(
         name=container.name,
         kind=container.kind,
         cgroup=cgroup,
-        oom_score_adjs=tuple(int(task["oom_score_adj"]) for task in tasks if task["oom_score_adj"] is not None),
+        oom_score_adjs=tuple(_list_numbers(tasks, "oom_score_adj")),
         oom_score=max(scores, default=None),
         oom_source=str(tasks[0].get("source", "")) if tasks else "",
         expected=expected,
     )
 
 
+def _find_container_level(container_id: str, levels: Sequence[Record]) -> Record | None:
+    for record in levels:
+        if container_id in record["path"] and record["level"] == "container":
+            return record
+    return None
+
+
+def _list_numbers(tasks: Sequence[Record], key: str) -> list[int]:
+    return [int(task[key]) for task in tasks if task[key] is not None]
+
+
 def _compute_parent_weights(listed: Iterable[ListedPod], cpus: int) -> dict[str, int]:
     """Follow ``setCPUCgroupConfig`` (``pkg/kubelet/cm/qos_container_manager_linux.go``)."""
-    burstable = [pod.spec for pod in listed if pod.status.qos_class == cgroups.BURSTABLE]
-    milli = sum(
-        int(compute_pod_request(read_pod(spec), "cpu", parse_resource_list(spec, "overhead")) * 1000)
-        for spec in burstable
-    )
-    return {
-        "kubepods.slice": cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(cpus * 1000)),
-        "kubepods-burstable.slice": cgroups.compute_linear_weight(cgroups.milli_cpu_to_shares(milli)),
-        "kubepods-besteffort.slice": cgroups.compute_linear_weight(2),
+    burstable_milli = 0
+    for pod in listed:
+        if pod.status.qos_class == cgroups.BURSTABLE:
+            resources = read_pod(pod.spec)
+            overhead = parse_resource_list(pod.spec, "overhead")
+            burstable_milli += int(compute_pod_request(resources, "cpu", overhead) * 1000)
+    shares = {
+        "kubepods.slice": cgroups.milli_cpu_to_shares(cpus * 1000),
+        "kubepods-burstable.slice": cgroups.milli_cpu_to_shares(burstable_milli),
+        "kubepods-besteffort.slice": 2,
     }
+    return {name: cgroups.compute_linear_weight(value) for name, value in shares.items()}
 
 
 def compare_with_expected(pod: ObservedPod) -> Iterator[tuple[str, Any, Any]]:
@@ -271,22 +339,28 @@ def compare_with_expected(pod: ObservedPod) -> Iterator[tuple[str, Any, Any]]:
     if pod.expected is None:
         yield pod.name, None, None
         return
-    containers = {
-        "container" if len(pod.containers) == 1 else f"container {item.name}": item for item in pod.containers
-    }
-    levels = [(title, container.cgroup, container.expected) for title, container in containers.items()]
-    for title, cgroup, expected in [("pod", pod.cgroup, pod.expected.files), *levels]:
-        for file in COMPARED:
-            yield f"{pod.name} {title} {file.replace('.', '_')}", cgroup.files[file], expected[file]
+    containers = {}
+    for container in pod.containers:
+        title = "container" if len(pod.containers) == 1 else f"container {container.name}"
+        containers[f"{pod.name} {title}"] = container
+    yield from _compare_files(f"{pod.name} pod", pod.cgroup, pod.expected.files)
     for title, container in containers.items():
-        yield f"{pod.name} {title} {OOM}", container.oom_score_adj, container.expected[OOM]
+        yield from _compare_files(title, container.cgroup, container.expected)
+    for title, container in containers.items():
+        yield f"{title} {OOM}", container.oom_score_adj, container.expected[OOM]
+
+
+def _compare_files(title: str, cgroup: ObservedCgroup, expected: Files) -> Iterator[tuple[str, Any, Any]]:
+    for file in COMPARED:
+        name = file.replace(".", "_")
+        yield f"{title} {name}", cgroup.files[file], expected[file]
 
 
 def list_mismatches(pods: Iterable[ObservedPod]) -> list[str]:
     """Describe every measured value that differs from its expected value."""
-    return [
-        f"{title}: {measured}, formula gives {computed}"
-        for pod in pods
-        for title, measured, computed in compare_with_expected(pod)
-        if measured is not None and measured != computed
-    ]
+    mismatches = []
+    for pod in pods:
+        for title, measured, computed in compare_with_expected(pod):
+            if measured is not None and measured != computed:
+                mismatches.append(f"{title}: {measured}, formula gives {computed}")
+    return mismatches

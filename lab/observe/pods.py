@@ -55,8 +55,11 @@ class ListedPod:
     @property
     def resize(self) -> str:
         """The conditions of a resize, such as ``PodResizeInProgress Error``."""
-        resizing = [condition for condition in self.status.conditions if condition.type.startswith("PodResize")]
-        return " ".join(f"{condition.type} {condition.reason}".strip() for condition in resizing)
+        texts = []
+        for condition in self.status.conditions:
+            if condition.type.startswith("PodResize"):
+                texts.append(f"{condition.type} {condition.reason}".strip())
+        return " ".join(texts)
 
     @property
     def is_measured(self) -> bool:
@@ -68,7 +71,9 @@ class ListedPod:
     @property
     def stored(self) -> str:
         """The stored ``spec.resources`` as JSON, or ``absent``."""
-        return json.dumps(self.spec["resources"], sort_keys=True) if "resources" in self.spec else "absent"
+        if "resources" not in self.spec:
+            return "absent"
+        return json.dumps(self.spec["resources"], sort_keys=True)
 
     @property
     def priority(self) -> int:
@@ -84,7 +89,8 @@ class PodLines:
     """A lazy line index of a JSON document. It uses the YAML parser, which tracks line numbers."""
 
     def __init__(self, name: str, text: str) -> None:
-        self._name, self._text = name, text
+        self._name = name
+        self._text = text
 
     @functools.cached_property
     def _root(self) -> Any:
@@ -100,14 +106,17 @@ class PodLines:
                 node = node.value[part]
             else:
                 return ""
-        return "" if node is None else f"{self._name}:{node.start_mark.line + 1}"
+        if node is None:
+            return ""
+        return f"{self._name}:{node.start_mark.line + 1}"
 
 
 def parse_pod_list(text: str, name: str = "pods.json") -> list[ListedPod]:
     """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
     lines = PodLines(name, text)
     try:
-        return [_parse_pod(item, position, lines) for position, item in enumerate(json.loads(text)["items"])]
+        items = json.loads(text)["items"]
+        return [_parse_pod(item, position, lines) for position, item in enumerate(items)]
     except (ParseError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
@@ -119,11 +128,14 @@ def parse_lab_pods(text: str, name: str = "pods.json", namespace: str = "lab") -
 
 def find_critical_pods(text: str) -> set[str]:
     """Return the critical pods of a pod list as ``namespace/name``."""
-    return {f"{pod.namespace}/{pod.name}" for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY}
+    critical = [pod for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY]
+    return {f"{pod.namespace}/{pod.name}" for pod in critical}
 
 
 def _parse_pod(item: JSON, position: int, lines: PodLines) -> ListedPod:
-    metadata, spec, status = item["metadata"], item["spec"], read_status(item)
+    metadata = item["metadata"]
+    spec = item["spec"]
+    status = read_status(item)
     return ListedPod(
         namespace=metadata["namespace"],
         name=metadata["name"],
@@ -147,8 +159,14 @@ def _join_statuses(spec: Mapping[str, Any], prefix: str, statuses: Sequence[Cont
         position = positions.get(entry["name"])
         yield Container(
             name=entry["name"],
-            kind=CONTAINER if prefix == "container" else SIDECAR if entry.get("restartPolicy") == "Always" else INIT,
+            kind=_classify_container(entry, prefix),
             spec=entry,
             status=NOT_CREATED if position is None else statuses[position],
             path=() if position is None else ("status", f"{prefix}Statuses", position),
         )
+
+
+def _classify_container(entry: Mapping[str, Any], prefix: str) -> str:
+    if prefix == "container":
+        return CONTAINER
+    return SIDECAR if entry.get("restartPolicy") == "Always" else INIT

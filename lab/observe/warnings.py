@@ -14,12 +14,15 @@ ROUTINE_REASONS = ("MissingClusterDNS",)
 
 def list_pod_warnings(raw: Raw) -> list[str]:
     """Return the messages of Warning events and of pod and container statuses, each once and with its pod."""
-    pods_by_message: dict[str, dict[str, None]] = {}
+    pods_by_message: dict[str, list[str]] = {}
     for name, text in raw.items():
         if not name.endswith(".json"):
             continue
         for pod, message in _read_file(text):
-            pods_by_message.setdefault(" ".join(message.split()), {})[pod] = None
+            one_line = " ".join(message.split())
+            pods = pods_by_message.setdefault(one_line, [])
+            if pod not in pods:
+                pods.append(pod)
     return [f"{', '.join(pods)}: {message}" for message, pods in pods_by_message.items()]
 
 

@@ -47,17 +47,15 @@ def replay(raw, last_step):
 
 def summarize(events):
     """Return a line per event: the minute and second, the pod and container, the kind and the exit code."""
-    return [
-        " ".join(
-            [
-                "--:--" if event.time_s is None else time.strftime("%M:%S", time.gmtime(event.time_s)),
-                event.pod if event.container == "" else f"{event.pod}/{event.container}",
-                event.kind.name,
-                *([] if event.exit_code is None else [str(event.exit_code)]),
-            ]
-        )
-        for event in events
-    ]
+    lines = []
+    for event in events:
+        when = "--:--" if event.time_s is None else time.strftime("%M:%S", time.gmtime(event.time_s))
+        subject = event.pod if event.container == "" else f"{event.pod}/{event.container}"
+        line = f"{when} {subject} {event.kind.name}"
+        if event.exit_code is not None:
+            line += f" {event.exit_code}"
+        lines.append(line)
+    return lines
 
 
 def select(events, kind):
@@ -80,7 +78,10 @@ def remove_lines(raw, file, text):
 
 def edit_condition(raw, step, kind, **fields):
     def change(listing):
-        [condition] = (item for pod in listing["items"] for item in pod["status"]["conditions"] if item["type"] == kind)
+        conditions = []
+        for pod in listing["items"]:
+            conditions += pod["status"]["conditions"]
+        [condition] = [item for item in conditions if item["type"] == kind]
         condition.update(fields)
 
     edit_json(raw, f"{step}-pods.json", change)
@@ -227,7 +228,8 @@ def test_a_pod_that_the_kubelet_rejects_is_not_evicted():
 )
 def test_the_shutdown_time_and_the_last_exit_codes(pod, step, shutdown_s, exit_codes):
     raw = load("timeline")
-    timeline, uid = replay(raw, step)[0], find_uid(raw, 2, pod)
+    timeline = replay(raw, step)[0]
+    uid = find_uid(raw, 2, pod)
     assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (shutdown_s, exit_codes)
 
 
@@ -248,7 +250,8 @@ def test_the_shutdown_time_and_the_last_exit_codes(pod, step, shutdown_s, exit_c
 def test_missing_lines_in_the_kubelet_log(pod, step, removed, shutdown_s, exit_codes):
     raw = load("timeline")
     remove_lines(raw, f"{step}-lifecycle.log", removed)
-    timeline, uid = replay(raw, step)[0], find_uid(raw, 2, pod)
+    timeline = replay(raw, step)[0]
+    uid = find_uid(raw, 2, pod)
     assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (shutdown_s, exit_codes)
 
 
@@ -262,7 +265,8 @@ def test_an_exit_in_the_second_of_the_deletion_takes_no_time():
 def test_an_exit_code_that_is_logged_in_the_next_step_is_added():
     raw = load("timeline")
     lines = raw["5-lifecycle.log"].splitlines(keepends=True)
-    raw["5-lifecycle.log"], raw["6-lifecycle.log"] = "".join(lines[:2]), "".join(lines[2:])
+    raw["5-lifecycle.log"] = "".join(lines[:2])
+    raw["6-lifecycle.log"] = "".join(lines[2:])
     assert find_exit_codes(replay(raw, 6)[0], find_uid(raw, 2, "loop")) == {"app": 137}
 
 
@@ -281,7 +285,8 @@ def test_a_late_deletion_line_is_not_about_the_new_pod_of_that_name():
 
 def test_an_eviction_is_about_the_new_pod_of_that_name():
     raw = load("resize")
-    uid, evictions = find_uid(raw, 6, "web"), load("timeline")
+    uid = find_uid(raw, 6, "web")
+    evictions = load("timeline")
     log = evictions["1-evictions.log"].replace(find_uid(evictions, 1, "scratch"), uid)
     raw["6-evictions.log"] = log.replace("lab/scratch", "lab/web")
     assert [event.uid for event in select(replay(raw, 6)[1], Kind.EVICTING)] == [uid]
@@ -303,7 +308,8 @@ def test_deleted_pods_with_unknown_uids_are_not_merged():
 
 def test_the_log_identifies_a_pod_that_no_list_has():
     raw = load("timeline")
-    uid, raw["1-pods.json"] = find_uid(raw, 1, "scratch"), load("resize")["5-pods.json"]
+    uid = find_uid(raw, 1, "scratch")
+    raw["1-pods.json"] = load("resize")["5-pods.json"]
     timeline, events = replay(raw, 1)
     assert {(event.pod, event.uid) for event in events} == {("scratch", uid)}
     assert (timeline.compute_shutdown_s(uid), find_exit_codes(timeline, uid)) == (3.4, {"app": 137})
@@ -362,7 +368,9 @@ def test_a_pod_is_no_longer_ready_if_the_condition_changed_after_its_start(trans
     raw = load("watch")
     timeline = replay(raw, 1)[0]
     edit_text(raw, "1-pods.json", "02:58:34Z", f"{transition}Z")
-    assert [event.pod for event in select(timeline.add(read_evidence(raw, 1)), Kind.UNREADY)] == ["was-ready-8"] * count
+    events = timeline.add(read_evidence(raw, 1))
+    unready = [event.pod for event in select(events, Kind.UNREADY)]
+    assert unready == ["was-ready-8"] * count
 
 
 def test_a_pod_is_no_longer_ready_even_if_its_last_container_has_started_since():
@@ -471,7 +479,9 @@ def test_a_stop_is_attributed_to_a_failed_probe_only_if_nothing_else_explains_it
     edit_json(raw, "1-events.json", delay)
     kills = select(replay(raw, 1)[1], Kind.PROBE_KILL)
 
-    expected = [f"58:{33 + delay_s} probe-once-6/app PROBE_KILL"] * is_killed + ["59:18 probe-5/app PROBE_KILL"]
+    expected = ["59:18 probe-5/app PROBE_KILL"]
+    if is_killed:
+        expected.insert(0, f"58:{33 + delay_s} probe-once-6/app PROBE_KILL")
     assert summarize(kills) == expected
     assert {event.message for event in kills} == {"liveness probe"}
 
