@@ -69,13 +69,17 @@ class Difference:
 def compare(attempt: Identity, other: Identity) -> Difference:
     """Compare an attempt with another one or with a plan, which may know only some facts of its environment."""
     names = attempt.stamp.difference(other.stamp)
-    inputs = [name for name in attempt.inputs.difference(other.inputs) if name in names]
-    if attempt.is_legacy != other.is_legacy and attempt.is_edited and other.is_edited:
+    changed_inputs = attempt.inputs.difference(other.inputs)
+    inputs = [name for name in changed_inputs if name in names]
+    are_both_edited = attempt.is_edited and other.is_edited
+    if attempt.is_legacy != other.is_legacy and are_both_edited:
         # The files that were measured are gone, so nothing tells whether two renderings had the same source.
         inputs = [name for name in inputs if not name.startswith("manifest/")]
     facts = [name for name, value in other.environment.items() if attempt.environment.get(name) != value]
     release = [name for name in names if name not in inputs]
-    inputs += [name for name, value in attempt.settings.items() if other.settings.get(name, value) != value]
+    for name, value in attempt.settings.items():
+        if name in other.settings and other.settings[name] != value:
+            inputs.append(name)
     return Difference(inputs=tuple(inputs), environment=tuple(facts), release=tuple(release))
 
 
@@ -84,7 +88,12 @@ def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identi
     settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTINGS)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}
     inputs = {name: value for name, value in others.items() if _is_user_input(name)}
-    return Identity(inputs=Stamp(inputs=inputs), environment=environment, stamp=Stamp(inputs=others), settings=settings)
+    return Identity(
+        inputs=Stamp(inputs=inputs),
+        environment=environment,
+        stamp=Stamp(inputs=others),
+        settings=settings,
+    )
 
 
 def identify(attempt: Attempt, experiment: Experiment) -> Identity:
@@ -128,20 +137,12 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     stage = by_name[attempt.stage]
     identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
-    current, stored = stage.hash_inputs(experiment), dict(identity.inputs.inputs)
-    manifests = [name for name in current if name.removeprefix("manifest/") in experiment.cases]
-    is_legacy = attempt.claim_digests is None
-    if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
-        stored |= {name: current[name] for name in manifests}
-    elif is_legacy:
-        legacy = stage.hash_inputs(experiment.legacy_twin)
-        stored |= {name: current[name] for name in manifests if stored.get(name) == legacy[name]}
-        # Stages of earlier releases used fewer built-in cases.
-        stored = {name: current[name] for name in manifests if name.removeprefix("manifest/") in HELPERS} | stored
-    elif find_revision(attempt) <= LAST_BARE_REVISION and any(stored.get(name) != current[name] for name in manifests):
-        bare = stage.hash_inputs(replace(experiment, cases=restore_templates(experiment.folder, experiment.cases)))
-        stored |= {name: current[name] for name in manifests if stored.get(name) == bare[name]}
-    is_edited = any(stored.get(name) != current[name] for name in manifests)
+    current = stage.hash_inputs(experiment)
+    manifests = {}
+    for name, digest in current.items():
+        if name.removeprefix("manifest/") in experiment.cases:
+            manifests[name] = digest
+    stored = _update_digests(identity.inputs.inputs, manifests, attempt, experiment)
     missed_changes = list_missed_changes(attempt, experiment)
     return Identity(
         inputs=Stamp(inputs=stored),
@@ -149,9 +150,39 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
         stamp=mark_changes(identity.stamp, missed_changes),
         settings=identity.settings or recorded.recover_settings(attempt, experiment),
         missed_changes=missed_changes,
-        is_legacy=is_legacy,
-        is_edited=is_edited,
+        is_legacy=attempt.claim_digests is None,
+        is_edited=not _has_digests(stored, manifests),
     )
+
+
+def _update_digests(
+    stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
+) -> dict[str, Any]:
+    """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged."""
+    stage = by_name[attempt.stage]
+    if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
+        return {**stored, **manifests}
+    built_in = {}
+    if attempt.claim_digests is None:
+        as_rendered_then = stage.hash_inputs(experiment.legacy_twin)
+        # Stages of earlier releases used fewer built-in cases.
+        for name, digest in manifests.items():
+            if name.removeprefix("manifest/") in HELPERS:
+                built_in[name] = digest
+    elif find_revision(attempt) <= LAST_BARE_REVISION and not _has_digests(stored, manifests):
+        bare_cases = restore_templates(experiment.folder, experiment.cases)
+        as_rendered_then = stage.hash_inputs(replace(experiment, cases=bare_cases))
+    else:
+        return dict(stored)
+    updated = {**built_in, **stored}
+    for name, digest in manifests.items():
+        if stored.get(name) == as_rendered_then[name]:
+            updated[name] = digest
+    return updated
+
+
+def _has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:
+    return all(inputs.get(name) == digest for name, digest in digests.items())
 
 
 def mark_changes(stamp: Stamp, missed_changes: Sequence[Change]) -> Stamp:
@@ -168,16 +199,21 @@ def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
     identity = identify(attempt, experiment)
     if identity.experiment_error:
         return ()
-    inputs = {name: value for name, value in identity.inputs.inputs.items() if name.startswith(RUN_INPUTS)}
-    inputs |= by_name[attempt.stage].hash_inputs(_restore_path(attempt, experiment))
+    stored = identity.inputs.inputs
+    inputs = {name: value for name, value in stored.items() if name.startswith(RUN_INPUTS)}
+    stage = by_name[attempt.stage]
+    inputs |= stage.hash_inputs(_restore_path(attempt, experiment))
     # The node settings are the size of a local node, but only the minimum for any other.
-    size = _describe_node(experiment.node) if identity.environment.get("provider") == "local" else {}
+    is_local = identity.environment.get("provider") == "local"
+    size = _describe_node(experiment.node) if is_local else {}
     difference = compare(identity, identify_plan(Stamp(inputs=inputs), size))
-    return (*difference.inputs, *(f"node/{name}" for name in difference.environment))
+    node_settings = [f"node/{name}" for name in difference.environment]
+    return (*difference.inputs, *node_settings)
 
 
 def _describe_node(node: NodeSettings) -> dict[str, str | None]:
-    return NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib).describe_size()
+    options = NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib)
+    return options.describe_size()
 
 
 def _is_user_input(name: str) -> bool:
@@ -187,6 +223,9 @@ def _is_user_input(name: str) -> bool:
 def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
     """Return the experiment with the steps of ``--path``, if they replaced its own in this attempt."""
     tables = recorded.read_steps(attempt)
-    if tables == experiment.step_tables or not (path := upgrade.recover_path(tables, attempt.cell)):
+    if tables == experiment.step_tables:
+        return experiment
+    path = upgrade.recover_path(tables, attempt.cell)
+    if not path:
         return experiment
     return upgrade.add_upgrade_steps(experiment, path)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from lab.claims import history
-from lab.results.migration import find_prior_claims, store_prior_claims
-from lab.results.store import Store
+from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
+from lab.results.store import Attempt, Store
 
 
 def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id: str = "") -> int:
@@ -21,16 +21,24 @@ def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id
         for attempt in Store(folder).attempts(quick=quick):
             count += 1
             prior = find_prior_claims(attempt, claims)
-            later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
-            reasons = [
-                f"claim {claim.id} is not known to predate the measurement in this form"
-                for claim in claims.claims
-                if claim.digest in later
-            ]
-            reasons += claims.uncountable_reasons
-            key = attempt.cell, attempt.stage, attempt.started
-            copies = [copy for copy in known if (copy.cell, copy.stage, copy.started) == key]
+            reasons = _list_uncountable_reasons(attempt, claims, prior)
+            copies = [other for other in known if _is_copy(other, attempt)]
             is_valid = not (quick or reasons or attempt.environment.invalid_reasons)
-            if not copies or (is_valid and not any(copy.countable for copy in copies)):
-                store_prior_claims(store.adopt(attempt, reasons, run_id or attempt.run_id), prior)
+            has_valid_copy = any(copy.countable for copy in copies)
+            if not copies or (is_valid and not has_valid_copy):
+                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id)
+                store_prior_claims(adopted, prior)
     return count
+
+
+def _list_uncountable_reasons(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> list[str]:
+    later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
+    reasons = []
+    for claim in claims.claims:
+        if claim.digest in later:
+            reasons.append(f"claim {claim.id} is not known to predate the measurement in this form")
+    return [*reasons, *claims.uncountable_reasons]
+
+
+def _is_copy(attempt: Attempt, other: Attempt) -> bool:
+    return attempt.cell == other.cell and attempt.stage == other.stage and attempt.started == other.started

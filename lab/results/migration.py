@@ -42,15 +42,20 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     if attempt.claim_digests is not None:
         return PriorClaims(attempt.claim_digests)
     current = file.select_digests(attempt.stage, attempt.cell)
-    stored = _read_sidecar(attempt.path.with_name(SIDECAR)).get(_hash_attempt(attempt)) or _read_verdicts(attempt)
-    proven = stored.digests if stored and not stored.assumed else frozenset()
-    if stored and not stored.assumed and current <= proven:
-        return stored
+    sidecar = _read_sidecar(attempt.path.with_name(SIDECAR))
+    stored = sidecar.get(_hash_attempt(attempt)) or _read_verdicts(attempt)
+    proven: frozenset[str] = frozenset()
+    if stored and not stored.assumed:
+        proven = stored.digests
+        if current <= proven:
+            return stored
 
     released = history.read_released(file.path)
-    proven |= current & {digest for digest, time in released.items() if time.timestamp() <= attempt.started_unix}
+    started = attempt.started_unix
+    released_before = {digest for digest, time in released.items() if time.timestamp() <= started}
+    proven |= current & released_before
     revisions = history.list_revisions(file.path)
-    before = next((revision for revision in revisions if revision.committed_unix <= attempt.started_unix), None)
+    before = next((revision for revision in revisions if revision.committed_unix <= started), None)
     if before:
         proven |= before.select_digests(attempt.stage)
     if proven or before or released:
@@ -62,8 +67,10 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
 
     # The history begins after the attempt. Its first claims qualify only if the history was truncated, or if they
     # arrived together with the attempt, as in a copy or a squash merge.
-    folder, first = file.path.parent, revisions[-1]
-    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, attempt.path / "stamp.json"):
+    folder = file.path.parent
+    first = revisions[-1]
+    stamp_file = attempt.path / "stamp.json"
+    if history.is_shallow(folder) or history.is_in_commit(folder, first.commit, stamp_file):
         return PriorClaims(first.select_digests(attempt.stage), assumed=True)
     return _UNDETERMINED
 
@@ -82,10 +89,13 @@ def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
         return
     path = attempt.path.with_name(SIDECAR)
     entries = _read_sidecar(path)
-    if entries.get(_hash_attempt(attempt)) == prior:
+    attempt_hash = _hash_attempt(attempt)
+    if entries.get(attempt_hash) == prior:
         return
-    entries[_hash_attempt(attempt)] = prior
-    record = {key: {"claim_digests": sorted(entry.digests), "assumed": entry.assumed} for key, entry in entries.items()}
+    entries[attempt_hash] = prior
+    record = {}
+    for key, entry in entries.items():
+        record[key] = {"claim_digests": sorted(entry.digests), "assumed": entry.assumed}
     write_atomically(path, format_json(record))
 
 
@@ -96,7 +106,10 @@ def _hash_attempt(attempt: Attempt) -> str:
 def _read_sidecar(path: Path) -> dict[str, PriorClaims]:
     try:
         record = json.loads(path.read_bytes())
-        return {key: PriorClaims(frozenset(entry["claim_digests"]), entry["assumed"]) for key, entry in record.items()}
+        entries = {}
+        for key, entry in record.items():
+            entries[key] = PriorClaims(frozenset(entry["claim_digests"]), entry["assumed"])
+        return entries
     except FileNotFoundError:
         return {}
     except (OSError, AttributeError, KeyError, TypeError, ValueError) as error:
@@ -106,6 +119,10 @@ def _read_sidecar(path: Path) -> dict[str, PriorClaims]:
 def _read_verdicts(attempt: Attempt) -> PriorClaims | None:
     if "verdict.json" not in attempt.files:
         return None
-    verdicts = json.loads((attempt.path / "verdict.json").read_bytes())["verdicts"]
-    prior = [verdict for verdict in verdicts if not any(reason in verdict["reason"] for reason in _LATE)]
-    return PriorClaims(frozenset(verdict["claim_digest"] for verdict in prior))
+    record = json.loads((attempt.path / "verdict.json").read_bytes())
+    digests = set()
+    for verdict in record["verdicts"]:
+        is_late = any(reason in verdict["reason"] for reason in _LATE)
+        if not is_late:
+            digests.add(verdict["claim_digest"])
+    return PriorClaims(frozenset(digests))

@@ -28,19 +28,27 @@ class Reading(Attempt):
     @property
     def is_complete(self) -> bool:
         """Whether the stage ended without a problem and no verdict is UNKNOWN."""
-        return not self.problem and all(verdict.outcome is not Outcome.UNKNOWN for verdict in self.verdicts)
+        if self.problem:
+            return False
+        return all(verdict.outcome is not Outcome.UNKNOWN for verdict in self.verdicts)
 
     @property
     def exit_code(self) -> int:
         """The exit code of a run with only this attempt. A failed stage is unknown even without claims."""
         codes = [get_exit_code(verdict.outcome) for verdict in self.verdicts]
-        return combine_exit_codes(codes if self.is_complete else [*codes, EXIT_UNKNOWN])
+        if not self.is_complete:
+            codes.append(EXIT_UNKNOWN)
+        return combine_exit_codes(codes)
 
 
 def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     """Parse and judge an attempt. Claims written after it started are UNKNOWN, except in a quick run."""
-    prior = None if attempt.quick else find_prior_claims(attempt, claims)
-    later = {claim.id for claim in claims.claims if prior and claim.digest not in prior.digests}
+    later: set[str] = set()
+    is_assumed = False
+    if not attempt.quick:
+        prior = find_prior_claims(attempt, claims)
+        later = {claim.id for claim in claims.claims if claim.digest not in prior.digests}
+        is_assumed = prior.assumed
     judged = judge(by_name[attempt.stage], attempt.cell, attempt.raw(), claims.claims, later)
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
@@ -48,7 +56,7 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         view=judged.view,
         problem=judged.problem,
         verdicts=judged.verdicts,
-        claims_assumed=bool(prior and prior.assumed and judged.verdicts),
+        claims_assumed=bool(is_assumed and judged.verdicts),
     )
 
 

@@ -17,14 +17,18 @@ def read_steps(attempt: Attempt) -> list[JSON]:
 
 def list_step_pods(attempt: Attempt) -> list[JSON]:
     """Return the pods in the snapshots after all steps."""
-    files = [name for name in attempt.files if name.endswith("-pods.json")]
-    return [pod for name in files for pod in _read_json(attempt, name).get("items", ())]
+    pods: list[JSON] = []
+    for name in attempt.files:
+        if name.endswith("-pods.json"):
+            pods += _read_json(attempt, name).get("items", ())
+    return pods
 
 
 def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
     """Return what raw output says about the settings of an attempt whose stamp has none."""
-    if attempt.stage == "cpu" and (compare := _read_json(attempt, "raw/plan.json").get("compare")):
-        return {"stages/cpu.compare": compare}
+    if attempt.stage == "cpu":
+        compare = _read_json(attempt, "raw/plan.json").get("compare")
+        return {"stages/cpu.compare": compare} if compare else {}
     if attempt.stage == "steps":
         return _recover_static(attempt, experiment)
     return {}

@@ -33,10 +33,13 @@ class Change:
 
 def _deletes_gracefully(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether a step deleted a pod whose grace period is longer than one second."""
-    deleted = {name for step in recorded.read_steps(attempt) for name in to_tuple(step.get("delete"))}
+    deleted: set[str] = set()
+    for step in recorded.read_steps(attempt):
+        deleted.update(to_tuple(step.get("delete")))
     if not deleted:
         return False
-    specs = [pod["spec"] for pod in recorded.list_step_pods(attempt) if pod["metadata"]["name"] in deleted]
+    pods = recorded.list_step_pods(attempt)
+    specs = [pod["spec"] for pod in pods if pod["metadata"]["name"] in deleted]
     # A version that rejected the pod has no record of it, but belongs in the same table as the others.
     specs += [experiment.render_spec(name) for name in experiment.pods if name in deleted]
     return any(map(_has_grace_period, specs))
@@ -56,8 +59,7 @@ def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment)
     if any(gate.component is None for gate in attempt.cell.gates):
         return True
     for step in recorded.read_steps(attempt):
-        upgrade = step.get("upgrade") or {}
-        change = upgrade.get("apiserver", "")
+        change = _get_upgrade(step, "apiserver")
         if "=" in change and "@" not in change:
             return True
     return False
@@ -66,12 +68,19 @@ def _sets_a_gate_for_the_control_plane(attempt: Attempt, experiment: Experiment)
 def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> bool:
     """Report whether the cell or an upgrade gives the kubelet a gate, and its configuration has further ones."""
     steps = recorded.read_steps(attempt)
-    tables = [experiment.kubelet, *(step.get("kubelet") or {} for step in steps)]
+    step_tables = [step.get("kubelet") or {} for step in steps]
+    tables = [experiment.kubelet, *step_tables]
     if not any(table.get("featureGates") for table in tables):
         return False
     if any(gate.component in (None, "kubelet") for gate in attempt.cell.gates):
         return True
-    return any("=" in (step.get("upgrade") or {}).get("kubelet", "") for step in steps)
+    return any("=" in _get_upgrade(step, "kubelet") for step in steps)
+
+
+def _get_upgrade(step: JSON, component: str) -> str:
+    """Return the version or feature gate that a step gives a component; empty if there is none."""
+    changes: dict[str, str] = step.get("upgrade") or {}
+    return changes.get(component, "")
 
 
 CHANGES = (
@@ -113,4 +122,5 @@ def find_revision(attempt: Attempt) -> int:
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Change, ...]:
     """Return the later changes because of which this release would measure an attempt differently."""
     revision = find_revision(attempt)
-    return tuple(change for change in CHANGES if change.revision > revision and change.affects(attempt, experiment))
+    later = [change for change in CHANGES if change.revision > revision]
+    return tuple(change for change in later if change.affects(attempt, experiment))

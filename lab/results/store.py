@@ -73,7 +73,8 @@ class Attempt:
 
     def raw(self) -> dict[str, str]:
         """Read the raw output, by file name."""
-        return {Path(name).name: read_text(self.path / name) for name in self.files if name.startswith("raw/")}
+        names = [name for name in self.files if name.startswith("raw/")]
+        return {Path(name).name: read_text(self.path / name) for name in names}
 
 
 class Store:
@@ -101,22 +102,32 @@ class Store:
         folder = self._get_folder(quick) / cell.name / stage
         reasons = [*uncountable, *environment.invalid_reasons]
         record: JSON = {
-            "format": FORMAT, "lab": __version__, "stage": stage, "run": run_id, "cell": cell.as_json(),
-            "inputs": dict(stamp.inputs), "stamp": stamp.digest, "environment": environment.as_json(),
-            "started": started or now(), "smoke": quick, "extra": dict(extra),
-            "countable": not (quick or reasons), "uncountable_reasons": reasons,
+            "format": FORMAT,
+            "lab": __version__,
+            "stage": stage,
+            "run": run_id,
+            "cell": cell.as_json(),
+            "inputs": dict(stamp.inputs),
+            "stamp": stamp.digest,
+            "environment": environment.as_json(),
+            "started": started or now(),
+            "smoke": quick,
+            "extra": dict(extra),
+            "countable": not (quick or reasons),
+            "uncountable_reasons": reasons,
             "claim_digests": None if claim_digests is None else sorted(claim_digests),
-        }  # fmt: skip
+        }
         return AttemptWriter(folder, record, scratch)
 
     def attempts(self, *, quick: bool = False, cell: Cell | None = None, stage: str | None = None) -> list[Attempt]:
         """Load the sealed attempts, sorted by cell, stage and number. Raise ResultsError if one is corrupt."""
         paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
-        return [
-            _load(path)
-            for path in sorted(filter(Path.is_dir, paths))
-            if stage in (None, path.parent.name) and (cell is None or cell.name == path.parent.parent.name)
-        ]
+        folders = sorted(path for path in paths if path.is_dir())
+        if stage is not None:
+            folders = [folder for folder in folders if folder.parent.name == stage]
+        if cell is not None:
+            folders = [folder for folder in folders if folder.parent.parent.name == cell.name]
+        return [_load(folder) for folder in folders]
 
     def adopt(self, attempt: Attempt, uncountable: Sequence[str], run_id: str) -> Attempt:
         """Store an attempt of another results folder under the next free number here."""
@@ -139,14 +150,17 @@ class Store:
 
     def write_record(self, run_id: str, name: str, record: JSON) -> None:
         """Store the run record of one cell."""
-        path = self._get_folder(record["options"]["quick"]) / "_runs" / run_id / f"{name}.json"
-        write_atomically(path, format_json(record))
+        folder = self._get_folder(record["options"]["quick"])
+        write_atomically(folder / "_runs" / run_id / f"{name}.json", format_json(record))
 
     def records(self, run_id: str = "*") -> list[JSON]:
         """Load the records of one or all runs, oldest first. They only feed estimates, so damaged ones are skipped."""
-        paths = [path for quick in (False, True) for path in self._get_folder(quick).glob(f"_runs/{run_id}/[!.]*.json")]
+        paths: list[Path] = []
+        for quick in (False, True):
+            paths += self._get_folder(quick).glob(f"_runs/{run_id}/[!.]*.json")
+        paths.sort(key=lambda path: (path.parent.name, path.name))
         records = []
-        for path in sorted(paths, key=lambda path: path.parts[-2:]):
+        for path in paths:
             with suppress(OSError, ValueError):
                 record = json.loads(path.read_bytes())
                 # The legacy run.json has a different schema.
@@ -157,8 +171,12 @@ class Store:
     def require_writable(self, cells: Sequence[Cell], stages: Sequence[str], *, quick: bool) -> None:
         """Raise OSError unless a run could store its attempts, its records and the summary. Leaves no file."""
         root = self._get_folder(quick)
-        for folder in (root, root / "_runs", *(root / cell.name / stage for cell in cells for stage in stages)):
-            existing = next(path for path in (folder, *folder.absolute().parents) if path.exists())
+        folders = [root, root / "_runs"]
+        for cell in cells:
+            folders += [root / cell.name / stage for stage in stages]
+        for folder in folders:
+            ancestors = folder.absolute().parents
+            existing = next(path for path in (folder, *ancestors) if path.exists())
             with name_failure(existing), tempfile.TemporaryFile(dir=existing, buffering=0) as probe:
                 probe.write(bytes(PROBE_BYTES))
                 # A short write succeeds, so only the next one shows that the disk is full.
@@ -176,10 +194,14 @@ class AttemptWriter:
 
     def __init__(self, folder: Path, record: JSON, scratch: Path | None) -> None:
         token = secrets.token_hex(4)
-        self._folder, self._record = folder, record
-        self._files = ["stamp.json"]
+        self._folder = folder
+        self._record = record
+        self._raw_files: list[str] = []
         self._partial = folder / f".{token}.partial"
-        self.path = scratch / f"{record['run']}.{folder.name}.{token}" if scratch else self._partial
+        if scratch:
+            self.path = scratch / f"{record['run']}.{folder.name}.{token}"
+        else:
+            self.path = self._partial
         (self.path / "raw").mkdir(parents=True)
 
     def __enter__(self) -> Self:
@@ -192,10 +214,11 @@ class AttemptWriter:
         """Store output as ``raw/<name>`` before it is parsed."""
         if RAW_NAME.fullmatch(name) is None:
             raise ValueError(f"invalid file name for raw output: {name!r}")
-        with name_failure(self.path / "raw" / name), (self.path / "raw" / name).open("xb") as file:
+        path = self.path / "raw" / name
+        with name_failure(path), path.open("xb") as file:
             # Lone surrogates represent invalid UTF-8; restore the original bytes.
             file.write(mask_secrets(text).encode("utf-8", errors="surrogateescape"))
-        self._files.append(f"raw/{name}")
+        self._raw_files.append(f"raw/{name}")
 
     def seal(self) -> Attempt:
         """Complete the attempt and store it under the next free number."""
@@ -203,20 +226,23 @@ class AttemptWriter:
             if self.path != self._partial:
                 # The scratch folder can be on another file system, and only a rename is atomic.
                 (self._partial / "raw").mkdir(parents=True)
-                for name in self._files[1:]:
+                for name in self._raw_files:
                     shutil.copyfile(self.path / name, self._partial / name)
-            while (sealed := self._take_next_number()) is None:
-                pass
+            sealed = None
+            while sealed is None:
+                sealed = self._take_next_number()
         shutil.rmtree(self.path, ignore_errors=True)
         return _load(sealed)
 
     def _take_next_number(self) -> Path | None:
         """Move the attempt to its final folder; None if a concurrent run took that number first."""
-        number = max((int(path.name) for path in self._folder.iterdir() if path.name.isdecimal()), default=0) + 1
+        taken = [int(path.name) for path in self._folder.iterdir() if path.name.isdecimal()]
+        number = max(taken, default=0) + 1
         record = {**self._record, "attempt": number, "finished": now()}
         (self._partial / "stamp.json").write_text(format_json(record), encoding="utf-8")
-        sums = "".join(f"{hash_file(self._partial / name)}  {name}\n" for name in sorted(self._files))
-        (self._partial / SUMS).write_text(sums)
+        names = sorted(["stamp.json", *self._raw_files])
+        sums = [f"{hash_file(self._partial / name)}  {name}\n" for name in names]
+        (self._partial / SUMS).write_text("".join(sums))
         target = self._folder / f"{number:04d}"
         try:
             return self._partial.rename(target)
@@ -248,12 +274,23 @@ def hash_file(file: Path) -> str:
 
 def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Return an attempt's listed and unlisted files. Raise ResultsError if a listed file is missing or modified."""
-    lines = (line.split("  ", 1) for line in (folder / SUMS).read_text().splitlines())
-    listed = {"stamp.json": ""} | {name: digest for digest, name in lines}
-    present = {path.relative_to(folder).as_posix() for path in folder.rglob("*") if not path.is_dir()} - {SUMS}
-    if changed := sorted(name for name in listed if name not in present or hash_file(folder / name) != listed[name]):
-        raise ResultsError(f"{folder}: changed since it was stored: {', '.join(changed)}; restore it from git")
-    return tuple(sorted(listed)), tuple(sorted(present - listed.keys()))
+    # An attempt without a checksum of its stamp counts as changed.
+    listed = {"stamp.json": ""}
+    for line in (folder / SUMS).read_text().splitlines():
+        digest, name = line.split("  ", 1)
+        listed[name] = digest
+    files = [path for path in folder.rglob("*") if not path.is_dir()]
+    present = {path.relative_to(folder).as_posix() for path in files}
+    present.discard(SUMS)
+    changed = []
+    for name, digest in listed.items():
+        if name not in present or hash_file(folder / name) != digest:
+            changed.append(name)
+    if changed:
+        names = ", ".join(sorted(changed))
+        raise ResultsError(f"{folder}: changed since it was stored: {names}; restore it from git")
+    unlisted = present - listed.keys()
+    return tuple(sorted(listed)), tuple(sorted(unlisted))
 
 
 def _load(path: Path) -> Attempt:
@@ -271,7 +308,11 @@ def _load(path: Path) -> Attempt:
             stamp=Stamp(inputs=record["inputs"]),
             environment=Environment.from_json(record["environment"]),
             uncountable_reasons=tuple(record["uncountable_reasons"]),
-            **{key: record[key] for key in ("stage", "started", "finished", "countable", "extra")},
+            stage=record["stage"],
+            started=record["started"],
+            finished=record["finished"],
+            countable=record["countable"],
+            extra=record["extra"],
             quick=record["smoke"],
             claim_digests=None if digests is None else frozenset(digests),
             files=files,

@@ -148,7 +148,10 @@ lab run --versions v1.36.3 --stages cpu --node ID
 def received_args(monkeypatch):
     """Replace every command with a stub. Return the dictionary that receives the parsed arguments."""
     arguments = {}
-    for place, _ in [entry for commands in COMMANDS.values() for entry in commands.values()]:
+    entries = []
+    for commands in COMMANDS.values():
+        entries += commands.values()
+    for place, _ in entries:
         module, _, name = place.partition(":")
         command = getattr(import_module(f"lab.cli.{module}"), name)
         monkeypatch.setattr(

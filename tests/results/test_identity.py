@@ -26,7 +26,8 @@ from tests.captures_helper import ROOT, cell_of, load
 
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
 CLASS = by_name["class"]
-OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")
+OLD = cell_of("v1.34.12")
+NEW = cell_of("v1.37.1")
 LOCAL = {"provider": "local", "vcpus": "2", "memory_class": "4096 MiB"}
 WEB = '[cases.web]\nrequests = { cpu = "100m" }\n'
 EDITED_WEB = WEB.replace("100m", "200m")
@@ -91,8 +92,10 @@ def make_plan(stage, options):
 )
 def test_an_edited_input_makes_an_attempt_outdated(make_lab, tmp_path, table, name):
     (tmp_path / "driver").touch(mode=0o755)
-    plain, edited = make_lab(), make_lab(WEB + table)
-    before, after = measure(plain), measure(edited)
+    plain = make_lab()
+    edited = make_lab(WEB + table)
+    before = measure(plain)
+    after = measure(edited)
 
     assert before.stamp.difference(after.stamp) == [name]
     assert list_changes(before, edited.experiment) == list_changes(after, plain.experiment) == (name,)
@@ -161,7 +164,8 @@ def test_only_the_scripts_that_run_are_stamped(make_lab, stage, cell, script, is
     plans = [
         make_lab(scripts=edit).identify_plan(by_name[stage], cell, Options()) for edit in ({}, {script: "# edited"})
     ]
-    assert compare(*plans) == replace(SAME, release=(f"script/{script}",) * is_stamped)
+    release = (f"script/{script}",) if is_stamped else ()
+    assert compare(*plans) == replace(SAME, release=release)
 
 
 def test_a_script_that_only_some_experiments_need_is_stamped_for_them(make_lab):
@@ -177,7 +181,8 @@ def test_a_script_that_only_some_experiments_need_is_stamped_for_them(make_lab):
 @pytest.mark.parametrize("name", ["collect_version", "script/labnode.py", "param/window_s", "manifest/web"])
 def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, name):
     lab = make_lab()
-    old, new = measure(lab, inputs={name: "as another release stamped it"}), measure(lab)
+    old = measure(lab, inputs={name: "as another release stamped it"})
+    new = measure(lab)
 
     assert list_changes(old, lab.experiment) == ()
     assert compare(identify(old, lab.experiment), identify(new, lab.experiment)) == replace(SAME, release=(name,))
@@ -260,7 +265,8 @@ def test_two_renderings_of_one_manifest_are_the_same_input(released, tmp_path, i
     legacy, recent = (identify(attempt, experiment) for attempt in released)
     other_kubelet = replace(released[1], stamp=Stamp(inputs={**released[1].stamp.inputs, "kubelet/maxPods": 9}))
 
-    assert [list_changes(attempt, experiment) for attempt in released] == [("manifest/web",) * is_edited] * 2
+    changes = ("manifest/web",) if is_edited else ()
+    assert [list_changes(attempt, experiment) for attempt in released] == [changes, changes]
     assert compare(legacy, recent) == replace(SAME, release=("manifest/web",))
     assert compare(legacy, identify(other_kubelet, experiment)).inputs == ("kubelet/maxPods",)
 
@@ -302,7 +308,9 @@ def list_places(attempts):
 
 def test_a_table_has_the_newest_valid_attempt_of_every_cell(make_lab):
     lab = make_lab()
-    newest, replaced, other_cell = measure(lab, day=2), measure(lab, day=1), measure(lab, OLD)
+    newest = measure(lab, day=2)
+    replaced = measure(lab, day=1)
+    other_cell = measure(lab, OLD)
     other_stage = measure(lab, stage=by_name["quota"])
     measure(lab, day=3, quick=True)
     invalid = measure(lab, day=4, uncountable=["dirty"])
@@ -396,9 +404,11 @@ def test_a_workload_that_gains_an_identity_by_an_edit_has_changed(make_lab, tmp_
 
 
 def test_another_environment_or_release_gets_its_own_table(make_lab):
-    lab, remote = make_lab(), make_lab(facts=LOCAL | {"provider": "host"})
+    lab = make_lab()
+    remote = make_lab(facts=LOCAL | {"provider": "host"})
     older_release = measure(lab, OLD, day=1, inputs={"collect_version": 0})
-    newer_release, elsewhere = measure(lab, day=2), measure(remote, day=3)
+    newer_release = measure(lab, day=2)
+    elsewhere = measure(remote, day=3)
 
     assert [(list_places(group.attempts), group.is_superseded) for group in select_stored(lab).groups] == [
         ([newer_release.place], False),

@@ -16,7 +16,8 @@ from tests.conftest import ROOT
 RELEASED = ROOT / "tests/released"
 CLAIMS = (RELEASED / "e2b1922/CLAIM.md").read_text()
 EDITED = re.sub(r"(?m)^([ -]*id: )", r"\1new-", CLAIMS)
-BEFORE, AFTER = 1_000_000_000, 4_000_000_000
+BEFORE = 1_000_000_000
+AFTER = 4_000_000_000
 
 
 @pytest.fixture
@@ -36,7 +37,7 @@ def summarize(capfd):
         assert main(["summary", "--json", *map(str, argv)]) == 0
         out, err = capfd.readouterr()
         (state,) = {"unknown" if verdict["outcome"] == "UNKNOWN" else "judged" for verdict in json.loads(out)}
-        return state + ", warning" * ("cannot verify" in err)
+        return f"{state}, warning" if "cannot verify" in err else state
 
     return run
 
@@ -121,7 +122,8 @@ def test_an_import_carries_the_sidecar(legacy, summarize):
 
 
 def rewrite(attempt, name, text):
-    file, sums = attempt.path / name, attempt.path / "SHA256SUMS"
+    file = attempt.path / name
+    sums = attempt.path / "SHA256SUMS"
     old = hash_file(file)
     file.write_text(text)
     sums.write_text(sums.read_text().replace(old, hash_file(file)))

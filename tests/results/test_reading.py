@@ -16,9 +16,15 @@ from tests.captures_helper import ROOT, cell_of, claims, load
 @pytest.fixture
 def attempt(tmp_path):
     writer = Store(tmp_path).begin(
-        cell=cell_of("v1.34.12"), stage="class", stamp=Stamp(inputs={"stage": "class"}), run_id="run", quick=False,
-        extra={}, environment=Environment(), claim_digests=[claim.digest for claim in claims()],
-    )  # fmt: skip
+        cell=cell_of("v1.34.12"),
+        stage="class",
+        stamp=Stamp(inputs={"stage": "class"}),
+        run_id="run",
+        quick=False,
+        extra={},
+        environment=Environment(),
+        claim_digests=[claim.digest for claim in claims()],
+    )
     for name, text in load("v1.34.12", "class").items():
         writer.save(name, text)
     return writer.seal()
@@ -26,11 +32,13 @@ def attempt(tmp_path):
 
 @pytest.mark.parametrize("state", ["clean", "dirty", "untracked", "no-git"])
 def test_only_an_edited_claim_is_unknown_in_every_git_state(attempt, state):
-    edited = tuple(
-        replace(claim, predict="True") if claim.id == "class-empty-block" else replace(claim, title="New title")
-        for claim in claims()
-    )
-    file = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=edited, state=state)
+    edited = []
+    for claim in claims():
+        if claim.id == "class-empty-block":
+            edited.append(replace(claim, predict="True"))
+        else:
+            edited.append(replace(claim, title="New title"))
+    file = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=tuple(edited), state=state)
 
     outcomes = {verdict.claim: verdict.outcome for verdict in read(attempt, file).verdicts}
 

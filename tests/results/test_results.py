@@ -53,7 +53,8 @@ def test_every_attempt_has_the_verdicts_that_were_stored_with_it(experiment, att
 
 def test_the_summary_is_current_in_a_copy_with_a_single_commit(experiment, tmp_path, capfd):
     copy = tmp_path / experiment.name
-    for name in ("manifests", "results") if experiment == ROOT else (".",):
+    folders = ("manifests", "results") if experiment == ROOT else (".",)
+    for name in folders:
         shutil.copytree(experiment / name, copy / name, ignore=shutil.ignore_patterns("_smoke"))
     shutil.copy(experiment / "CLAIM.md", copy)
     Repository(copy).squash(4_000_000_000)

@@ -21,9 +21,15 @@ def store(tmp_path):
 
 def begin(store, *, quick=False, shown=(), scratch=None):
     writer = store.begin(
-        cell=CELL, stage="class", stamp=Stamp(inputs={"stage": "class"}), run_id="run", quick=quick, extra={},
-        environment=Environment(must_agree={"provider": "local"}, shown=dict(shown)), scratch=scratch,
-    )  # fmt: skip
+        cell=CELL,
+        stage="class",
+        stamp=Stamp(inputs={"stage": "class"}),
+        run_id="run",
+        quick=quick,
+        extra={},
+        environment=Environment(must_agree={"provider": "local"}, shown=dict(shown)),
+        scratch=scratch,
+    )
     for name, text in RAW.items():
         writer.save(name, text)
     return writer
@@ -58,7 +64,8 @@ def test_raw_output_stays_in_the_scratch_folder_until_it_is_sealed(store, tmp_pa
 
 
 def test_concurrent_attempts_get_different_numbers(store, monkeypatch):
-    first, second = begin(store), begin(store)
+    first = begin(store)
+    second = begin(store)
 
     def overtake():
         monkeypatch.undo()
