@@ -68,7 +68,8 @@ def check(ctx: StageContext, pods_mib: int) -> Headroom | None:
         return None, f"no sample since {sample.sampled_at}"
 
     try:
-        headroom, summary = poll(ctx, "the node's available memory", probe, Deadline.after(SAMPLE_S), trust_s=SAMPLE_S)
+        deadline = Deadline.after(SAMPLE_S)
+        headroom, summary = poll(ctx, "the node's available memory", probe, deadline, trust_s=SAMPLE_S)
     except WaitTimeout as error:
         ctx.progress(f"cannot check that the pods fit: {error}")
         return None
@@ -98,7 +99,8 @@ def check_not_evicted(pods: Mapping[str, JSON], node: Node, headroom: Headroom |
             sentences.append(f"{_suggest_node(node, headroom)}.")
             sentences.append(f"The kubelet's message: {message}")
             raise NodeError(" ".join(sentences))
-    raise NodeError(f"{event}: {next(iter(messages.values()))}")
+    first_message = next(iter(messages.values()))
+    raise NodeError(f"{event}: {first_message}")
 
 
 def _parse_headroom(summary: str, configz: str, pods_mib: int) -> Headroom:
@@ -122,7 +124,8 @@ def _parse_threshold_bytes(configz: str, capacity_bytes: int) -> int:
     if threshold == "100%":
         return 0
     if threshold.endswith("%"):
-        return int(capacity_bytes * float(threshold.removesuffix("%")) / 100)
+        percent = float(threshold.removesuffix("%"))
+        return int(capacity_bytes * percent / 100)
     return parse_memory_bytes(threshold)
 
 

@@ -26,12 +26,15 @@ class Evictions:
     @property
     def is_valid(self) -> bool:
         """Whether the hog always held its target."""
-        return all(self.held or [False])
+        held = self.held
+        return held is not None and all(held)
 
     @property
     def orders(self) -> list[tuple[str, ...]] | None:
         """The order of each repetition, if all are valid."""
-        return require_all([entry.order for entry in self.repetitions]) if self.is_valid else None
+        if not self.is_valid:
+            return None
+        return require_all([entry.order for entry in self.repetitions])
 
     @property
     def rankings(self) -> list[tuple[str, ...]] | None:
@@ -44,7 +47,8 @@ class Evictions:
         fitting = require_all([entry.models for entry in self.repetitions])
         if fitting is None or not self.is_valid:
             return None
-        return sorted(set.intersection(*map(set, fitting)))
+        first, *others = fitting
+        return sorted(set(first).intersection(*others))
 
     @property
     def oom_kills(self) -> int | None:
@@ -62,10 +66,11 @@ class Evictions:
 def parse(raw: Raw) -> Evictions:
     """Parse every repetition."""
     plan = json.loads(raw["plan.json"])
-    return Evictions(
-        pods={name.partition("/")[2]: short for name, short in shorten_names(plan["cases"]).items()},
-        repetitions=tuple(parse_repetition(raw, number, plan["cases"]) for number in range(1, plan["repetitions"] + 1)),
-    )
+    cases = plan["cases"]
+    pods = {name.partition("/")[2]: short for name, short in shorten_names(cases).items()}
+    numbers = range(1, plan["repetitions"] + 1)
+    repetitions = tuple(parse_repetition(raw, number, cases) for number in numbers)
+    return Evictions(pods=pods, repetitions=repetitions)
 
 
 T = TypeVar("T")

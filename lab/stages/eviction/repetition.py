@@ -6,8 +6,9 @@ import dataclasses
 import itertools
 import re
 import statistics
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
 from lab.core.formatting import MIB
 from lab.core.model import Missing, Raw, UsageError
@@ -31,31 +32,47 @@ KERNEL_OOM = re.compile(r"invoked oom-killer|Out of memory: Killed process|oom-k
 
 def shorten_names(cases: Sequence[str]) -> dict[str, str]:
     """Map ``namespace/name`` to the name without the common prefix of all pods, such as ``evict-``."""
-    same = itertools.takewhile(lambda letters: len(set(letters)) == 1, zip(*cases, strict=False))
-    length = "".join(letters[0] for letters in same).rfind("-") + 1 if len(cases) > 1 else 0
+    length = 0
+    if len(cases) > 1:
+        length = _find_common_prefix(cases).rfind("-") + 1
     return {f"{NAMESPACE}/{case}": case[length:] for case in cases}
+
+
+def _find_common_prefix(names: Sequence[str]) -> str:
+    prefix = names[0]
+    while not all(name.startswith(prefix) for name in names):
+        prefix = prefix[:-1]
+    return prefix
 
 
 def parse_ranked_pods(working_sets: str, pod_list: str, cases: Sequence[str]) -> list[RankedPod]:
     """Return the inputs of the kubelet's ranking; raise Missing if a pod is not in the pod list."""
-    last = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")[-1]["summary"]["pods"]
-    short = shorten_names(cases)
-    pods = {name: (pod, qos) for name, pod in parse_lab_pods(pod_list).items() if (qos := pod.status.qos_class)}
-    if absent := sorted(set(cases) - set(pods)):
+    polls = filter_by_kind(parse_records(working_sets, "working-set", 2), "poll")
+    usage_bytes = polls[-1]["summary"]["pods"]
+    short_names = shorten_names(cases)
+    pods = parse_lab_pods(pod_list)
+    classes = {name: pod.status.qos_class for name, pod in pods.items() if pod.status.qos_class}
+    if absent := sorted(set(cases) - set(classes)):
         raise Missing(f"the pod list does not have {', '.join(absent)}")
-    return [
-        RankedPod(
-            name=short[f"{NAMESPACE}/{name}"],
+    ranked = []
+    for name, qos in classes.items():
+        if name not in cases:
+            continue
+        full_name = f"{NAMESPACE}/{name}"
+        pod = RankedPod(
+            name=short_names[full_name],
             qos=qos,
-            memory_request_bytes=compute_eviction_request(
-                read_pod(pod.spec), parse_resource_list(pod.spec, "overhead")
-            ),
-            usage_bytes=int(last[f"{NAMESPACE}/{name}"]),
-            priority=pod.priority,
+            memory_request_bytes=compute_request_bytes(pods[name].spec),
+            usage_bytes=int(usage_bytes[full_name]),
+            priority=pods[name].priority,
         )
-        for name, (pod, qos) in pods.items()
-        if name in cases
-    ]
+        ranked.append(pod)
+    return ranked
+
+
+def compute_request_bytes(spec: Mapping[str, Any]) -> int:
+    """Return the memory request with which the kubelet ranks a pod."""
+    return compute_eviction_request(read_pod(spec), parse_resource_list(spec, "overhead"))
 
 
 PARTS = ("working-sets.jsonl", "pods-before.json", "hog.jsonl", "kubelet.log", "kernel.log")
@@ -105,13 +122,15 @@ class Repetition:
     @property
     def gaps_s(self) -> list[float]:
         """Seconds between evictions."""
-        return [round(later.time_s - earlier.time_s, 1) for earlier, later in itertools.pairwise(self.evicted)]
+        times = [eviction.time_s for eviction in self.evicted]
+        return [round(later - earlier, 1) for earlier, later in itertools.pairwise(times)]
 
 
 def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
     """Parse the raw output of a repetition."""
     if absent := [part for part in PARTS if f"{number}-{part}" not in raw]:
-        return Repetition(repetition=number, problems=tuple(f"not collected: {part}" for part in absent))
+        not_collected = tuple(f"not collected: {part}" for part in absent)
+        return Repetition(repetition=number, problems=not_collected)
     texts = {part: raw[f"{number}-{part}"] for part in PARTS}
     # The legacy version 2 differs only in how the hog allocates memory.
     hog = parse_records(texts["hog.jsonl"], "hog", 3, or_version=2)
@@ -119,45 +138,33 @@ def parse_repetition(raw: Raw, number: int, cases: Sequence[str]) -> Repetition:
     names = shorten_names(cases)
     events, slow = resolve_slow_kills(parse_events(texts["kubelet.log"]), names)
     start = _find_start(hog)
-    problems: list[str] = []
     critical = find_critical_pods(texts["pods-before.json"])
+    rankings = [event.pods for event in events if event.kind == "ranked"]
+
+    problems: list[str] = []
     order = _find_order(events, names, critical, problems)
     evicted = _list_evictions(events, start, names)
     kills = _count_oom_kills(hog, texts["kernel.log"], problems)
-    held_mib, target_mib = _measure_available(hog, evicted, problems), int(hog[0]["options"]["target_mib"])
-    held = None if held_mib is None else abs(held_mib - target_mib) <= HELD_MIB
-    models, undecided = (None, "") if order is None else _match_models(order, ranked)
-    if not hog[-1]["ok"]:
-        problems.append(f"hog: {hog[-1]['reason']}")
-    if held is False:
-        problems.append(f"the hog did not hold its target: the median was {held_mib:.0f} MiB, not {target_mib}")
-    reclaimed = [event.time_s for event in events if event.kind == "reclaim"]
-    rankings = [event.pods for event in events if event.kind == "ranked"]
-    first = tuple(names[pod] for pod in rankings[0] if pod in names) if rankings else ()
-    critical_last = _are_critical_last(rankings, critical)
-    foreign = sorted({pod for pods in rankings for pod in pods} - {*names, CRITICAL_POD})
-    if critical_last is False and foreign:
-        # The kubelet ranks a pod without statistics first, whatever its priority.
-        problems.append(f"the rankings include pods that the lab did not create: {', '.join(foreign)}")
-        critical_last = None
+    held_mib = _measure_available(hog, evicted, problems)
+    held = _judge_hog(hog, held_mib, problems)
+    models, undecided = _match_models(order, ranked)
+    critical_last = _judge_critical_pods(rankings, names, critical, problems)
     return Repetition(
         repetition=number,
         problems=tuple(problems),
         order=order,
-        first_ranking=first if sorted(first) == sorted(names.values()) else None,
+        first_ranking=_find_first_ranking(rankings, names),
         models=models,
         undecided=undecided,
         oom_kills=kills,
         held=held,
         held_mib=held_mib,
         pods=tuple(ranked),
-        first_reclaim_s=_compute_elapsed(start, reclaimed[0]) if reclaimed else None,
+        first_reclaim_s=_time_first_reclaim(events, start),
         evicted=evicted,
         slow_kills=tuple(slow),
-        ranked_critical=tuple(sorted({pod for pods in rankings for pod in pods if pod not in names})),
-        refused_critical=tuple(
-            sorted({pod for event in events if event.kind == "critical_refused" for pod in event.pods})
-        ),
+        ranked_critical=_list_other_pods(rankings, names),
+        refused_critical=_list_refused(events),
         critical_last=critical_last,
     )
 
@@ -174,14 +181,21 @@ def resolve_slow_kills(
     slow: list[str] = []
     for position, event in enumerate(events):
         if event.kind == "failed" and event.pods[0] in names:
-            later = (other for other in events[position:] if other.kind == "cleaned_up" and event.pods[0] in other.pods)
-            cleaned = next(later, None)
+            cleaned = _find_cleanup(events[position:], event.pods[0])
             if cleaned is not None:
                 slow.append(names[event.pods[0]])
-                resolved.append(dataclasses.replace(event, kind="evicted", time_s=cleaned.time_s, line=cleaned.line))
+                eviction = dataclasses.replace(event, kind="evicted", time_s=cleaned.time_s, line=cleaned.line)
+                resolved.append(eviction)
                 continue
         resolved.append(event)
     return resolved, slow
+
+
+def _find_cleanup(events: Sequence[EvictionEvent], pod: str) -> EvictionEvent | None:
+    for event in events:
+        if event.kind == "cleaned_up" and pod in event.pods:
+            return event
+    return None
 
 
 def _find_order(
@@ -189,7 +203,8 @@ def _find_order(
 ) -> tuple[str, ...] | None:
     """Return the eviction order, or None if it is incomplete or contradicts the logged rankings."""
     order: list[str] = []
-    head = resource = ""
+    head = ""
+    resource = ""
     consistent = True
     for event in events:
         if event.kind == "reclaim":
@@ -209,17 +224,44 @@ def _find_order(
     expected = sorted(names.values())
     if sorted(order) != expected:
         problems.append(f"the log shows evictions of {order or 'no pod'}, expected all of {expected}")
-    return tuple(order) if sorted(order) == expected and consistent else None
+        return None
+    return tuple(order) if consistent else None
 
 
-def _match_models(order: Sequence[str], ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
+def _find_first_ranking(rankings: Sequence[Sequence[str]], names: Mapping[str, str]) -> tuple[str, ...] | None:
+    """Return the lab's pods in the order of the first ranking, or None unless it has them all."""
+    pods = rankings[0] if rankings else ()
+    first = tuple(names[pod] for pod in pods if pod in names)
+    return first if sorted(first) == sorted(names.values()) else None
+
+
+def _list_other_pods(rankings: Sequence[Sequence[str]], known: Iterable[str]) -> tuple[str, ...]:
+    ranked = set(itertools.chain.from_iterable(rankings))
+    return tuple(sorted(ranked.difference(known)))
+
+
+def _list_refused(events: Sequence[EvictionEvent]) -> tuple[str, ...]:
+    """Return the critical pods that the kubelet would not evict."""
+    pods: set[str] = set()
+    for event in events:
+        if event.kind == "critical_refused":
+            pods.update(event.pods)
+    return tuple(sorted(pods))
+
+
+def _match_models(order: Sequence[str] | None, ranked: Sequence[RankedPod]) -> tuple[tuple[str, ...] | None, str]:
     """Return the models that fit an order, or None and the reason if these pods cannot distinguish them."""
+    if order is None:
+        return None, ""
     try:
         ranking.check_sizes(ranked, LEAST_DISTANCE_MIB * MIB)
     except UsageError as error:
         return None, str(error)
-    models = ranking.select_applicable_models(ranked)
-    return tuple(sorted(name for name, model in models.items() if ranking.is_consistent(order, model.rank(ranked)))), ""
+    fitting = []
+    for name, model in ranking.select_applicable_models(ranked).items():
+        if ranking.is_consistent(order, model.rank(ranked)):
+            fitting.append(name)
+    return tuple(sorted(fitting)), ""
 
 
 def _find_start(hog: Sequence[Record]) -> float | None:
@@ -229,6 +271,13 @@ def _find_start(hog: Sequence[Record]) -> float | None:
 
 def _compute_elapsed(start: float | None, moment: float) -> float | None:
     return None if start is None else round(moment - start, 1)
+
+
+def _time_first_reclaim(events: Sequence[EvictionEvent], start: float | None) -> float | None:
+    for event in events:
+        if event.kind == "reclaim":
+            return _compute_elapsed(start, event.time_s)
+    return None
 
 
 def _list_evictions(
@@ -249,30 +298,46 @@ def _list_evictions(
 
 def _find_available(events: Sequence[EvictionEvent], evicted: EvictionEvent) -> float | None:
     """Return the kubelet's last memory.available before an eviction, in MiB."""
-    before = itertools.takewhile(lambda event: event is not evicted, events)
-    quantities = [
-        event.detail["available"]
-        for event in before
-        if event.kind == "observation" and event.detail.get("signal") == "memory.available"
-    ]
-    return round(parse_memory_bytes(quantities[-1]) / MIB, 1) if quantities else None
+    available = None
+    for event in events:
+        if event is evicted:
+            break
+        if event.kind == "observation" and event.detail.get("signal") == "memory.available":
+            available = event.detail["available"]
+    if available is None:
+        return None
+    return round(parse_memory_bytes(available) / MIB, 1)
 
 
 def _count_oom_kills(hog: Sequence[Record], kernel_log: str, problems: list[str]) -> int | None:
     """Return the highest OOM kill count of vmstat, memory.events and the kernel log; None if one is incomplete."""
     lines = [line for line in kernel_log.splitlines() if KERNEL_OOM.search(line)]
     problems += [f"kernel log: {line.strip()}" for line in lines[:3]]
-    begin, end = kernel_log.find("lab-hog press"), kernel_log.find("lab-hog release")
+    begin = kernel_log.find("lab-hog press")
+    end = kernel_log.find("lab-hog release")
     if begin < 0 or end < begin:
         problems.append("the kernel log does not cover the whole window")
         return None
-    counts = [record["oom_kill"] for kind in ("press", "release") for record in filter_by_kind(hog, kind)]
-    events = [_parse_oom_count(record["pod_events"]) for record in filter_by_kind(hog, "sample")]
-    if len(counts) != 2 or None in counts or len(events) < 2 or None in (events[0], events[-1]):
+    edges = [*filter_by_kind(hog, "press"), *filter_by_kind(hog, "release")]
+    node_counts = [record["oom_kill"] for record in edges]
+    pod_counts = [_parse_oom_count(record["pod_events"]) for record in filter_by_kind(hog, "sample")]
+    node_kills = _compute_increase(node_counts) if len(node_counts) == 2 else None
+    pod_kills = _compute_increase(pod_counts)
+    if node_kills is None or pod_kills is None:
         problems.append("the kill counters were not read at both ends of the window")
         return None
-    first, last = events[0] or 0, events[-1] or 0
-    return max(int(counts[1]) - int(counts[0]), last - first, 1 if lines else 0)
+    logged_kills = 1 if lines else 0
+    return max(node_kills, pod_kills, logged_kills)
+
+
+def _compute_increase(counts: Sequence[int | None]) -> int | None:
+    """Return how much a counter rose, or None unless it was read at both ends."""
+    if len(counts) < 2:
+        return None
+    first, *_, last = counts
+    if first is None or last is None:
+        return None
+    return int(last) - int(first)
 
 
 def _parse_oom_count(text: str | None) -> int | None:
@@ -285,18 +350,53 @@ def _measure_available(hog: Sequence[Record], evicted: Sequence[Evicted], proble
     start = _find_start(hog)
     if start is None or not evicted or evicted[0].after_s is None:
         return None
-    if [record["watcher_status"] for record in filter_by_kind(hog, "release")] != [0]:
+    watcher_statuses = [record["watcher_status"] for record in filter_by_kind(hog, "release")]
+    if watcher_statuses != [0]:
         problems.append("the hog's memory watcher failed")
         return None
-    samples = [
-        float(record["mem_available_kib"]) / 1024
-        for record in filter_by_kind(hog, "sample")
-        if record["mem_available_kib"] is not None and record["t"] >= start + evicted[0].after_s
-    ]
-    return statistics.median_high(samples) if samples else None
+    first_eviction = start + evicted[0].after_s
+    samples_mib = []
+    for record in filter_by_kind(hog, "sample"):
+        available_kib = record["mem_available_kib"]
+        if available_kib is not None and record["t"] >= first_eviction:
+            samples_mib.append(float(available_kib) / 1024)
+    return statistics.median_high(samples_mib) if samples_mib else None
+
+
+def _judge_hog(hog: Sequence[Record], held_mib: float | None, problems: list[str]) -> bool | None:
+    """Return whether the hog held its target, or None if that was not measured."""
+    target_mib = int(hog[0]["options"]["target_mib"])
+    end = hog[-1]
+    if not end["ok"]:
+        problems.append(f"hog: {end['reason']}")
+    if held_mib is None:
+        return None
+    held = abs(held_mib - target_mib) <= HELD_MIB
+    if not held:
+        problems.append(f"the hog did not hold its target: the median was {held_mib:.0f} MiB, not {target_mib}")
+    return held
+
+
+def _judge_critical_pods(
+    rankings: Sequence[Sequence[str]], names: Mapping[str, str], critical: set[str], problems: list[str]
+) -> bool | None:
+    """Return whether critical pods are ranked last, or None if a foreign pod may be why they are not."""
+    critical_last = _are_critical_last(rankings, critical)
+    foreign = _list_other_pods(rankings, [*names, CRITICAL_POD])
+    if critical_last is False and foreign:
+        # The kubelet ranks a pod without statistics first, whatever its priority.
+        problems.append(f"the rankings include pods that the lab did not create: {', '.join(foreign)}")
+        return None
+    return critical_last
 
 
 def _are_critical_last(rankings: Sequence[Sequence[str]], critical: set[str]) -> bool | None:
     """Return whether critical pods are last in every ranking, or None if none was ranked."""
-    with_critical = [[pod in critical for pod in pods] for pods in rankings if critical.intersection(pods)]
-    return all(flags == sorted(flags) for flags in with_critical) if with_critical else None
+    with_critical = [pods for pods in rankings if critical.intersection(pods)]
+    if not with_critical:
+        return None
+    for pods in with_critical:
+        for earlier, later in itertools.pairwise(pods):
+            if earlier in critical and later not in critical:
+                return False
+    return True

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import statistics
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
@@ -61,13 +61,12 @@ def _compare_with_requests(evictions: Evictions, pods: Sequence[RankedPod], labe
 
 def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
     if pod is None:
-        return [
-            Entry(row, UNKNOWN, title)
-            for title in ("QoS class", "Memory request", "Memory usage", "Usage against request")
-        ]
+        titles = ("QoS class", "Memory request", "Memory usage", "Usage against request")
+        return [Entry(row, UNKNOWN, title) for title in titles]
     usage = Measurement(value=pod.usage_bytes / MIB, tolerance=NOISE_MIB, template="{:.0f}", unit="MiB")
     direction = "above" if pod.above_request_bytes > 0 else "below"
-    distance = dataclasses.replace(usage, value=abs(pod.above_request_bytes) / MIB, unit=f"MiB {direction}")
+    distance_mib = abs(pod.above_request_bytes) / MIB
+    distance = dataclasses.replace(usage, value=distance_mib, unit=f"MiB {direction}")
     has_wrong_class = pod.qos == BEST_EFFORT and pod.memory_request_bytes > 0
     return [
         Entry(row, pod.qos, "QoS class", "bad-if-changed" if has_wrong_class else ""),
@@ -79,8 +78,13 @@ def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
 
 
 def _format_positions(evictions: Evictions, pod: str) -> str:
-    positions = [entry.order.index(pod) + 1 if entry.order else None for entry in evictions.repetitions]
-    return " or ".join(dict.fromkeys(map(format_known, positions)))
+    texts = []
+    for entry in evictions.repetitions:
+        position = entry.order.index(pod) + 1 if entry.order else None
+        text = format_known(position)
+        if text not in texts:
+            texts.append(text)
+    return " or ".join(texts)
 
 
 def _list_predictions(evictions: Evictions, pods: Sequence[RankedPod], labels: Labels) -> Table:
@@ -104,29 +108,34 @@ def _list_fitting_models(evictions: Evictions, pods: Sequence[RankedPod]) -> Tab
         texts[f"The order fits {model.title} (`{name}`)"] = answer
     texts["Repetitions"] = str(len(evictions.repetitions))
     texts["Kernel OOM kills"] = format_known(evictions.oom_kills)
-    return Table(("Result",), [Entry((name,), text) for name, text in texts.items()], "details")
+    entries = [Entry((name,), text) for name, text in texts.items()]
+    return Table(("Result",), entries, "details")
 
 
 def _summarize_repetitions(entries: Sequence[Repetition]) -> dict[str, str]:
-    evicted = [entry.evicted for entry in entries if entry.evicted]
-
-    def join(names: Iterable[str]) -> str:
-        return ", ".join(sorted(set(names))) or ("none" if evicted else UNKNOWN)
-
+    first = [entry.evicted[0] for entry in entries if entry.evicted]
+    last = [entry.evicted[-1] for entry in entries if entry.evicted]
+    gaps_s = []
+    slow_kills = 0
+    ranked: set[str] = set()
+    spared: set[str] = set()
+    for entry in entries:
+        gaps_s += entry.gaps_s
+        slow_kills += len(entry.slow_kills)
+        ranked.update(entry.ranked_critical)
+        spared.update(entry.refused_critical)
+    available_mib = [eviction.available_mib for eviction in first]
+    no_pods = "none" if first else UNKNOWN
     return {
         "first reclaim (s after the hog started)": format_range([entry.first_reclaim_s for entry in entries]),
-        "first eviction (s)": format_range([pods[0].after_s for pods in evicted]),
-        "last eviction (s)": format_range([pods[-1].after_s for pods in evicted]),
-        "between evictions (s)": format_range([gap for entry in entries for gap in entry.gaps_s]),
-        "kills that timed out, dated by their cleanup": format_known(
-            sum(len(entry.slow_kills) for entry in entries) if evicted else None
-        ),
-        "memory.available at the first eviction (MiB)": format_range(
-            [pods[0].available_mib for pods in evicted], "{:.0f}"
-        ),
+        "first eviction (s)": format_range([eviction.after_s for eviction in first]),
+        "last eviction (s)": format_range([eviction.after_s for eviction in last]),
+        "between evictions (s)": format_range(gaps_s),
+        "kills that timed out, dated by their cleanup": format_known(slow_kills if first else None),
+        "memory.available at the first eviction (MiB)": format_range(available_mib, "{:.0f}"),
         "MemAvailable after it, median (MiB)": format_range([entry.held_mib for entry in entries], "{:.0f}"),
-        "critical pods ranked": join(pod for entry in entries for pod in entry.ranked_critical),
-        "critical pods spared": join(pod for entry in entries for pod in entry.refused_critical),
+        "critical pods ranked": ", ".join(sorted(ranked)) or no_pods,
+        "critical pods spared": ", ".join(sorted(spared)) or no_pods,
     }
 
 
@@ -134,6 +143,8 @@ def notes(evictions: Evictions, labels: Labels) -> list[str]:
     """List the problems of every repetition."""
     lines = []
     for entry in evictions.repetitions:
-        undecided = [f"the ranking model cannot be determined: {entry.undecided}"] if entry.undecided else []
-        lines += [f"repetition {entry.repetition}: {text}" for text in (*undecided, *entry.problems)]
+        prefix = f"repetition {entry.repetition}"
+        if entry.undecided:
+            lines.append(f"{prefix}: the ranking model cannot be determined: {entry.undecided}")
+        lines += [f"{prefix}: {problem}" for problem in entry.problems]
     return lines

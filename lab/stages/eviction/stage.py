@@ -14,28 +14,22 @@ from functools import partial
 from typing import Any
 
 from lab.core.formatting import MIB
-from lab.core.model import NodeError, NodeFault, UsageError
+from lab.core.model import JSON, NodeError, NodeFault, UsageError
 from lab.experiment import NAMESPACE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.contract import EVICTION_THRESHOLD, KUBELET_URL, KUBELET_VERBOSITY, PRESSURE_TRANSITION_S
 from lab.kubernetes.kubectl import parse_object
 from lab.nodes import page_cache
 from lab.rules import ranking
-from lab.rules.defaults import parse_resource_list, read_pod
-from lab.rules.pods import compute_eviction_request
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
 from lab.stages.common.context import RunningPod, StageContext
-from lab.stages.common.contract import (
-    Options,
-    Setup,
-    Stage,
-)
+from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.eviction import headroom, working_sets
 from lab.stages.eviction.headroom import Headroom
 from lab.stages.eviction.observation import parse
-from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, shorten_names
+from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
 from lab.stages.eviction.report import notes, tables
 from lab.stages.eviction.values import RECORD
 
@@ -53,49 +47,76 @@ def validate(setup: Setup, names: Sequence[str]) -> None:
     """Raise UsageError if the named pods do not fit, or if the claims cannot be judged with them."""
     experiment = setup.experiment
     specs = {name: experiment.render_spec(name) for name in names}
-    usage_mib = {name: experiment.cases[name].allocated_mib + OVERHEAD_MIB for name in names}
+    usage_mib = {name: _compute_usage_mib(experiment, name) for name in names}
     for name, spec in specs.items():
-        case, (first, *others) = experiment.cases[name], spec["containers"]
-        allocations = [(spec, usage_mib[name]), (first, case.memory_mib)]
-        allocations += [(container, case.get_load(container["name"]).memory_mib) for container in others]
-        for owner, allocated in allocations:
-            limit = owner.get("resources", {}).get("limits", {}).get("memory")
-            if allocated and limit is not None and parse_memory_bytes(str(limit)) <= allocated * MIB:
-                raise UsageError(f"pod {name} cannot allocate {allocated} MiB of memory: its limit is {limit}")
-    threshold = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
-    needed = threshold + sum(usage_mib.values()) + SYSTEM_MIB
-    if setup.node and setup.node.memory_mib < needed:
+        _check_limits(experiment, name, spec)
+    _check_node_size(setup, sum(usage_mib.values()))
+    _check_names_in_claims(setup, names)
+    _check_models_are_distinct(setup, specs, usage_mib)
+
+
+def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
+    """Raise UsageError if a pod or one of its containers allocates as much as its limit."""
+    case = experiment.cases[name]
+    first, *others = spec["containers"]
+    allocations = [(spec, _compute_usage_mib(experiment, name)), (first, case.memory_mib)]
+    for container in others:
+        load = case.get_load(container["name"])
+        allocations.append((container, load.memory_mib))
+    for owner, allocated_mib in allocations:
+        limit = owner.get("resources", {}).get("limits", {}).get("memory")
+        if not allocated_mib or limit is None:
+            continue
+        if parse_memory_bytes(str(limit)) <= allocated_mib * MIB:
+            raise UsageError(f"pod {name} cannot allocate {allocated_mib} MiB of memory: its limit is {limit}")
+
+
+def _check_node_size(setup: Setup, pods_mib: int) -> None:
+    threshold_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
+    needed_mib = threshold_mib + pods_mib + SYSTEM_MIB
+    if setup.node and setup.node.memory_mib < needed_mib:
         raise UsageError(
-            f"the pods use {sum(usage_mib.values())} MiB, and the kubelet evicts below {threshold} MiB available: "
-            f"the node needs {needed} MiB (`[node] memory_mib` in cases.toml)"
+            f"the pods use {pods_mib} MiB, and the kubelet evicts below {threshold_mib} MiB available: "
+            f"the node needs {needed_mib} MiB (`[node] memory_mib` in cases.toml)"
         )
+
+
+def _check_names_in_claims(setup: Setup, names: Sequence[str]) -> None:
     for name, short in shorten_names(names).items():
         full = name.partition("/")[2]
-        if short != full and any(f"'{full}'" in text or f'"{full}"' in text for text in setup.expressions):
+        is_quoted = any(f"'{full}'" in text or f'"{full}"' in text for text in setup.expressions)
+        if short != full and is_quoted:
             raise UsageError(f"an eviction claim refers to {full!r}, but `orders` calls that pod {short!r}")
+
+
+def _check_models_are_distinct(setup: Setup, specs: Mapping[str, JSON], usage_mib: Mapping[str, int]) -> None:
+    """Raise UsageError if a claim reads ``models``, and these pods cannot distinguish the ranking models."""
+    if not any(re.search(r"\bmodels\b", text) for text in setup.expressions):
+        return
     # Only the API server can resolve a PriorityClass to the priority that the ranking uses.
-    has_priority = any(spec.get("priorityClassName") for spec in specs.values())
-    if any(re.search(r"\bmodels\b", text) for text in setup.expressions) and not has_priority:
-        for cell in setup.cells:
-            gates = cell.select_gates("apiserver")
-            planned = [
-                RankedPod(
-                    name=name,
-                    qos=classify(spec, select_behaviour(cell.minor, gates)),
-                    memory_request_bytes=compute_eviction_request(
-                        read_pod(spec), parse_resource_list(spec, "overhead")
-                    ),
-                    usage_bytes=usage_mib[name] * MIB,
-                )
-                for name, spec in specs.items()
-            ]
-            ranking.check_sizes(planned, LEAST_DISTANCE_MIB * MIB)
+    if any(spec.get("priorityClassName") for spec in specs.values()):
+        return
+    for cell in setup.cells:
+        behaviour = select_behaviour(cell.minor, cell.select_gates("apiserver"))
+        planned = [
+            RankedPod(
+                name=name,
+                qos=classify(spec, behaviour),
+                memory_request_bytes=compute_request_bytes(spec),
+                usage_bytes=usage_mib[name] * MIB,
+            )
+            for name, spec in specs.items()
+        ]
+        ranking.check_sizes(planned, LEAST_DISTANCE_MIB * MIB)
 
 
 def select_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
     """Return the pods of a stage. ``eviction`` defaults to those that allocate memory, or else to all."""
-    default = tuple(name for name in experiment.pods if experiment.cases[name].allocated_mib) or experiment.pods
-    return to_tuple(experiment.get_settings(stage).pods, default if stage == "eviction" else ())
+    default: tuple[str, ...] = ()
+    if stage == "eviction":
+        allocating = tuple(name for name in experiment.pods if experiment.cases[name].allocated_mib)
+        default = allocating or experiment.pods
+    return to_tuple(experiment.get_settings(stage).pods, default)
 
 
 def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
@@ -105,8 +126,10 @@ def manifests(stage: str, experiment: Experiment) -> dict[str, str]:
 
 def collect(stage: str, ctx: StageContext) -> None:
     """Evict all pods once per repetition."""
-    cases, count = select_pods(stage, ctx.experiment), int(ctx.params["repetitions"])
-    ctx.save("plan.json", json.dumps({"repetitions": count, "cases": cases, "params": dict(ctx.params)}) + "\n")
+    cases = select_pods(stage, ctx.experiment)
+    count = int(ctx.params["repetitions"])
+    plan = {"repetitions": count, "cases": cases, "params": dict(ctx.params)}
+    ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.apply_objects(stage)
     room = None
     for number in range(1, count + 1):
@@ -115,16 +138,18 @@ def collect(stage: str, ctx: StageContext) -> None:
             _reset_node(ctx)
             if number == 1:
                 # This comes first, because a node that is too small may never leave memory pressure.
-                room = headroom.check(ctx, sum(_compute_usage_mib(ctx, name) for name in cases))
+                pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
+                room = headroom.check(ctx, pods_mib)
             _wait_recovered(ctx, number)
             _report(ctx, number, "starting pods", 0.1)
             with _explain_evictions(ctx, number, room):
                 # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
                 started = ctx.ensure_pods(["probe", *cases])
         ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
-        ctx.kill_pods([started.pop("probe").name])
+        probe = started.pop("probe")
+        ctx.kill_pods([probe.name])
         with _explain_evictions(ctx, number, room):
-            sizes_mib = {name: _compute_usage_mib(ctx, name) for name in started}
+            sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
             working_sets.wait(ctx, started, sizes_mib, number)
         ctx.wait_deleted(["probe"])
         _save_state_before(ctx, number, room)
@@ -136,8 +161,8 @@ def _report(ctx: StageContext, number: int, activity: str, done: float) -> None:
     ctx.status(f"repetition {number} of {count}, {activity}", (number - 1 + done) / count)
 
 
-def _compute_usage_mib(ctx: StageContext, case: str) -> int:
-    return ctx.experiment.cases[case].allocated_mib + OVERHEAD_MIB
+def _compute_usage_mib(experiment: Experiment, case: str) -> int:
+    return experiment.cases[case].allocated_mib + OVERHEAD_MIB
 
 
 def _reset_node(ctx: StageContext) -> None:
@@ -181,21 +206,21 @@ def _save_state_before(ctx: StageContext, number: int, room: Headroom | None) ->
 def _run_hog(ctx: StageContext, started: Mapping[str, RunningPod], number: int) -> None:
     _report(ctx, number, "memory pressure", 0.35)
     cursor = ctx.get_journal_cursor()
-    args = [
-        f"url={KUBELET_URL}",
-        f"folder={ctx.cluster.credentials_folder}",
-        *(f"{name}={ctx.params[name]}" for name in ("target_mib", "floor_mib", "deadline_s", "hold_s")),
-        *(f"{name}={pod.uid}" for name, pod in started.items()),
-    ]
-    limit = float(ctx.params["deadline_s"]) + float(ctx.params["hold_s"]) + 90
-    _, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit)
+    args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}"]
+    for name in ("target_mib", "floor_mib", "deadline_s", "hold_s"):
+        args.append(f"{name}={ctx.params[name]}")
+    for name, pod in started.items():
+        args.append(f"{name}={pod.uid}")
+    limit_s = float(ctx.params["deadline_s"]) + float(ctx.params["hold_s"]) + 90
+    _, problem = ctx.measure("hog.py", f"{number}-hog.jsonl", *args, timeout_s=limit_s)
     if problem:
         ctx.progress(f"repetition {number}: {problem}")
     ctx.save(f"{number}-kubelet.log", ctx.read_journal(cursor, unit=ctx.cluster.kubelet_unit))
     ctx.save(f"{number}-kernel.log", ctx.read_journal(cursor, unit=None))
     ctx.save(f"{number}-pods-after.json", ctx.kubectl.get_text("pods", "-A"))
     ctx.save(f"{number}-node-after.json", ctx.get_node_json())
-    ctx.save(f"{number}-events.json", ctx.kubectl.get_text("events", "-A", "--field-selector", "type=Warning"))
+    warnings = ctx.kubectl.get_text("events", "-A", "--field-selector", "type=Warning")
+    ctx.save(f"{number}-events.json", warnings)
 
 
 def params(options: Options) -> dict[str, Any]:

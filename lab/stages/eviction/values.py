@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Record, locate_repetition
+from lab.stages.common.declarations import (
+    NOT_COMPARED,
+    SAMPLED,
+    Alias,
+    Collection,
+    Field,
+    Place,
+    Record,
+    locate_repetition,
+)
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Evicted, Repetition
 
@@ -20,7 +29,9 @@ class Victim:
 
     def locate(self) -> str:
         """Return the source of its eviction."""
-        return f"{self.repetition.repetition}-kubelet.log:{self.eviction.line}" if self.eviction else ""
+        if self.eviction is None:
+            return ""
+        return f"{self.repetition.repetition}-kubelet.log:{self.eviction.line}"
 
 
 def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
@@ -33,6 +44,11 @@ def _select_victims(evictions: Evictions) -> dict[tuple[int, str], Victim]:
             victim = Victim(repetition=entry, short_name=short_name, position=position, eviction=eviction)
             victims[entry.repetition, name] = victim
     return victims
+
+
+def _locate_victim(place: Place, key: tuple[int, str], victim: Victim) -> Place:
+    repetition, pod = key
+    return replace(place, repetition=repetition, pod=pod)
 
 
 def _to_lists(orders: list[tuple[str, ...]] | None) -> list[list[str]] | None:
@@ -67,7 +83,7 @@ VICTIM = Record[Victim](
             rule=SAMPLED,
         ),
     ],
-    locate=lambda place, key, pod: replace(place, repetition=key[0], pod=key[1]),
+    locate=_locate_victim,
 )
 
 REPETITION = Record[Repetition](

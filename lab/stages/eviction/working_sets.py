@@ -22,16 +22,18 @@ STATUS_S = 20.0
 def wait(ctx: StageContext, pods: Mapping[str, RunningPod], sizes_mib: Mapping[str, int], number: int) -> None:
     """Wait in repetition ``number``. Raise NodeError as soon as a pod stops, or WaitTimeout at the time limit."""
     limit_s = float(ctx.params["working_set_deadline_s"])
+    tolerance_bytes = int(ctx.params["tolerance_mib"]) * MIB
     args = [
         f"url={KUBELET_URL}",
         f"folder={ctx.cluster.credentials_folder}",
         f"deadline_s={limit_s:g}",
-        f"tolerance={int(ctx.params['tolerance_mib']) * MIB}",
+        f"tolerance={tolerance_bytes}",
         f"namespace={NAMESPACE}",
     ]
     for name, pod in pods.items():
         args.append(f"{name}={pod.uid}:{sizes_mib[name] * MIB}")
-    text, problem = ctx.measure("working_set.py", f"{number}-working-sets.jsonl", *args, timeout_s=limit_s + 60)
+    file = f"{number}-working-sets.jsonl"
+    text, problem = ctx.measure("working_set.py", file, *args, timeout_s=limit_s + 60)
     if not problem:
         return
     try:

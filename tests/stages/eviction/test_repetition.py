@@ -44,7 +44,9 @@ def evicted(after_s: float, pod: str) -> str:
     return line(after_s, f'"Eviction manager: pod is evicted successfully" pod="{pod}"')
 
 
-A, B, CRITICAL = "lab/evict-a", "lab/evict-b", "kube-system/critical"
+A = "lab/evict-a"
+B = "lab/evict-b"
+CRITICAL = "kube-system/critical"
 LOG = [
     observed(3.0, "2000Ki"),
     observed(9.0, "1048576Ki"),
@@ -449,7 +451,9 @@ def test_a_failed_hog_is_reported():
     ],
 )
 def test_kills_are_the_largest_of_three_counts(kills, pod_kills, extra, count):
-    kernel = [KERNEL[0], *([extra] if extra else []), KERNEL[1]]
+    kernel = [KERNEL[0], KERNEL[1]]
+    if extra:
+        kernel.insert(1, extra)
 
     text = hog([1000.0] * len(pod_kills), first_s=13.0, kills=kills, pod_kills=pod_kills)
 

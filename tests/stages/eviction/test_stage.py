@@ -30,16 +30,16 @@ from tests.captures_helper import (
 )
 
 STAGE = "eviction"
-ORDER, CLASS, KILL, CRITICAL = (
-    "eviction-order",
-    "eviction-not-by-class",
-    "eviction-no-kernel-kill",
-    "eviction-critical-last",
-)
+ORDER = "eviction-order"
+CLASS = "eviction-not-by-class"
+KILL = "eviction-no-kernel-kill"
+CRITICAL = "eviction-critical-last"
 VERSION = "v1.34.12"
 ALL = (ORDER, CLASS, KILL, CRITICAL)
 PODS = ("be", "ctl", "gua-ctl", "emp", "gua-emp")
-LOG, HOG, KERNEL = "1-kubelet.log", "1-hog.jsonl", "1-kernel.log"
+LOG = "1-kubelet.log"
+HOG = "1-hog.jsonl"
+KERNEL = "1-kernel.log"
 
 
 @pytest.mark.parametrize("version", versions(STAGE))
@@ -120,7 +120,8 @@ def class_order(raw: Raw) -> list[str]:
 def log_of_class_order(raw: Raw) -> None:
     """Rewrite the logs as if the kubelet evicted by QoS class."""
     renamed = dict(zip(PODS, class_order(raw), strict=True))
-    for name in [name for name in raw if name.endswith("-kubelet.log")]:
+    logs = [name for name in raw if name.endswith("-kubelet.log")]
+    for name in logs:
         raw[name] = re.sub(r'"lab/evict-([a-z-]+)"', lambda match: f'"lab/evict-{renamed[match[1]]}"', raw[name])
 
 
@@ -157,7 +158,8 @@ def without_lines(name: str, *parts: str, count: int | None = None):
     """Remove the lines that contain all parts, or only the first ``count`` of them."""
 
     def change(raw: Raw) -> None:
-        kept, left = [], count
+        kept = []
+        left = count
         for line in raw[name].splitlines():
             if all(part in line for part in parts) and left != 0:
                 left = None if left is None else left - 1
@@ -209,8 +211,11 @@ def last_sample(edit):
 
 
 def kills_in_pods(count: int):
-    return last_sample(lambda record: {**record, "pod_events": record["pod_events"].replace(
-        "oom_kill 0", f"oom_kill {count}")})  # fmt: skip
+    def edit(record: Record) -> Record:
+        events = record["pod_events"].replace("oom_kill 0", f"oom_kill {count}")
+        return {**record, "pod_events": events}
+
+    return last_sample(edit)
 
 
 def without_pod(name: str, file: str):
@@ -221,8 +226,8 @@ def without_pod(name: str, file: str):
 
 
 def critical_first(raw: Raw) -> None:
-    raw[LOG] = re.sub(r'pods=\["(lab/[a-z-]+)"(.*),"kube-system/critical"\]', r'pods=["kube-system/critical","\1"\2]',
-                      raw[LOG])  # fmt: skip
+    critical_last = r'pods=\["(lab/[a-z-]+)"(.*),"kube-system/critical"\]'
+    raw[LOG] = re.sub(critical_last, r'pods=["kube-system/critical","\1"\2]', raw[LOG])
 
 
 def pod_is_not_critical(raw: Raw) -> None:
@@ -253,28 +258,48 @@ MUTANTS = [
     Mutant(name="log of class order", change=log_of_class_order, verdicts=falsified(ORDER, CLASS)),
     Mutant(name="two evictions exchanged", change=evictions_exchanged, verdicts=unknown(ORDER, CLASS)),
     Mutant(name="ranking line truncated", change=cut_after(RANKED, 80), verdicts=unknown(*ALL)),
-    Mutant(name="log cut inside its last ranking",
-           change=lambda raw: raw.update({LOG: raw[LOG][: raw[LOG].rindex(RANKED) + 70]}), verdicts=unknown(*ALL)),
+    Mutant(
+        name="log cut inside its last ranking",
+        change=lambda raw: raw.update({LOG: raw[LOG][: raw[LOG].rindex(RANKED) + 70]}),
+        verdicts=unknown(*ALL),
+    ),
     Mutant(name="log cut before the last eviction", change=cut_before_last_eviction, verdicts=unknown(ORDER, CLASS)),
     Mutant(name="log empty", change=lambda raw: raw.update({LOG: ""}), verdicts=unknown(ORDER, CLASS, CRITICAL)),
     Mutant(name="one eviction missing", change=eviction_missing("emp"), verdicts=unknown(ORDER, CLASS)),
     Mutant(name="an eviction twice", change=evicted_twice, verdicts=unknown(ORDER, CLASS)),
-    Mutant(name="a ranking missing", change=without_lines(LOG, RANKED, '["lab/evict-gua-ctl"'),
-           verdicts=unknown(ORDER, CLASS)),
+    Mutant(
+        name="a ranking missing",
+        change=without_lines(LOG, RANKED, '["lab/evict-gua-ctl"'),
+        verdicts=unknown(ORDER, CLASS),
+    ),
     Mutant(name="no ranking at all", change=without_lines(LOG, RANKED), verdicts=unknown(ORDER, CLASS, CRITICAL)),
-    Mutant(name="one pod missing in the pod list", change=without_pod("evict-emp", "1-pods-before.json"),
-           verdicts=unknown(*ALL)),
-    Mutant(name="pod without a class",
-           change=lambda raw: edit_json(raw, "1-pods-before.json",
-                                        lambda data: [item["status"].pop("qosClass") for item in data["items"]]),
-           verdicts=unknown(*ALL)),
-    Mutant(name="working sets without their last poll's figures",
-           change=lambda raw: edit_records(raw, "1-working-sets.jsonl", lambda record: {**record, "summary": {
-               "error": "status 500"}} if record["kind"] == "poll" else record), verdicts=unknown(*ALL)),
+    Mutant(
+        name="one pod missing in the pod list",
+        change=without_pod("evict-emp", "1-pods-before.json"),
+        verdicts=unknown(*ALL),
+    ),
+    Mutant(
+        name="pod without a class",
+        change=lambda raw: edit_json(
+            raw, "1-pods-before.json", lambda data: [item["status"].pop("qosClass") for item in data["items"]]
+        ),
+        verdicts=unknown(*ALL),
+    ),
+    Mutant(
+        name="working sets without their last poll's figures",
+        change=lambda raw: edit_records(
+            raw,
+            "1-working-sets.jsonl",
+            lambda record: {**record, "summary": {"error": "status 500"}} if record["kind"] == "poll" else record,
+        ),
+        verdicts=unknown(*ALL),
+    ),
     Mutant(name="out of memory in the kernel log", change=with_line(KERNEL, OOM_LINE), verdicts=falsified(KILL)),
-    Mutant(name="cgroup out of memory in the kernel log",
-           change=with_line(KERNEL, "1796024550.0 node kernel: Memory cgroup out of memory: Killed process 7 (dd)"),
-           verdicts=falsified(KILL)),
+    Mutant(
+        name="cgroup out of memory in the kernel log",
+        change=with_line(KERNEL, "1796024550.0 node kernel: Memory cgroup out of memory: Killed process 7 (dd)"),
+        verdicts=falsified(KILL),
+    ),
     Mutant(name="kernel log without the hog's marks", change=without_lines(KERNEL, "lab-hog"), verdicts=unknown(KILL)),
     Mutant(name="kernel log that ends early", change=without_lines(KERNEL, "release"), verdicts=unknown(KILL)),
     Mutant(name="kernel log that begins late", change=without_lines(KERNEL, "press"), verdicts=unknown(KILL)),
@@ -283,24 +308,35 @@ MUTANTS = [
     Mutant(name="kill counter of the pods up", change=kills_in_pods(2), verdicts=falsified(KILL)),
     Mutant(name="kill counter of the pods not read", change=last_sample(put(pod_events=None)), verdicts=unknown(KILL)),
     Mutant(name="hog without its end", change=hog("end", lambda record: None), verdicts=unknown(*ALL)),
-    Mutant(name="hog without its press", change=hog("press", lambda record: None),
-           verdicts=unknown(ORDER, CLASS, KILL)),
-    Mutant(name="hog without its release", change=hog("release", lambda record: None),
-           verdicts=unknown(ORDER, CLASS, KILL)),
-    Mutant(name="hog far above its target", change=hog("sample", put(mem_available_kib=1500 * 1024)),
-           verdicts=unknown(ORDER, CLASS)),
-    Mutant(name="hog far below its target", change=hog("sample", put(mem_available_kib=800 * 1024)),
-           verdicts=unknown(ORDER, CLASS)),
-    Mutant(name="MemAvailable not read", change=hog("sample", put(mem_available_kib=None)),
-           verdicts=unknown(ORDER, CLASS)),
+    Mutant(
+        name="hog without its press", change=hog("press", lambda record: None), verdicts=unknown(ORDER, CLASS, KILL)
+    ),
+    Mutant(
+        name="hog without its release", change=hog("release", lambda record: None), verdicts=unknown(ORDER, CLASS, KILL)
+    ),
+    Mutant(
+        name="hog far above its target",
+        change=hog("sample", put(mem_available_kib=1500 * 1024)),
+        verdicts=unknown(ORDER, CLASS),
+    ),
+    Mutant(
+        name="hog far below its target",
+        change=hog("sample", put(mem_available_kib=800 * 1024)),
+        verdicts=unknown(ORDER, CLASS),
+    ),
+    Mutant(
+        name="MemAvailable not read", change=hog("sample", put(mem_available_kib=None)), verdicts=unknown(ORDER, CLASS)
+    ),
     Mutant(name="hog without samples", change=hog("sample", lambda record: None), verdicts=unknown(ORDER, CLASS, KILL)),
     Mutant(name="critical pod ranked first", change=critical_first, verdicts=falsified(CRITICAL)),
     Mutant(name="no critical pod", change=pod_is_not_critical, verdicts=unknown(CRITICAL)),
     Mutant(name="a repetition that was planned and not run", change=one_more_repetition, verdicts=unknown(*ALL)),
-    *(Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
-      for name in ("plan.json", "1-working-sets.jsonl", "1-pods-before.json", HOG, LOG, KERNEL)),
+    *(
+        Mutant(name=f"{name} missing", change=without(name), verdicts=unknown(*ALL))
+        for name in ("plan.json", "1-working-sets.jsonl", "1-pods-before.json", HOG, LOG, KERNEL)
+    ),
     *nothing_shows_the_cell(ALL),
-]  # fmt: skip
+]
 
 
 @pytest.mark.parametrize(("version", "mutant"), mutant_cases(STAGE, MUTANTS))
