@@ -7,12 +7,13 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from lab.core.formatting import MIB
 from lab.core.model import WaitTimeout
 from lab.experiment import NAMESPACE, NODE
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
 from lab.kubernetes.status import read_status
-from lab.nodes.host import Command, Deadline, put_texts
+from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.admission import wait_for_namespace
 from lab.stages.common.context import StageContext, poll
@@ -60,13 +61,17 @@ def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
         if ctx.experiment.cases[name].static:
             _start_static_pod(ctx, name)
         elif name in ctx.experiment.pods:
-            completed.append(wait_for_namespace(partial(ctx.create_pod, name)))
+            create = partial(ctx.create_pod, name)
+            completed.append(wait_for_namespace(create))
         else:
-            args = ("apply", "--server-side", "--force-conflicts", "-f", "-")
-            completed.append(ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False))
+            completed.append(_send_manifest(ctx, name, "apply", "--server-side", "--force-conflicts"))
             # A later pod of the same step must be subject to the policy.
             ctx.wait_for_policies([name])
     return combine_responses(completed)
+
+
+def _send_manifest(ctx: StageContext, name: str, *args: str) -> Completed:
+    return ctx.kubectl.call(*args, "-f", "-", stdin=ctx.experiment.render(name), check=False)
 
 
 def _locate_manifest(ctx: StageContext, name: str) -> str:
@@ -76,17 +81,21 @@ def _locate_manifest(ctx: StageContext, name: str) -> str:
 def _start_static_pod(ctx: StageContext, name: str) -> None:
     """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
     ctx.record_static_pod(name)
-    put_texts(ctx.host, {_locate_manifest(ctx, name): (ctx.experiment.render(name), 0o600)})
+    path = _locate_manifest(ctx, name)
+    manifest = ctx.experiment.render(name)
+    put_texts(ctx.host, {path: (manifest, 0o600)})
 
     def probe() -> tuple[bool, str]:
-        state = read_status(ctx.list_pods().get(f"{name}-{NODE}")).summarize()
+        mirror = ctx.list_pods().get(f"{name}-{NODE}")
+        state = read_status(mirror).summarize()
         return not state.startswith(("absent", "Pending")), state
 
     try:
         poll(ctx, f"the mirror pod of {name}", probe, Deadline.after(MIRROR_POD_S))
     except WaitTimeout:
         # If the kubelet computes another QoS class than the API server, the status is never updated.
-        if probe()[1] != "Pending":
+        _, state = probe()
+        if state != "Pending":
             raise
 
 
@@ -95,38 +104,54 @@ def _delete(ctx: StageContext, names: Sequence[str], *, until_gone: bool) -> Act
     pods = [name for name in names if name in ctx.experiment.pods and name not in static]
     for name in static:
         ctx.host.run(Command(argv=("rm", "-f", _locate_manifest(ctx, name)), repeatable=True))
-    grace = {name: ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30) for name in pods}
-    for seconds in sorted(set(grace.values())):
-        ctx.kubectl.request_deletion(NAMESPACE, [name for name in pods if grace[name] == seconds], seconds)
+    by_grace_s: dict[int, list[str]] = {}
+    for name in pods:
+        grace_s = ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30)
+        by_grace_s.setdefault(grace_s, []).append(name)
+    for grace_s in sorted(by_grace_s):
+        ctx.kubectl.request_deletion(NAMESPACE, by_grace_s[grace_s], grace_s)
     if until_gone:
-        ctx.wait_deleted([*pods, *(f"{name}-{NODE}" for name in static)], grace_s=max(grace.values(), default=0))
+        mirrors = [f"{name}-{NODE}" for name in static]
+        ctx.wait_deleted([*pods, *mirrors], grace_s=max(by_grace_s, default=0))
     objects = [name for name in names if name not in ctx.experiment.pods]
-    args = ("delete", "--ignore-not-found", "-f", "-")
-    completed = [ctx.kubectl.call(*args, stdin=ctx.experiment.render(name), check=False) for name in objects]
+    completed = [_send_manifest(ctx, name, "delete", "--ignore-not-found") for name in objects]
     ctx.wait_for_policies(objects)
     return combine_responses(completed)
 
 
 def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
     pod = ctx.kubectl.get("pod", resize.pod, "-n", NAMESPACE)
-    resources = {"requests": resize.requests, "limits": resize.limits}
-    patch: dict[str, Any] = {"resources": {key: value for key, value in resources.items() if value is not None}}
+    resources = {}
+    if resize.requests is not None:
+        resources["requests"] = resize.requests
+    if resize.limits is not None:
+        resources["limits"] = resize.limits
+    spec: dict[str, Any] = {"resources": resources}
     if resize.level == "container":
         containers = [container["name"] for container in pod["spec"]["containers"]]
         name = resize.container or containers[0]
-        patch = {"containers" if name in containers else "initContainers": [{"name": name, **patch}]}
+        key = "containers" if name in containers else "initContainers"
+        spec = {key: [{"name": name, "resources": resources}]}
     args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
-    return combine_responses([ctx.kubectl.call(*args, "--patch", json.dumps({"spec": patch}), check=False)])
+    response = ctx.kubectl.call(*args, "--patch", json.dumps({"spec": spec}), check=False)
+    return combine_responses([response])
 
 
 def _start_hog(ctx: StageContext, press: Press) -> None:
     _wait_for_statistics(ctx)
-    target = parse_memory_bytes(press.available) >> 20
-    args = [f"url={KUBELET_URL}", f"folder={ctx.cluster.credentials_folder}", f"target_mib={target}"]
-    args += [f"floor_mib={target // 2}", "deadline_s=3600", "hold_s=3600"]
-    script = f"{PROJECT_FOLDER}/node-scripts/hog.py"
-    argv = ("systemd-run", "--quiet", "--collect", f"--unit={HOG_UNIT}", "--slice=lab.slice", "python3", script, *args)
-    ctx.host.run(Command(argv=argv))
+    target_mib = parse_memory_bytes(press.available) // MIB
+    as_unit = ("systemd-run", "--quiet", "--collect", f"--unit={HOG_UNIT}", "--slice=lab.slice")
+    hog = (
+        "python3",
+        f"{PROJECT_FOLDER}/node-scripts/hog.py",
+        f"url={KUBELET_URL}",
+        f"folder={ctx.cluster.credentials_folder}",
+        f"target_mib={target_mib}",
+        f"floor_mib={target_mib // 2}",
+        "deadline_s=3600",
+        "hold_s=3600",
+    )
+    ctx.host.run(Command(argv=(*as_unit, *hog)))
 
 
 def _wait_for_statistics(ctx: StageContext) -> None:
@@ -141,12 +166,16 @@ def _wait_for_statistics(ctx: StageContext) -> None:
     )
 
     def probe() -> tuple[bool, str]:
-        pods, lagging = ctx.list_pods(), {}
-        usage = json.loads(ctx.host.run(Command(argv=argv, repeatable=True)).stdout).get("pods", {})
+        pods = ctx.list_pods()
+        summary = ctx.host.run(Command(argv=argv, repeatable=True)).stdout
+        usage_bytes = json.loads(summary).get("pods", {})
+        lagging = {}
         for name in ctx.experiment.pods:
-            reported, expected = (usage.get(f"{NAMESPACE}/{name}") or 0) >> 20, ctx.experiment.cases[name].allocated_mib
-            if read_status(pods.get(name)).is_running and reported < expected:
-                lagging[name] = f"{reported} of {expected} MiB"
+            reported_bytes = usage_bytes.get(f"{NAMESPACE}/{name}") or 0
+            reported_mib = reported_bytes // MIB
+            expected_mib = ctx.experiment.cases[name].allocated_mib
+            if read_status(pods.get(name)).is_running and reported_mib < expected_mib:
+                lagging[name] = f"{reported_mib} of {expected_mib} MiB"
         return not lagging, str(lagging)
 
     poll(

@@ -45,7 +45,7 @@ def combine_responses(completed: Sequence[Completed]) -> ActionResult:
         if not any(text in result.stderr for text in UNSUPPORTED):
             require_response(result)
     rejections = [result for result in completed if result.exit_status != 0]
-    first = (rejections or completed)[0]
+    first = rejections[0] if rejections else completed[0]
     is_partial = 0 < len(rejections) < len(completed)
     return ActionResult(exit=first.exit_status, text=join_output(first), is_partial=is_partial)
 

@@ -47,17 +47,21 @@ def run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResu
 def _run_command(ctx: StageContext, action: Exec, timeout_s: float) -> ActionResult:
     argv = ("sh", "-c", action.command) if isinstance(action.command, str) else tuple(action.command)
     if action.pod is None:
-        return ActionResult(command=ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False)))
+        result = ctx.host.run(Command(argv=argv, timeout_s=timeout_s, check=False))
+        return ActionResult(command=result)
     container = action.container or ctx.experiment.cases[action.pod].containers[0]
     target = (ctx.experiment.name_pod(action.pod), "-n", NAMESPACE, "-c", container)
-    return _read_exec(ctx.kubectl.call("exec", *target, "--", *argv, timeout_s=timeout_s, check=False))
+    result = ctx.kubectl.call("exec", *target, "--", *argv, timeout_s=timeout_s, check=False)
+    return _read_exec(result)
 
 
 def _read_exec(result: Completed) -> ActionResult:
     if result.exit_status == 0:
         return ActionResult(command=result)
     if match := COMMAND_EXIT.search(result.stderr):
-        return ActionResult(command=replace(result, exit_status=int(match[1]), stderr=result.stderr[: match.start()]))
+        own_stderr = result.stderr[: match.start()]
+        command = replace(result, exit_status=int(match[1]), stderr=own_stderr)
+        return ActionResult(command=command)
     if any(text in result.stderr for text in EXEC_REFUSALS):
         return ActionResult(exit=result.exit_status, text=join_output(result))
     raise CommandError(f"kubectl exec failed: {join_output(result)}")
@@ -65,7 +69,10 @@ def _read_exec(result: Completed) -> ActionResult:
 
 def send_patch(ctx: StageContext, patch: Patch) -> ActionResult:
     """Patch a pod or another object. Raise CommandError if the API server did not answer."""
-    target = f"pod/{ctx.experiment.name_pod(patch.pod)}" if patch.pod else str(patch.object)
+    if patch.pod:
+        target = f"pod/{ctx.experiment.name_pod(patch.pod)}"
+    else:
+        target = str(patch.object)
     args = ["patch", target, "-n", NAMESPACE, "--type", patch.type]
     if patch.subresource:
         args += ["--subresource", patch.subresource]

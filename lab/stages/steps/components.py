@@ -27,7 +27,8 @@ def list_restarts(step: Step) -> dict[str, str]:
         return {"kubelet": ""}
     if step.restart:
         return {step.restart: ""}
-    return {str(component): change for component, change in (step.upgrade or {}).items()}
+    changes = step.upgrade or {}
+    return {str(component): change for component, change in changes.items()}
 
 
 def restart_components(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
@@ -57,7 +58,8 @@ def _restart_kubelet(ctx: StageContext, change: str, step: Step) -> StageContext
     was_stopped = ctx.cluster.is_kubelet_stopped
     failed = _list_failed(ctx)
     try:
-        ctx = replace(ctx, cluster=ctx.cluster.swap("kubelet", change, step.kubelet or {}))
+        cluster = ctx.cluster.swap("kubelet", change, step.kubelet or {})
+        ctx = replace(ctx, cluster=cluster)
         _wait_for_admission(ctx, failed, Deadline.after(step.deadline_s))
     except CommandError:
         # The kubelet tells systemd that it is ready before it starts its container manager, which may still refuse.
@@ -76,7 +78,7 @@ def _wait_for_admission(ctx: StageContext, failed_before: set[str], deadline: De
         # Housekeeping sets this gauge, and first runs after admission.
         if "kubelet_desired_pods{" not in metrics:
             return False, "admission has not finished"
-        rejected = sum(map(int, REJECTIONS.findall(metrics)))
+        rejected = sum(int(count) for count in REJECTIONS.findall(metrics))
         reported = len(_list_failed(ctx) - failed_before)
         return reported >= rejected, f"{rejected} rejected, {reported} reported as failed"
 
@@ -94,15 +96,19 @@ def _wait_until_node_is_lost(ctx: StageContext) -> None:
     ctx.progress("the kubelet refuses to start; waiting until the control plane notices")
 
     def probe() -> tuple[bool, str]:
-        ready = read_status(ctx.kubectl.get("node", NODE)).find("Ready").status
+        node = ctx.kubectl.get("node", NODE)
+        ready = read_status(node).find("Ready").status
         return ready == "Unknown", f"Ready is {ready}"
 
-    poll(ctx, "the node controller to notice the stopped kubelet", probe, Deadline.after(NODE_LOST_S), interval_s=2.0)
+    deadline = Deadline.after(NODE_LOST_S)
+    poll(ctx, "the node controller to notice the stopped kubelet", probe, deadline, interval_s=2.0)
 
 
 def _wait_until_node_is_available(ctx: StageContext) -> None:
     def probe() -> tuple[bool, str]:
-        taints = [taint["key"] for taint in ctx.kubectl.get("node", NODE)["spec"].get("taints", ())]
-        return not set(taints) & set(UNAVAILABLE_TAINTS), f"taints {taints}"
+        node = ctx.kubectl.get("node", NODE)
+        taints = [taint["key"] for taint in node["spec"].get("taints", ())]
+        is_available = not any(taint in UNAVAILABLE_TAINTS for taint in taints)
+        return is_available, f"taints {taints}"
 
     poll(ctx, "the node controller to remove its taints", probe, Deadline.after(NODE_LOST_S))

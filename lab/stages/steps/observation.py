@@ -47,7 +47,8 @@ class NodeStatus:
 
     def locate_condition(self, name: str) -> str:
         """Return the source of a condition."""
-        return self.locate("conditions", list(self.conditions).index(name), "status")
+        position = list(self.conditions).index(name)
+        return self.locate("conditions", position, "status")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -66,14 +67,20 @@ class PodSnapshot:
     @property
     def state(self) -> str:
         """A summary based on the cgroup, because a mirror pod's status can remain stale after a kubelet upgrade."""
-        status, containers = self.listed.status, self.listed.containers
-        if self.observed.cgroup_class is None:
+        status = self.listed.status
+        cgroup_class = self.observed.cgroup_class
+        if cgroup_class is None:
             return str(status.reason or status.phase)
-        counts = [f"{item.name} {item.status.restart_count}" for item in containers if item.status.restart_count]
-        breakdown = f" ({', '.join(counts)})" if len(containers) > 1 else ""
-        restarts = f", {count(status.restarts, 'restart')}{breakdown}" if counts else ""
-        mismatch = "" if status.qos_class == self.observed.cgroup_class else f" (status: {status.qos_class})"
-        return f"{self.observed.cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}{mismatch}{restarts}"
+        text = f"{cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}"
+        if status.qos_class != cgroup_class:
+            text += f" (status: {status.qos_class})"
+        restarted = [item for item in self.listed.containers if item.status.restart_count]
+        if restarted:
+            text += f", {count(status.restarts, 'restart')}"
+            if len(self.listed.containers) > 1:
+                counts = [f"{item.name} {item.status.restart_count}" for item in restarted]
+                text += f" ({', '.join(counts)})"
+        return text
 
     def locate(self, field: str) -> str:
         """Return the source of a field of the status."""
@@ -161,30 +168,52 @@ class StepResults:
 def parse(raw: Raw) -> StepResults:
     """Parse every step. Output about the components remains current until a later step replaces it."""
     files = {file: text for file, text in raw.items() if not file[0].isdigit()}
-    steps, timeline = {}, Timeline()
-    for number, step in enumerate(json.loads(raw["plan.json"])["steps"], start=1):
-        step_files = {file.partition("-")[2]: text for file, text in raw.items() if file.startswith(f"{number}-")}
-        files = {**{file: text for file, text in files.items() if file not in PER_STEP}, **step_files}
-        answer = json.loads(step_files["answer.json"]) if "answer.json" in step_files else None
-        # The kernel log is the last file of a snapshot.
-        is_complete = "kernel.log" in step_files
-        steps[str(step["name"])] = StepResult(
-            name=step["name"],
-            number=number,
-            action=next(action for action in ACTIONS if action in step),
-            upgrade=step.get("upgrade", {}),
-            answer=None if answer is None else "refused" if answer["exit"] else "accepted",
-            message="" if answer is None else answer["text"],
-            command=_parse_command(answer) if answer and "exit_code" in answer else None,
-            problem=step_files.get("problem.txt", "" if answer else "the step was not taken").strip(),
-            hangs=step_files.get("hangs.txt", "").strip(),
-            duration_s=float(step_files["duration.txt"]) if "duration.txt" in step_files else None,
-            snapshot=_parse_snapshot(files, number, timeline) if is_complete else None,
-            files=frozenset(file for file, text in step_files.items() if text),
-        )
+    plan = json.loads(raw["plan.json"])
+    steps = {}
+    timeline = Timeline()
+    for number, step in enumerate(plan["steps"], start=1):
+        step_files = _select_step_files(raw, number)
+        lasting = {file: text for file, text in files.items() if file not in PER_STEP}
+        files = lasting | step_files
+        steps[str(step["name"])] = _parse_step(step, number, step_files, files, timeline)
     has_real_images = any(name.endswith(container_logs.FILE) for name in raw)
     engine = Engine.from_raw(raw)
-    return StepResults(steps=steps, has_slow_images=has_real_images and engine.is_user_mode, engine=engine)
+    has_slow_images = has_real_images and engine.is_user_mode
+    return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
+
+
+def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
+    """Return the files of a step, without its number in their names."""
+    prefix = f"{number}-"
+    return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
+
+
+def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timeline) -> StepResult:
+    """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
+    answer = json.loads(own["answer.json"]) if "answer.json" in own else None
+    default_problem = "" if answer else "the step was not taken"
+    # The kernel log is the last file of a snapshot.
+    is_complete = "kernel.log" in own
+    return StepResult(
+        name=step["name"],
+        number=number,
+        action=next(action for action in ACTIONS if action in step),
+        upgrade=step.get("upgrade", {}),
+        answer=_describe_answer(answer),
+        message="" if answer is None else answer["text"],
+        command=_parse_command(answer) if answer and "exit_code" in answer else None,
+        problem=own.get("problem.txt", default_problem).strip(),
+        hangs=own.get("hangs.txt", "").strip(),
+        duration_s=float(own["duration.txt"]) if "duration.txt" in own else None,
+        snapshot=_parse_snapshot(current, number, timeline) if is_complete else None,
+        files=frozenset(file for file, text in own.items() if text),
+    )
+
+
+def _describe_answer(answer: JSON | None) -> str | None:
+    if answer is None:
+        return None
+    return "refused" if answer["exit"] else "accepted"
 
 
 def _parse_command(answer: JSON) -> CommandResult:
@@ -192,7 +221,9 @@ def _parse_command(answer: JSON) -> CommandResult:
         return None if name in answer["cut"] else answer[name].strip()
 
     return CommandResult(
-        exit_code=answer["exit_code"], output=read_stream("stdout"), error_output=read_stream("stderr")
+        exit_code=answer["exit_code"],
+        output=read_stream("stdout"),
+        error_output=read_stream("stderr"),
     )
 
 
@@ -209,26 +240,21 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
         kernel_log=locate("kernel.log"),
     )
     events = timeline.add(evidence)
-    uids = {event.pod: event.uid for event in timeline.events} | {name: pod.uid for name, pod in listed.items()}
-    running = {name for name, pod in listed.items() if not pod.status.is_finished}
-    logs = container_logs.parse_logs(*locate(container_logs.FILE)) if container_logs.FILE in files else {}
-    endings = {
-        name: Ending(
-            shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
-            source=timeline.locate_shutdown(uid),
-            terminations=timeline.find_terminations(uid),
-            logs=logs.get(uid, {}),
-        )
-        for name, uid in uids.items()
-    }
-    pods = {
-        name: PodSnapshot(listed=pod, observed=observed[name], ending=endings[name]) for name, pod in listed.items()
-    }
-    ranking, ranking_source = _find_ranking(locate("evictions.log")) if "evictions.log" in files else (None, "")
+    logs = {}
+    if container_logs.FILE in files:
+        logs = container_logs.parse_logs(*locate(container_logs.FILE))
+    endings = _find_endings(listed, timeline, logs)
+    pods = {}
+    for name, pod in listed.items():
+        pods[name] = PodSnapshot(listed=pod, observed=observed[name], ending=endings[name])
+    ranking = None
+    ranking_source = ""
+    if "evictions.log" in files:
+        ranking, ranking_source = _find_ranking(locate("evictions.log"))
     return Snapshot(
         number=number,
         node=_parse_node(locate("node.json")),
-        available_mib=int(files["available.txt"].split()[1]) >> 10 if "available.txt" in files else None,
+        available_mib=_parse_available_mib(files),
         events=events,
         has_api_events=evidence.events is not None,
         ranking=ranking,
@@ -239,18 +265,48 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     )
 
 
+def _find_endings(
+    listed: Mapping[str, ListedPod],
+    timeline: Timeline,
+    logs: Mapping[str, Mapping[str, Sequence[container_logs.Instance]]],
+) -> dict[str, Ending]:
+    """Return the ending of the newest pod of every name, even if it no longer exists."""
+    uids = {event.pod: event.uid for event in timeline.events}
+    uids |= {name: pod.uid for name, pod in listed.items()}
+    running = {name for name, pod in listed.items() if not pod.status.is_finished}
+    endings = {}
+    for name, uid in uids.items():
+        endings[name] = Ending(
+            shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
+            source=timeline.locate_shutdown(uid),
+            terminations=timeline.find_terminations(uid),
+            logs=logs.get(uid, {}),
+        )
+    return endings
+
+
+def _parse_available_mib(files: Raw) -> int | None:
+    if "available.txt" not in files:
+        return None
+    available_kib = int(files["available.txt"].split()[1])
+    return available_kib // 1024
+
+
 def _parse_node(file: File) -> NodeStatus:
     """Return the conditions and the resources. Like cgroup files, quantities are plain numbers in strings."""
-    status = json.loads(file[1])["status"]
-    resources = {
-        key: {
-            name: f"{float(parse_quantity(value)):.3f}".rstrip("0").rstrip(".") for name, value in status[key].items()
-        }
-        for key in ("capacity", "allocatable")
-        if key in status
-    }
+    file_name, text = file
+    status = json.loads(text)["status"]
+    resources = {}
+    for key in ("capacity", "allocatable"):
+        if key in status:
+            resources[key] = {name: _format_quantity(value) for name, value in status[key].items()}
     conditions = {entry["type"]: entry["status"] for entry in status["conditions"]}
-    return NodeStatus(conditions=conditions, resources=resources, lines=PodLines(*file))
+    return NodeStatus(conditions=conditions, resources=resources, lines=PodLines(file_name, text))
+
+
+def _format_quantity(quantity: str) -> str:
+    number = float(parse_quantity(quantity))
+    return f"{number:.3f}".rstrip("0").rstrip(".")
 
 
 def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
@@ -258,15 +314,21 @@ def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
     name, text = log
     for event in parse_events(text):
         if event.kind == "ranked":
-            return tuple(map(strip_namespace, event.pods)), f"{name}:{event.line}"
+            pods = tuple(strip_namespace(pod) for pod in event.pods)
+            return pods, f"{name}:{event.line}"
     return (), ""
 
 
 def _describe_binaries(files: Raw) -> tuple[str, ...]:
     """Return the version and abbreviated SHA-256 of the API server and the kubelet."""
-    sha256 = json.loads(files["binaries.json"])
-    version = json.loads(files["apiserver-version.json"])["gitVersion"]
-    versions = {"kube-apiserver": version, "kubelet": parse_kubelet_version(files["node-facts.txt"])}
-    return tuple(
-        f"{name} {version} ({sha256.get(name, sha256.get('k3s', ''))[:12]})" for name, version in versions.items()
-    )
+    digests = json.loads(files["binaries.json"])
+    versions = {
+        "kube-apiserver": json.loads(files["apiserver-version.json"])["gitVersion"],
+        "kubelet": parse_kubelet_version(files["node-facts.txt"]),
+    }
+    k3s_digest = digests.get("k3s", "")
+    descriptions = []
+    for name, version in versions.items():
+        digest = digests.get(name, k3s_digest)
+        descriptions.append(f"{name} {version} ({digest[:12]})")
+    return tuple(descriptions)

@@ -12,7 +12,7 @@ from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known,
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.kernel import format_file, format_with_unit
 from lab.stages.qos_class import choose_tone
-from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults
+from lab.stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.stages.steps.values import POD
 
 ROUTINE = (Kind.STARTED, Kind.READY, Kind.UNREADY)
@@ -29,60 +29,97 @@ WITH_MESSAGE = (
 MAX_OUTPUT_CHARS = 300
 
 
+class _ChangeFilter:
+    """Hides the rows that are the same as after the previous step."""
+
+    def __init__(self) -> None:
+        self._previous: dict[tuple[str, ...], list[tuple[str, str]]] = {}
+
+    def hide_unchanged(self, entries: Sequence[Entry]) -> Sequence[Entry]:
+        """Return the entries of one row, marked as default if none has changed."""
+        row_without_step = entries[0].row[1:]
+        texts = [(entry.column, entry.text) for entry in entries]
+        if self._previous.get(row_without_step) == texts:
+            return [replace(entry, is_default=True) for entry in entries]
+        self._previous[row_without_step] = texts
+        return entries
+
+
 def tables(results: StepResults, labels: Labels) -> list[Table]:
     """Return the outcome and the events of every step, and the pods and values that it changed."""
-    outcomes, states, seen = list[Entry](), list[Entry](), list[Entry]()
-    previous: dict[tuple[str, ...], list[tuple[str, str]]] = {}
-
-    def hide_unchanged(*entries: Entry) -> Sequence[Entry]:
-        key, texts = entries[0].row[1:], [(entry.column, entry.text) for entry in entries]
-        is_unchanged, previous[key] = previous.get(key) == texts, texts
-        return [replace(entry, is_default=True) for entry in entries] if is_unchanged else entries
-
+    outcomes = []
+    states: list[Entry] = []
+    values: list[Entry] = []
+    changes = _ChangeFilter()
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
-    all_pods = [pod for snapshot in snapshots for pod in snapshot.pods.values()]
-    names_containers = any(len(pod.listed.containers) > 1 for pod in all_pods)
+    names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
     for name, step in results.steps.items():
-        outcomes += _iter_outcomes(step)
+        outcomes.append(_describe_outcome(step))
         pods = step.snapshot.pods if step.snapshot else {}
         for pod, label in label_pods(pods, labels):
-            states += hide_unchanged(*_iter_state((name, label), pods[pod], names_containers=names_containers))
+            state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
+            states += changes.hide_unchanged(state)
             for value in POD.list_table_values(pods[pod]):
                 text = format_with_unit(value.value, value.unit)
-                seen += hide_unchanged(Entry((name, label, value.quantity), text))
+                entry = Entry((name, label, value.quantity), text)
+                values += changes.hide_unchanged([entry])
     return [
         Table(("Step",), outcomes),
         Table(("Step", "Pod", "Event"), list(_iter_events(results, labels))),
         Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
-        Table(("Step", "Pod", "New or changed value"), seen),
+        Table(("Step", "Pod", "New or changed value"), values),
     ]
 
 
-def _iter_outcomes(step: StepResult) -> Iterator[Entry]:
+def _has_several_containers(snapshot: Snapshot) -> bool:
+    return any(len(pod.listed.containers) > 1 for pod in snapshot.pods.values())
+
+
+def _get_events(step: StepResult) -> Sequence[Event]:
+    return step.snapshot.events if step.snapshot else ()
+
+
+def _describe_outcome(step: StepResult) -> Entry:
     outcome = "did not finish" if step.problem else format_known(step.answer)
     tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
     tone = tones.get(outcome, "bad")
     is_routine = outcome == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
     if step.command and not step.problem:
         outcome = f"exit code {step.command.exit_code}"
-    yield Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
+    return Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
 
 
 def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
     """Yield the time of every event. Equal events of one step, such as the kills of several processes, share a row."""
-    events = [(step, event) for step in results.steps.values() if step.snapshot for event in step.snapshot.events]
-    origin = min((event.time_s for _, event in events if event.time_s), default=0.0)
+    known_times = []
+    for step in results.steps.values():
+        known_times += [event.time_s for event in _get_events(step) if event.time_s]
+    origin = min(known_times, default=0.0)
+
     # These fix the order of the steps, whichever version has an event first.
-    yield from (Entry((name, "", ""), "", is_default=True) for name in results.steps)
+    for name in results.steps:
+        yield Entry((name, "", ""), "", is_default=True)
+
     times: dict[tuple[str, str, str], list[float | None]] = {}
-    for step, event in events:
-        if event.kind not in ROUTINE:
-            row = step.name, labels.get(event.pod, event.pod), _describe_event(event)
-            times.setdefault(row, []).append(event.time_s and event.time_s - origin)
+    for step in results.steps.values():
+        for event in _get_events(step):
+            if event.kind in ROUTINE:
+                continue
+            row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
+            elapsed_s = event.time_s - origin if event.time_s else event.time_s
+            times.setdefault(row, []).append(elapsed_s)
     for row, seconds in times.items():
-        count = f" ({len(seconds)} times)" if len(seconds) > 1 else ""
-        when = "time unknown" if set(seconds) == {None} else f"at {format_range(seconds, '{:.0f}')} s"
-        yield Entry(row, when + count)
+        yield Entry(row, _format_times(seconds))
+
+
+def _format_times(seconds: Sequence[float | None]) -> str:
+    if all(second is None for second in seconds):
+        text = "time unknown"
+    else:
+        text = f"at {format_range(seconds, '{:.0f}')} s"
+    if len(seconds) > 1:
+        text += f" ({len(seconds)} times)"
+    return text
 
 
 def _describe_event(event: Event) -> str:
@@ -90,30 +127,32 @@ def _describe_event(event: Event) -> str:
     if event.kind is Kind.TERMINATED and event.exit_code is not None:
         return f"{text} with exit code {event.exit_code}"
     if event.kind is Kind.PROBE_FAILED:
-        return f"container {event.container} failed its {event.message.split()[0].lower()} probe"
-    return f"{text}: the {event.message}" if event.kind is Kind.PROBE_KILL else text
+        probe = event.message.split()[0].lower()
+        return f"container {event.container} failed its {probe} probe"
+    if event.kind is Kind.PROBE_KILL:
+        return f"{text}: the {event.message}"
+    return text
 
 
 def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: bool) -> Iterator[Entry]:
-    listed, observed = pod.listed, pod.observed
-    state = format_known(listed.status.reason or listed.status.phase)
+    listed = pod.listed
+    status = listed.status
+    state = format_known(status.reason or status.phase)
     yield Entry(row, state, "State", is_default=state == "Running")
-    is_unready = state == "Running" and listed.status.is_ready is False
-    yield Entry(row, "yes" if listed.status.is_ready else "no", "Ready", is_default=not is_unready)
+    is_unready = state == "Running" and status.is_ready is False
+    yield Entry(row, "yes" if status.is_ready else "no", "Ready", is_default=not is_unready)
     yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
-    if qos := observed.cgroup_class:
+    if qos := pod.observed.cgroup_class:
         yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec))
-        yield Entry(
-            row, format_known(listed.status.qos_class), "status.qosClass", is_default=listed.status.qos_class == qos
-        )
+        stored_qos = status.qos_class
+        yield Entry(row, format_known(stored_qos), "status.qosClass", is_default=stored_qos == qos)
         for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
-            text = format_file(file, observed.cgroup)
+            text = format_file(file, pod.observed.cgroup)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for container in listed.containers:
         column = f"Restarts of {container.name}" if names_containers else "Restarts"
-        yield Entry(
-            row, format_known(container.status.restart_count), column, is_default=not container.status.restart_count
-        )
+        restarts = container.status.restart_count
+        yield Entry(row, format_known(restarts), column, is_default=not restarts)
 
 
 def notes(results: StepResults, labels: Labels) -> list[str]:
@@ -122,10 +161,11 @@ def notes(results: StepResults, labels: Labels) -> list[str]:
     reported: set[str] = set()
     for name, step in results.steps.items():
         texts = [step.problem, step.hangs, *_iter_answer(step)]
-        for event in step.snapshot.events if step.snapshot else ():
+        for event in _get_events(step):
             text = f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}"
             # A probe that keeps failing has the same message in every step.
-            if event.kind in WITH_MESSAGE and not (event.container and text in reported):
+            is_repeated = event.container and text in reported
+            if event.kind in WITH_MESSAGE and not is_repeated:
                 reported.add(text)
                 texts.append(text)
         for pod, cause in _iter_node_causes(step, results.engine):
@@ -148,18 +188,26 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
         log: list[str] = []
         if pod.listed.status.restarts or not pod.listed.status.is_ready:
             for instances in pod.ending.logs.values():
-                log += [line for instance in instances for line in instance.log.tail]
+                for instance in instances:
+                    log += instance.log.tail
         for cause in engine.explain(pod.listed.spec, messages, log):
             yield name, cause
 
 
 def _iter_answer(step: StepResult) -> Iterator[str]:
     # The API server only warns about a field that it does not know, and drops it from a patch.
-    if step.answer == "refused" or (step.action == "patch" and "Warning: " in step.message):
+    has_warning = step.action == "patch" and "Warning: " in step.message
+    if step.answer == "refused" or has_warning:
         yield step.message
     if step.command:
-        for title, text in (("output", step.command.output), ("error output", step.command.error_output)):
-            if text is None:
-                yield f"the {title} is too long to be stored, so claims cannot read it"
-            elif text:
-                yield f"{title}: {text[:MAX_OUTPUT_CHARS]}{'…' if len(text) > MAX_OUTPUT_CHARS else ''}"
+        yield _describe_output("output", step.command.output)
+        yield _describe_output("error output", step.command.error_output)
+
+
+def _describe_output(title: str, text: str | None) -> str:
+    """Return the note about a stream of a command; empty if it printed nothing."""
+    if text is None:
+        return f"the {title} is too long to be stored, so claims cannot read it"
+    if len(text) > MAX_OUTPUT_CHARS:
+        return f"{title}: {text[:MAX_OUTPUT_CHARS]}…"
+    return f"{title}: {text}" if text else ""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import time
+from collections.abc import Mapping
 
 from lab.core.model import JSON, NodeError
 from lab.experiment import NODE
@@ -16,7 +17,10 @@ from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
 RETRY_S = 15.0
 """The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""
 START_ERRORS = ("StartError", "RunContainerError", "CreateContainer")
-UNSCHEDULABLE, RESIZE_PENDING, RESIZING = "is unschedulable", "has a pending resize", "is being resized"
+UNSCHEDULABLE = "is unschedulable"
+RESIZE_PENDING = "has a pending resize"
+RESIZING = "is being resized"
+_FAILING = "cannot start"
 ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
 """The resizable resources, with the granularity of their cgroup limits."""
 PROBE_FAILURE = re.compile(r"^container \S+ is not ready: \w+ probe failed")
@@ -37,41 +41,70 @@ class SettleWatch:
 
     def probe(self, *, is_last: bool) -> tuple[bool, str]:
         """Return whether all pods have settled, and the states of the others. Raise PodsStuck if they will not."""
-        pods, now = self._ctx.list_pods(), time.monotonic()
-        states = {name: state for name, pod in pods.items() if (state := get_transient_state(pod))}
+        pods = self._ctx.list_pods()
+        now = time.monotonic()
+        states = _select_transient_states(pods)
         blocked = {name: state for name, state in states.items() if state in (UNSCHEDULABLE, RESIZE_PENDING)}
         failing = self._find_failing({name: pods[name] for name in states if name not in blocked})
         if blocked and self._is_node_starting():
             blocked = {}
-        for name, reason in failing.items():
-            if (name, "") not in self._since:
-                self._ctx.progress(mask_text(self._ctx.experiment, f"{name}: {reason}"))
-        self._since = {key: self._since.get(key, now) for key in (blocked | dict.fromkeys(failing, "")).items()}
-        ages = {name: now - since for (name, _), since in self._since.items()}
-        reasons = {
-            name: failing.get(name) or _explain_delay(read_status(pods[name]))
-            for name in states
-            if name not in blocked or ages[name] < CONFIRM_S
-        }
-        text = "; ".join(f"{name} {states[name]}: {reason}".removesuffix(": ") for name, reason in reasons.items())
-        is_lasting = is_last or all(ages.get(name, 0) >= RETRY_S for name in reasons)
-        if reasons and is_lasting and all(reasons.values()) and not any(map(_blames_node, reasons.values())):
+        self._announce(failing)
+        ages_s = self._update_ages(blocked | dict.fromkeys(failing, _FAILING), now)
+
+        reasons = {}
+        for name in states:
+            is_blocked_for_good = name in blocked and ages_s[name] >= CONFIRM_S
+            if not is_blocked_for_good:
+                reasons[name] = failing.get(name) or _explain_delay(read_status(pods[name]))
+        if not reasons:
+            return True, ""
+        text = _describe_unsettled(states, reasons)
+        is_lasting = is_last or all(ages_s.get(name, 0) >= RETRY_S for name in reasons)
+        is_explained = all(reason and not _blames_node(reason) for reason in reasons.values())
+        if is_lasting and is_explained:
             raise PodsStuck(text)
-        return not reasons, text
+        return False, text
+
+    def _announce(self, failing: dict[str, str]) -> None:
+        """Report the pods that were not yet failing at the previous probe."""
+        for name, reason in failing.items():
+            if (name, _FAILING) not in self._since:
+                self._ctx.progress(mask_text(self._ctx.experiment, f"{name}: {reason}"))
+
+    def _update_ages(self, states: dict[str, str], now: float) -> dict[str, float]:
+        """Return how long each pod has been in its state, and forget all other states."""
+        self._since = {key: self._since.get(key, now) for key in states.items()}
+        return {name: now - since for (name, _), since in self._since.items()}
 
     def _find_failing(self, pods: dict[str, JSON]) -> dict[str, str]:
         """Return why pods cannot start. A load that ran and is about to restart does not count."""
         stuck = self._starts.find_stuck(pods)
         if self._ctx.experiment.node.real_images:
             return stuck
-        return {
-            name: reason
-            for name, reason in stuck.items()
-            if read_status(pods[name]).phase == "Pending" or any(error in reason for error in START_ERRORS)
-        }
+        failing = {}
+        for name, reason in stuck.items():
+            is_pending = read_status(pods[name]).phase == "Pending"
+            if is_pending or any(error in reason for error in START_ERRORS):
+                failing[name] = reason
+        return failing
 
     def _is_node_starting(self) -> bool:
-        return any(taint["key"] == NOT_READY for taint in self._ctx.kubectl.get("node", NODE)["spec"].get("taints", ()))
+        node = self._ctx.kubectl.get("node", NODE)
+        taints = node["spec"].get("taints", ())
+        return any(taint["key"] == NOT_READY for taint in taints)
+
+
+def _select_transient_states(pods: Mapping[str, JSON]) -> dict[str, str]:
+    states = {name: get_transient_state(pod) for name, pod in pods.items()}
+    return {name: state for name, state in states.items() if state}
+
+
+def _describe_unsettled(states: Mapping[str, str], reasons: Mapping[str, str]) -> str:
+    texts = []
+    for name, reason in reasons.items():
+        text = f"{name} {states[name]}: {reason}"
+        texts.append(text.removesuffix(": "))
+    return "; ".join(texts)
 
 
 def _blames_node(reason: str) -> bool:
@@ -81,9 +114,11 @@ def _blames_node(reason: str) -> bool:
 
 def get_transient_state(pod: JSON) -> str:
     """Return the state of a pod, or an empty string if it has terminated or runs as its spec says."""
-    metadata, status = pod["metadata"], read_status(pod)
+    metadata = pod["metadata"]
+    status = read_status(pod)
     # The QoS class is immutable, so after a kubelet upgrade a mirror pod's status may be rejected forever.
-    if "kubernetes.io/config.mirror" in metadata.get("annotations", {}) or status.is_finished:
+    is_mirror = "kubernetes.io/config.mirror" in metadata.get("annotations", {})
+    if is_mirror or status.is_finished:
         return ""
     if "deletionTimestamp" in metadata:
         return "is terminating"
@@ -91,8 +126,9 @@ def get_transient_state(pod: JSON) -> str:
         return "is preempting other pods" if status.nominated_node_name else UNSCHEDULABLE
     # A status or condition of an older generation describes the previous resize.
     pending = status.find("PodResizePending")
-    observed = (pending if pending.type else status).observed_generation
-    if status.find("PodResizeInProgress").type or (observed is not None and observed < metadata.get("generation", 0)):
+    observed = pending.observed_generation if pending.type else status.observed_generation
+    is_outdated = observed is not None and observed < metadata.get("generation", 0)
+    if status.find("PodResizeInProgress").type or is_outdated:
         return RESIZING
     if pending.type:
         return RESIZE_PENDING
@@ -100,20 +136,26 @@ def get_transient_state(pod: JSON) -> str:
 
 
 def _compare_with_spec(pod: JSON, status: Status) -> str:
-    spec, statuses = pod["spec"], status.containers
-    sidecars = [entry for entry in spec.get("initContainers", ()) if entry.get("restartPolicy") == "Always"]
-    if not all(statuses.get(entry["name"], NOT_CREATED).is_running for entry in sidecars):
-        return "has a sidecar that is not running"
+    spec = pod["spec"]
+    statuses = status.containers
+    init_containers = spec.get("initContainers", ())
+    sidecars = [entry for entry in init_containers if entry.get("restartPolicy") == "Always"]
+    for sidecar in sidecars:
+        if not statuses.get(sidecar["name"], NOT_CREATED).is_running:
+            return "has a sidecar that is not running"
     if pod["metadata"].get("generation") == 1:
         return ""
-    applied = all(_has_resources(entry, statuses[entry["name"]]) for entry in (*sidecars, *spec["containers"]))
-    return "" if applied and _has_pod_limits(spec, status) else RESIZING
+    for container in (*sidecars, *spec["containers"]):
+        if not _has_resources(container, statuses[container["name"]]):
+            return RESIZING
+    return "" if _has_pod_limits(spec, status) else RESIZING
 
 
 def _has_resources(container: JSON, status: ContainerStatus) -> bool:
     """Compare what can be resized. The status may also list limits that are inherited from the pod."""
     for kind in ("requests", "limits"):
-        desired, actual = container.get("resources", {}).get(kind, {}), status.resources.get(kind, {})
+        desired = container.get("resources", {}).get(kind, {})
+        actual = status.resources.get(kind, {})
         for name in desired.keys() & ROUNDING.keys():
             if name not in actual or parse_quantity(actual[name]) != parse_quantity(desired[name]):
                 return False
@@ -122,17 +164,21 @@ def _has_resources(container: JSON, status: ContainerStatus) -> bool:
 
 def _has_pod_limits(spec: JSON, status: Status) -> bool:
     """Compare pod-level limits. The status has those of the cgroup, which are rounded and include the overhead."""
-    desired, actual = spec.get("resources", {}).get("limits", {}), status.resources.get("limits", {})
+    desired = spec.get("resources", {}).get("limits", {})
+    actual = status.resources.get("limits", {})
     overhead = spec.get("overhead", {})
-    return all(
-        abs(parse_quantity(actual[name]) - parse_quantity(desired[name]) - parse_quantity(overhead.get(name, 0))) < unit
-        for name, unit in ROUNDING.items()
-        if name in desired and name in actual
-    )
+    for name, granularity in ROUNDING.items():
+        if name not in desired or name not in actual:
+            continue
+        expected = parse_quantity(desired[name]) + parse_quantity(overhead.get(name, 0))
+        if abs(parse_quantity(actual[name]) - expected) >= granularity:
+            return False
+    return True
 
 
 def _explain_delay(status: Status) -> str:
     """Return the kubelet's reasons for an unfinished resize and for waiting containers."""
     waiting = [container.state.waiting for container in status.containers.values()]
     states: list[Condition | StateDetails | None] = [status.find("PodResizeInProgress"), *waiting]
-    return "; ".join(f"{state.reason}: {state.message}" for state in states if state and state.message)
+    reasons = [f"{state.reason}: {state.message}" for state in states if state and state.message]
+    return "; ".join(reasons)

@@ -60,12 +60,14 @@ def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal) 
     ctx.save(f"{number}-pods.json", _mask_messages(ctx, pods))
     ctx.save(f"{number}-node.json", ctx.get_node_json())
     args = [f"{name}={pod.uid}" for name, pod in parse_lab_pods(pods).items()]
-    ctx.save(f"{number}-cgroups.jsonl", ctx.script("pod_cgroups.py", *args, repeatable=True).stdout)
+    cgroups = ctx.script("pod_cgroups.py", *args, repeatable=True)
+    ctx.save(f"{number}-cgroups.jsonl", cgroups.stdout)
     inside.save(ctx, pods, f"{number}-")
     save_extra_files(ctx, "steps", f"{number}-files.txt")
     if ctx.experiment.node.real_images:
         _save_logs(ctx, number)
-    ctx.save(f"{number}-events.json", _mask_messages(ctx, ctx.kubectl.raw(EVENTS)))
+    events = ctx.kubectl.raw(EVENTS)
+    ctx.save(f"{number}-events.json", _mask_messages(ctx, events))
     kubelet, kernel = journal.read(ctx)
     ctx.save(f"{number}-evictions.log", select_lines(kubelet, MARKS))
     ctx.save(f"{number}-lifecycle.log", select_lines(kubelet, LIFECYCLE_MARKS))
@@ -77,8 +79,9 @@ def save_snapshot(ctx: StageContext, number: int, step: Step, journal: Journal) 
 
 def _save_logs(ctx: StageContext, number: int) -> None:
     masker = build_masker(ctx.experiment)
-    lines = ctx.script(LOG_SCRIPT, "print", repeatable=True).stdout.splitlines()
-    ctx.save(f"{number}-logs.jsonl", "".join(masker.mask_json(line, "text") for line in lines))
+    output = ctx.script(LOG_SCRIPT, "print", repeatable=True).stdout
+    masked = [masker.mask_json(line, "text") for line in output.splitlines()]
+    ctx.save(f"{number}-logs.jsonl", "".join(masked))
 
 
 def _mask_messages(ctx: StageContext, document: str) -> str:

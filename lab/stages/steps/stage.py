@@ -28,7 +28,7 @@ from lab.stages.steps.settling import PodsStuck
 from lab.stages.steps.snapshot import EVENTS, Journal, manage_logs, save_snapshot, select_log_scripts
 from lab.stages.steps.validation import validate
 from lab.stages.steps.values import RECORD
-from lab.stages.steps.waits import SECONDS, SETTLED, Baseline, names_pod, wait_for
+from lab.stages.steps.waits import SECONDS, SETTLED, Baseline, find_pod_name, wait_for
 
 
 def collect(ctx: StageContext) -> None:
@@ -46,7 +46,8 @@ def collect(ctx: StageContext) -> None:
     manage_logs(ctx, "reset")
     journal = Journal(ctx.get_journal_cursor())
     for number, step in enumerate(steps, start=1):
-        ctx.status(f"{number} of {len(steps)}, {step.name}", (number - 1) / len(steps))
+        done = (number - 1) / len(steps)
+        ctx.status(f"{number} of {len(steps)}, {step.name}", done)
         ctx = _run_step(ctx, number, step, journal)
 
 
@@ -63,7 +64,8 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
         answer, ctx = execute(ctx, step)
         ctx.save(f"{number}-answer.json", answer.serialize(mask))
         _wait_for_effect(ctx, number, step, answer, before)
-        ctx.save(f"{number}-duration.txt", f"{time.monotonic() - started:.1f}\n")
+        duration_s = time.monotonic() - started
+        ctx.save(f"{number}-duration.txt", f"{duration_s:.1f}\n")
         ctx.cluster.check_processes(force=True)
     except NodeFault:
         raise
@@ -83,7 +85,8 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
         if not answer.is_partial:
             return
         # The pod in the condition may be the rejected one.
-        if names_pod(condition) and condition.split()[1] not in ctx.list_pods():
+        pod = find_pod_name(condition)
+        if pod and pod not in ctx.list_pods():
             condition = SETTLED
     if condition == SETTLED and ctx.cluster.is_kubelet_stopped:
         # Nothing changes the pods.
@@ -105,12 +108,22 @@ def pods(experiment: Experiment) -> tuple[str, ...]:
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods, the objects that steps apply, and the steps themselves."""
-    applied = [name for step in experiment.steps for name in to_tuple(step.apply)]
-    objects = [name for name in dict.fromkeys(applied) if experiment.cases[name].objects]
+    objects = [name for name in _list_applied(experiment) if experiment.cases[name].objects]
     texts = experiment.render_stage("steps", *pods(experiment), *objects, "namespace")
     if experiment.node.real_images:
         texts = strip_secrets(experiment, texts)
-    return {**texts, "steps": json.dumps(experiment.step_tables), **list_extra_files(experiment, "steps")}
+    steps = json.dumps(experiment.step_tables)
+    return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
+
+
+def _list_applied(experiment: Experiment) -> list[str]:
+    """Return the cases that steps apply, each once and in order."""
+    names = []
+    for step in experiment.steps:
+        for name in to_tuple(step.apply):
+            if name not in names:
+                names.append(name)
+    return names
 
 
 def select_scripts(experiment: Experiment) -> tuple[str, ...]:
@@ -120,8 +133,9 @@ def select_scripts(experiment: Experiment) -> tuple[str, ...]:
 
 def list_settings(experiment: Experiment) -> dict[str, Any]:
     """Return which of the applied pods are static pods. The steps themselves decide the order."""
-    applied = {name for step in experiment.steps for name in to_tuple(step.apply)}
-    return {f"cases/{name}.static": experiment.cases[name].static for name in experiment.pods if name in applied}
+    applied = _list_applied(experiment)
+    names = [name for name in experiment.pods if name in applied]
+    return {f"cases/{name}.static": experiment.cases[name].static for name in names}
 
 
 def estimate(experiment: Experiment, options: Options) -> float:
@@ -129,7 +143,8 @@ def estimate(experiment: Experiment, options: Options) -> float:
     total = 3.0 * len(pods(experiment))
     for step in experiment.steps:
         total += 7.0
-        for condition in {step.after, step.wait, step.until} - {None, SETTLED}:
+        conditions = {step.after, step.wait, step.until} - {None, SETTLED}
+        for condition in conditions:
             fixed = SECONDS.fullmatch(str(condition))
             total += float(fixed[1]) if fixed else step.deadline_s / 6
     return total

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import itertools
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -15,7 +15,7 @@ from lab.core.version import Version
 from lab.experiment import Experiment
 from lab.stages import Observation
 from lab.stages.common.contract import Labels
-from lab.stages.steps.observation import PodSnapshot, StepResults
+from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults
 
 COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}
 
@@ -31,25 +31,36 @@ def add_upgrade_steps(experiment: Experiment, path: Sequence[str]) -> Experiment
     for number, (old, new) in enumerate(itertools.pairwise(path), start=1):
         order = ("apiserver", "kubelet") if _is_upgrade(old, new) else ("kubelet", "apiserver")
         for component in order:
-            copies = [f"{name}-{number}-{component}" for name in originals]
-            cases |= {
-                copy: structs.replace(cases[name], name=copy) for copy, name in zip(copies, originals, strict=True)
-            }
+            copies = {f"{name}-{number}-{component}": cases[name] for name in originals}
+            for name, case in copies.items():
+                cases[name] = structs.replace(case, name=name)
             steps.append({"name": f"{number} {component}", "upgrade": {component: new}})
-            steps.append({"name": f"{number} {component}, new pods", "apply": copies})
+            steps.append({"name": f"{number} {component}, new pods", "apply": list(copies)})
     return replace(experiment, cases=cases, step_tables=steps)
 
 
 def recover_path(steps: Sequence[Mapping[str, Any]], cell: Cell) -> list[str]:
     """Return the path from which :func:`add_upgrade_steps` generated these steps; empty if it did not."""
     upgrades = steps[1::2]
-    components = [component for step in upgrades for component in step.get("upgrade", ())]
-    names = [f"{index // 2 + 1} {component}" for index, component in enumerate(components)]
-    if [step["name"] for step in steps] != ["start", *(text for name in names for text in (name, f"{name}, new pods"))]:
+    components = []
+    for step in upgrades:
+        components += step.get("upgrade", ())
+    expected_names = ["start"]
+    for index, component in enumerate(components):
+        name = f"{index // 2 + 1} {component}"
+        expected_names += [name, f"{name}, new pods"]
+    if [step["name"] for step in steps] != expected_names:
         return []
-    stops = [target for step in upgrades[::2] for target in step["upgrade"].values()]
-    gates = [str(gate) for gate in cell.gates if stops and stops[0].startswith(f"{gate.name}=")]
-    return [gates[0] if gates else cell.version, *stops] if stops else []
+    stops: list[str] = []
+    # Both components get the same change, so every second upgrade has them all.
+    for step in upgrades[::2]:
+        stops += step["upgrade"].values()
+    if not stops:
+        return []
+    for gate in cell.gates:
+        if stops[0].startswith(f"{gate.name}="):
+            return [str(gate), *stops]
+    return [cell.version, *stops]
 
 
 def _is_upgrade(old: str, new: str) -> bool:
@@ -60,8 +71,14 @@ def _is_upgrade(old: str, new: str) -> bool:
 
 def list_targets(experiment: Experiment, cell: Cell) -> list[Cell]:
     """Return the cells that the steps upgrade to; their binaries must be available before the node starts."""
-    changes = [change for step in experiment.steps for change in (step.upgrade or {}).values()]
-    return list(dict.fromkeys(cell.with_change(change) for change in changes))
+    targets = []
+    for step in experiment.steps:
+        changes = step.upgrade or {}
+        for change in changes.values():
+            target = cell.with_change(change)
+            if target not in targets:
+                targets.append(target)
+    return targets
 
 
 def format_upgrade_table(observation: Observation | None, labels: Labels) -> str:
@@ -71,31 +88,55 @@ def format_upgrade_table(observation: Observation | None, labels: Labels) -> str
     if "start" not in steps or not upgrades:
         return ""
 
-    def get_pods(name: str) -> Mapping[str, PodSnapshot]:
-        snapshot = steps[name].snapshot
-        return snapshot.pods if snapshot and not steps[name].problem else {}
-
-    old = {name: pod.incarnation for name, pod in get_pods("start").items()}
-    header = ["after", *(labels.get(name, name) for name in old), "new pods"]
+    incarnations = {name: pod.incarnation for name, pod in _get_pods(steps["start"]).items()}
+    originals = list(incarnations)
     rows = []
     replaced: dict[str, list[str]] = {}
     for name in ["start", *upgrades]:
         # Prefer the later snapshot, by which time a static pod has restarted.
-        later = f"{name}, new pods"
-        pods = get_pods(later if later in steps else name)
-        suffix = f"-{name.replace(' ', '-')}"
-        new = [f"{pod.removesuffix(suffix)}: {after.state}" for pod, after in pods.items() if pod.endswith(suffix)]
+        pods = _get_pods(steps.get(f"{name}, new pods", steps[name]))
         title = _format_title(steps[name].upgrade) or name
-        for pod in [name for name in old if name in pods]:
-            if pods[pod].incarnation != old[pod]:
-                replaced.setdefault(labels.get(pod, pod), []).append(title)
-            old[pod] = pods[pod].incarnation
-        states = [pods[pod].state if pod in pods else "unknown" for pod in old]
-        rows.append([title, *states, "; ".join(new) or "-"])
-    restarts = "; ".join(f"{pod} after {', '.join(titles)}" for pod, titles in replaced.items())
-    binaries = dict.fromkeys(binary for step in steps.values() if step.snapshot for binary in step.snapshot.binaries)
-    notes = [f"Restarted or recreated: {restarts or 'none'}.", f"Binaries (sha256): {', '.join(binaries)}."]
-    return "\n".join([table(header, rows), "", *map(escape, notes), ""])
+        states = []
+        for original in originals:
+            pod = pods.get(original)
+            states.append(pod.state if pod else "unknown")
+            if pod and pod.incarnation != incarnations[original]:
+                incarnations[original] = pod.incarnation
+                replaced.setdefault(labels.get(original, original), []).append(title)
+        rows.append([title, *states, _describe_new_pods(name, pods)])
+
+    pod_labels = [labels.get(name, name) for name in originals]
+    header = ["after", *pod_labels, "new pods"]
+    restarts = escape(f"Restarted or recreated: {_describe_replaced(replaced)}.")
+    binaries = escape(f"Binaries (sha256): {_describe_binaries(steps.values())}.")
+    return f"{table(header, rows)}\n\n{restarts}\n{binaries}\n"
+
+
+def _get_pods(step: StepResult) -> Mapping[str, PodSnapshot]:
+    return step.state.pods if step.state else {}
+
+
+def _describe_new_pods(step: str, pods: Mapping[str, PodSnapshot]) -> str:
+    """Return the states of the copies that were created after a step."""
+    suffix = "-" + step.replace(" ", "-")
+    states = []
+    for name, pod in pods.items():
+        if name.endswith(suffix):
+            states.append(f"{name.removesuffix(suffix)}: {pod.state}")
+    return "; ".join(states) or "-"
+
+
+def _describe_replaced(replaced: Mapping[str, Sequence[str]]) -> str:
+    texts = [f"{pod} after {', '.join(titles)}" for pod, titles in replaced.items()]
+    return "; ".join(texts) or "none"
+
+
+def _describe_binaries(steps: Collection[StepResult]) -> str:
+    binaries: list[str] = []
+    for step in steps:
+        if step.snapshot:
+            binaries += [binary for binary in step.snapshot.binaries if binary not in binaries]
+    return ", ".join(binaries)
 
 
 def _format_title(upgrade: Mapping[str, str]) -> str:

@@ -24,7 +24,8 @@ def validate(setup: Setup) -> None:
             if list_restarts(step) and setup.cells[0].distro == "k3s":
                 raise UsageError("k3s cannot restart a single component; use --distro upstream on a local node")
         except LabError as error:
-            errors.append(f"{experiment.folder / 'manifests/cases.toml'}: step {step.name!r}: {error}")
+            file = experiment.folder / "manifests/cases.toml"
+            errors.append(f"{file}: step {step.name!r}: {error}")
     if errors:
         raise UsageError("\n".join(errors))
     if experiment.node.real_images:

@@ -43,7 +43,9 @@ class StepContainer:
 
     def locate(self, *path: str) -> str:
         """Return the source of a field of its status."""
-        return self.pod.listed.source(*self.listed.path, *path) if self.listed.path else ""
+        if not self.listed.path:
+            return ""
+        return self.pod.listed.source(*self.listed.path, *path)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,16 +73,29 @@ class GoneContainer:
     logs: Sequence[Instance]
 
 
+@dataclass(frozen=True, slots=True)
+class Eviction:
+    """The kubelet's decision to evict a pod, and its position among those of the step."""
+
+    position: int
+    event: Event
+
+
 def _select_gone_containers(ending: Ending) -> dict[str, GoneContainer]:
     containers = {}
     for name in (*ending.terminations, *ending.logs):
         event = ending.terminations.get(name)
-        containers[name] = GoneContainer(Termination(event) if event else None, ending.logs.get(name, ()))
+        termination = Termination(event) if event else None
+        containers[name] = GoneContainer(termination, ending.logs.get(name, ()))
     return containers
 
 
 def _list_newly_ready(state: Snapshot) -> list[str]:
-    return list(dict.fromkeys(_list_pods(state, Kind.READY)))
+    names = []
+    for name in _list_pods(state, Kind.READY):
+        if name not in names:
+            names.append(name)
+    return names
 
 
 def _select_containers(pod: PodSnapshot) -> dict[str, StepContainer]:
@@ -92,8 +107,9 @@ def _select_gone_pods(state: Snapshot) -> dict[str, Ending]:
     return {name: ending for name, ending in state.endings.items() if name not in state.pods}
 
 
-def _select_evictions(state: Snapshot) -> dict[int, tuple[int, Event]]:
-    return {number: (number, event) for number, event in enumerate(state.select(Kind.EVICTING), start=1)}
+def _select_evictions(state: Snapshot) -> dict[int, Eviction]:
+    events = state.select(Kind.EVICTING)
+    return {position: Eviction(position, event) for position, event in enumerate(events, start=1)}
 
 
 def _list_pods(state: Snapshot, kind: Kind) -> tuple[str, ...]:
@@ -104,7 +120,11 @@ def _list_killed_containers(state: Snapshot) -> tuple[str, ...] | None:
     kills = state.select(Kind.OOM_KILL)
     if any(event.container == UNKNOWN_CONTAINER for event in kills):
         return None
-    return tuple("/".join(filter(None, (event.pod, event.container))) for event in kills)
+    return tuple(_name_victim(event) for event in kills)
+
+
+def _name_victim(event: Event) -> str:
+    return f"{event.pod}/{event.container}" if event.container else event.pod
 
 
 def _list_preempted(state: Snapshot) -> list[str] | None:
@@ -195,7 +215,10 @@ POD = Record[PodSnapshot](
         Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
         Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase")),
         Field(
-            "reason", lambda pod: pod.listed.status.reason, lambda pod: pod.locate("reason"), convert=_convert_reason
+            "reason",
+            lambda pod: pod.listed.status.reason,
+            lambda pod: pod.locate("reason"),
+            convert=_convert_reason,
         ),
         Field("message", lambda pod: pod.listed.status.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
         Field("restarts", lambda pod: pod.listed.status.restarts, lambda pod: pod.locate("containerStatuses")),
@@ -226,9 +249,9 @@ NODE = Record[NodeStatus](
     extras=[_declare_resources("capacity"), _declare_resources("allocatable")],
 )
 
-EVICTION = Record[tuple[int, Event]](
-    [Field("", lambda entry: entry[0], lambda entry: entry[1].source, quantity="evicted as number")],
-    locate=lambda place, number, entry: replace(place, pod=entry[1].pod),
+EVICTION = Record[Eviction](
+    [Field("", lambda entry: entry.position, lambda entry: entry.event.source, quantity="evicted as number")],
+    locate=lambda place, number, entry: replace(place, pod=entry.event.pod),
 )
 
 STATE = Record[Snapshot](
@@ -260,7 +283,11 @@ STATE = Record[Snapshot](
         ),
         Field("ranked", lambda state: state.ranking, lambda state: state.ranking_source),
         Collection(
-            "pods", POD, lambda state: state.pods, "pod", unlisted=Collection("pods", GONE_POD, _select_gone_pods)
+            "pods",
+            POD,
+            lambda state: state.pods,
+            "pod",
+            unlisted=Collection("pods", GONE_POD, _select_gone_pods),
         ),
         Field("programs", lambda state: state.binaries, rule=NOT_COMPARED),
         Collection("", EVICTION, _select_evictions),

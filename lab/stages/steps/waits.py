@@ -55,68 +55,103 @@ def _read_statuses(ctx: StageContext) -> dict[str, Status]:
 
 
 def _probe_node(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    conditions = read_status(ctx.kubectl.get("node", NODE)).summarize_conditions()
-    return conditions.get(args[0]) == (args[1] or "True"), str(conditions)
+    name, wanted = args
+    node = ctx.kubectl.get("node", NODE)
+    conditions = read_status(node).summarize_conditions()
+    return conditions.get(name) == (wanted or "True"), str(conditions)
 
 
 def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    pod = ctx.list_pods().get(args[0])
-    count = 0 if pod is None else read_status(pod).restarts - before.restarts.get(args[0], 0)
-    return count > 0, f"{args[0]} has restarted {count} times"
+    (name,) = args
+    pod = ctx.list_pods().get(name)
+    count = 0
+    if pod is not None:
+        count = read_status(pod).restarts - before.restarts.get(name, 0)
+    return count > 0, f"{name} has restarted {count} times"
 
 
 def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    status = read_status(ctx.list_pods().get(args[0]))
-    state = status.summarize()
-    if ctx.experiment.node.real_images and args[1] in ("Ready", "Running"):
-        # Only pods with their own probes can run for long without being ready.
-        is_met = bool(status.is_ready) if args[1] == "Ready" else status.phase == "Running"
-        return is_met, f"{args[0]} is {state}"
+    name, wanted = args
+    status = read_status(ctx.list_pods().get(name))
+    is_met = _is_in_state(status, wanted, has_real_images=ctx.experiment.node.real_images)
+    return is_met, f"{name} is {status.summarize()}"
+
+
+def _is_in_state(status: Status, wanted: str, *, has_real_images: bool) -> bool:
+    # Only pods with their own probes can run for long without being ready.
+    if has_real_images and wanted == "Ready":
+        return bool(status.is_ready)
+    if has_real_images and wanted == "Running":
+        return status.phase == "Running"
+    states = re.split(r"[ ()]", status.summarize())
     # A pod can be Running while a sidecar is waiting.
-    waiting = [container.state.waiting.reason for container in status.containers.values() if container.state.waiting]
+    for container in status.containers.values():
+        if container.state.waiting:
+            states.append(container.state.waiting.reason)
     # The state is Running only if all containers are ready.
-    return args[1].replace("Ready", "Running") in [*re.split(r"[ ()]", state), *waiting], f"{args[0]} is {state}"
+    return wanted.replace("Ready", "Running") in states
 
 
 def _probe_unready(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    status = read_status(ctx.list_pods().get(args[0]))
-    return status.is_ready is False, f"{args[0]} is {status.summarize()}"
+    (name,) = args
+    status = read_status(ctx.list_pods().get(name))
+    return status.is_ready is False, f"{name} is {status.summarize()}"
 
 
 def _probe_started(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    status = read_status(ctx.list_pods().get(args[0]))
+    (name,) = args
+    status = read_status(ctx.list_pods().get(name))
     started = [container.started for container in status.container_statuses]
-    return bool(started) and all(started), f"{args[0]} is {status.summarize()}"
+    return bool(started) and all(started), f"{name} is {status.summarize()}"
 
 
 def _probe_gone(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    pod = ctx.list_pods().get(args[0])
-    return pod is None, f"{args[0]} is {read_status(pod).summarize()}"
+    (name,) = args
+    pod = ctx.list_pods().get(name)
+    return pod is None, f"{name} is {read_status(pod).summarize()}"
 
 
 def _probe_kills(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    wanted = int(args[0])
     log = ctx.read_journal(before.cursor, unit=None)
-    killed, ended = log.count("Killed process "), set(ENDED.findall(log))
+    killed = log.count("Killed process ")
+    state = f"{killed} processes were killed"
+    if killed < wanted:
+        return False, state
     # The pod status reports a terminated container a few seconds late.
-    late = [
-        name
-        for name, status in (_read_statuses(ctx) if killed >= int(args[0]) else {}).items()
-        if any(container.is_running and container.id in ended for container in status.containers.values())
-    ]
-    states = [f"{killed} processes were killed", *(f"{name} is still reported as running" for name in late)]
-    return killed >= int(args[0]) and not late, ", ".join(states)
+    late = _list_pods_running(ctx, set(ENDED.findall(log)))
+    for name in late:
+        state += f", {name} is still reported as running"
+    return not late, state
+
+
+def _list_pods_running(ctx: StageContext, container_ids: set[str]) -> list[str]:
+    """Return the pods whose status has one of these containers as running."""
+    names = []
+    for name, status in _read_statuses(ctx).items():
+        running = {container.id for container in status.containers.values() if container.is_running}
+        if running & container_ids:
+            names.append(name)
+    return names
 
 
 def _probe_evictions(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
-    statuses = _read_statuses(ctx)
-    evicted = [name for name in statuses if statuses[name].reason == "Evicted" and name not in before.evicted]
-    return len(evicted) >= int(args[0]), f"evicted: {', '.join(evicted) or 'none'}"
+    wanted = int(args[0])
+    evicted = []
+    for name, status in _read_statuses(ctx).items():
+        if status.reason == "Evicted" and name not in before.evicted:
+            evicted.append(name)
+    names = ", ".join(evicted) or "none"
+    return len(evicted) >= wanted, f"evicted: {names}"
 
 
 def _probe_decisions(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
+    wanted = int(args[0])
     log = ctx.read_journal(before.cursor, unit=ctx.cluster.kubelet_unit)
-    chosen = {event.pods[0] for event in parse_events(select_lines(log, MARKS)) if event.kind == "evicting"}
-    return len(chosen) >= int(args[0]), f"chosen for eviction: {', '.join(sorted(chosen)) or 'none'}"
+    events = parse_events(select_lines(log, MARKS))
+    chosen = {event.pods[0] for event in events if event.kind == "evicting"}
+    names = ", ".join(sorted(chosen)) or "none"
+    return len(chosen) >= wanted, f"chosen for eviction: {names}"
 
 
 WAITS = (
@@ -137,9 +172,8 @@ def _parse(condition: str) -> tuple[Wait, tuple[str, ...]]:
     for wait in WAITS:
         if match := re.fullmatch(wait.pattern, condition):
             return wait, match.groups()
-    raise UsageError(
-        f"cannot wait for {condition!r}; use {SETTLED}, {', '.join(wait.syntax for wait in WAITS)}, or 60 s"
-    )
+    syntaxes = ", ".join(wait.syntax for wait in WAITS)
+    raise UsageError(f"cannot wait for {condition!r}; use {SETTLED}, {syntaxes}, or 60 s")
 
 
 def validate_condition(condition: str, experiment: Experiment) -> None:
@@ -152,26 +186,40 @@ def validate_condition(condition: str, experiment: Experiment) -> None:
         raise UsageError(f"cannot wait for {condition!r}: unknown pod {args[0]}; available: {', '.join(pods)}")
 
 
-def names_pod(condition: str) -> bool:
-    """Return whether a condition is about a single pod."""
-    return any(wait.names_pod and re.fullmatch(wait.pattern, condition) for wait in WAITS)
+def find_pod_name(condition: str) -> str | None:
+    """Return the pod that a condition is about, or None if it is not about a single pod."""
+    for wait in WAITS:
+        match = re.fullmatch(wait.pattern, condition)
+        if match and wait.names_pod:
+            return match[1]
+    return None
 
 
 def wait_for(ctx: StageContext, step: str, condition: str, before: Baseline, deadline_s: float) -> None:
     """Wait until a condition holds, or raise WaitTimeout with the last state."""
-    seconds = SECONDS.fullmatch(condition)
-    description, deadline = f"step {step}: {condition}", Deadline.after(float(seconds[1]) if seconds else deadline_s)
-    if seconds:
-        while deadline.remaining_s():
-            ctx.cluster.check_processes()
-            time.sleep(min(1.0, deadline.remaining_s()))
+    description = f"step {step}: {condition}"
+    if seconds := SECONDS.fullmatch(condition):
+        _sleep_until(ctx, Deadline.after(float(seconds[1])))
     elif condition == SETTLED:
-        watch = SettleWatch(ctx)
-        try:
-            poll(ctx, description, lambda: watch.probe(is_last=False), deadline)
-        except WaitTimeout:
-            if deadline.remaining_s() or not watch.probe(is_last=True)[0]:
-                raise
+        _wait_until_settled(ctx, description, Deadline.after(deadline_s))
     else:
         wait, args = _parse(condition)
-        poll(ctx, description, lambda: wait.probe(ctx, args, before), deadline)
+        poll(ctx, description, lambda: wait.probe(ctx, args, before), Deadline.after(deadline_s))
+
+
+def _sleep_until(ctx: StageContext, deadline: Deadline) -> None:
+    while deadline.remaining_s():
+        ctx.cluster.check_processes()
+        time.sleep(min(1.0, deadline.remaining_s()))
+
+
+def _wait_until_settled(ctx: StageContext, description: str, deadline: Deadline) -> None:
+    watch = SettleWatch(ctx)
+    try:
+        poll(ctx, description, lambda: watch.probe(is_last=False), deadline)
+    except WaitTimeout:
+        if deadline.remaining_s():
+            raise
+        has_settled, _ = watch.probe(is_last=True)
+        if not has_settled:
+            raise

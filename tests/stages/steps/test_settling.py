@@ -11,7 +11,8 @@ from lab.core.model import NodeError, WaitTimeout
 from lab.stages.steps.settling import NOT_READY, PodsStuck, get_transient_state
 from lab.stages.steps.waits import wait_for
 
-NEW, OLD = {"limits": {"memory": "300M"}}, {"limits": {"memory": "64Mi"}}
+NEW = {"limits": {"memory": "300M"}}
+OLD = {"limits": {"memory": "64Mi"}}
 UNSCHEDULABLE = [{"type": "PodScheduled", "reason": "Unschedulable"}]
 
 
