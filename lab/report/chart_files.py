@@ -24,6 +24,7 @@ def update_charts(folder: Path, finding: Finding) -> None:
 
 
 def _format_marker(finding: Finding, stage: str) -> bytes:
-    attempts = [[attempt.place, attempt.started] for attempt in finding.group.comparisons[stage].attempts]
+    comparison = finding.group.comparisons[stage]
+    attempts = [[attempt.place, attempt.started] for attempt in comparison.attempts]
     digest = sha256_json([attempts, list(finding.labels.items())])
     return f"<!-- node lab {__version__}, results {digest[:16]} -->\n".encode()

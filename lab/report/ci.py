@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
+from typing import NamedTuple
 from xml.etree import ElementTree
 
 from lab.claims.language import applies
@@ -16,6 +17,18 @@ from lab.results.reading import Reading
 COMPLETED = "stage completed"
 _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Characters that node output can contain but XML cannot represent, even escaped."""
+_ELEMENTS = {Outcome.FALSIFIED: "failure", Outcome.UNKNOWN: "error"}
+
+
+class _Result(NamedTuple):
+    """The child element of a test case."""
+
+    element: str
+    text: str
+
+
+_Suite = dict[tuple[str, str], _Result]
+"""The test cases of a cell, by stage and title."""
 
 
 def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] = ()) -> str:
@@ -25,52 +38,66 @@ def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] =
     penalised. Claims that do not apply or were not measured are skipped. A stage is an error of its own if it failed,
     if its inputs have changed, or if it is among the ``lost`` ones, which a run could not store.
     """
-    suites: dict[str, dict[tuple[str, str], tuple[str, str]]] = {}
+    suites: dict[str, _Suite] = {}
     for finding in findings:
         # The first environment keeps the plain names, which CI systems use to follow a test over time.
         is_first = finding.group.facts == findings[0].group.facts
         suffix = "" if is_first else f" ({format_facts(finding.group)})"
-        for cell in finding.group.cells:
-            cases = suites.setdefault(cell.name + suffix, {})
-            if finding.doubts:
-                cases["experiment", "files are valid"] = "error", "\n".join(finding.doubts)
-            for claim in finding.claims:
-                message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
-                cases.setdefault((claim.stage, claim.id), ("skipped", message))
-        for stage, comparison in finding.group.comparisons.items():
-            for attempt in comparison.attempts:
-                suites[attempt.cell.name + suffix] |= _build_cases(attempt, finding)
-                if comparison.changes:
-                    message = f"changed since it was measured: {', '.join(comparison.changes)}"
-                    suites[attempt.cell.name + suffix][stage, "inputs are current"] = "error", message
+        _add_finding(suites, finding, suffix)
     for cell, stage in lost:
-        suites.setdefault(cell.name, {})[stage, COMPLETED] = "error", "the run stored no result; see its output"
+        cases = suites.setdefault(cell.name, {})
+        cases[stage, COMPLETED] = _Result("error", "the run stored no result; see its output")
     root = ElementTree.Element("testsuites", name="node lab")
-    root.extend([_build_suite(name, cases) for name, cases in suites.items()])
+    for name, cases in suites.items():
+        root.append(_build_suite(name, cases))
     ElementTree.indent(root)
     return ElementTree.tostring(root, encoding="unicode", xml_declaration=True) + "\n"
 
 
-def _build_cases(attempt: Reading, finding: Finding) -> dict[tuple[str, str], tuple[str, str]]:
+def _add_finding(suites: dict[str, _Suite], finding: Finding, suffix: str) -> None:
+    for cell in finding.group.cells:
+        cases = suites.setdefault(cell.name + suffix, {})
+        if finding.doubts:
+            cases["experiment", "files are valid"] = _Result("error", "\n".join(finding.doubts))
+        for claim in finding.claims:
+            message = "not measured" if applies(claim, cell) else f"not applicable to {cell.label}"
+            cases.setdefault((claim.stage, claim.id), _Result("skipped", message))
+    for stage, comparison in finding.group.comparisons.items():
+        for attempt in comparison.attempts:
+            cases = suites[attempt.cell.name + suffix]
+            cases.update(_build_cases(attempt, finding))
+            if comparison.changes:
+                message = f"changed since it was measured: {', '.join(comparison.changes)}"
+                cases[stage, "inputs are current"] = _Result("error", message)
+
+
+def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
     titles = {claim.id: claim.title for claim in finding.claims}
-    cases = {(attempt.stage, COMPLETED): ("error", attempt.problem)} if attempt.problem else {}
+    cases: _Suite = {}
+    if attempt.problem:
+        cases[attempt.stage, COMPLETED] = _Result("error", attempt.problem)
     for verdict in attempt.verdicts:
-        kind = {Outcome.FALSIFIED: "failure", Outcome.UNKNOWN: "error"}.get(verdict.outcome, "system-out")
-        cases[attempt.stage, verdict.claim] = (
-            kind,
-            f"{titles[verdict.claim]}\n{verdict.outcome.value}: {verdict.reason}",
-        )
+        element = _ELEMENTS.get(verdict.outcome, "system-out")
+        text = f"{titles[verdict.claim]}\n{verdict.outcome.value}: {verdict.reason}"
+        cases[attempt.stage, verdict.claim] = _Result(element, text)
     return cases
 
 
-def _build_suite(name: str, cases: Mapping[tuple[str, str], tuple[str, str]]) -> ElementTree.Element:
-    kinds = Counter(kind for kind, _ in cases.values())
-    counts = {"tests": len(cases), "failures": kinds["failure"], "errors": kinds["error"], "skipped": kinds["skipped"]}
-    suite = ElementTree.Element("testsuite", {"name": name} | {key: str(count) for key, count in counts.items()})
-    for (stage, title), (kind, text) in cases.items():
+def _build_suite(name: str, cases: _Suite) -> ElementTree.Element:
+    counts = Counter(result.element for result in cases.values())
+    suite = ElementTree.Element(
+        "testsuite",
+        name=name,
+        tests=str(len(cases)),
+        failures=str(counts["failure"]),
+        errors=str(counts["error"]),
+        skipped=str(counts["skipped"]),
+    )
+    for (stage, title), result in cases.items():
         case = ElementTree.SubElement(suite, "testcase", classname=f"{name}.{stage}", name=title)
-        if kind == "skipped":
-            ElementTree.SubElement(case, kind, message=text)
+        child = ElementTree.SubElement(case, result.element)
+        if result.element == "skipped":
+            child.set("message", result.text)
         else:
-            ElementTree.SubElement(case, kind).text = _NOT_XML.sub("�", text)
+            child.text = _NOT_XML.sub("�", result.text)
     return suite

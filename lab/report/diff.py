@@ -6,63 +6,27 @@ matched exactly, or else by minor version and feature gates. Two single cells ar
 
 from __future__ import annotations
 
-import tomllib
 from collections import Counter
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import product
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import NamedTuple
 
 from lab.core.markdown import bullets, escape, table
-from lab.core.model import JSON, Cell, Gate, UsageError
-from lab.core.texts import read_text
-from lab.report.finding import SIGNS, Finding, format_value
-from lab.report.frames import list_values
-from lab.report.selection import get_software, get_sort_key
+from lab.core.model import JSON, Cell, UsageError
+from lab.report.finding import Finding, format_value
+from lab.report.selection import get_sort_key
+from lab.report.sides import CellResults, EffectValue, Key, Point, Side, build_side, load_published, parse_point
 from lab.results import identity
-from lab.results.identity import Identity
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
 SLIGHT = 0.1
 """Samples that differ by a smaller fraction are counted, not listed; so are those whose repetitions overlap."""
 
-Point = float | int | str
-Key = tuple[str, str, str]
-"""Stage, pod, quantity."""
-EffectValue = tuple[str, bool | None]
-"""An effect's text, and whether it is good."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CellResults:
-    """One side's data points, units and effects for a cell."""
-
-    cell: Cell
-    points: Mapping[Key, Sequence[Point]]
-    units: Mapping[Key, str] = field(default_factory=dict)
-    rules: Mapping[Key, Rule] = field(default_factory=dict)
-    effects: Mapping[str, EffectValue] = field(default_factory=dict)
-    software: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    """The versions of kernel, containerd and runc, by stage and name."""
-    identities: Mapping[str, Identity] = field(default_factory=dict)
-    """By stage."""
-
-
 Pair = tuple[CellResults, CellResults]
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Side:
-    """One side of a diff. ``inputs`` are the known environment facts and parameters, which may explain a difference."""
-
-    name: str
-    cells: Sequence[CellResults]
-    inputs: Mapping[str, str]
-    is_published: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,14 +40,58 @@ class Quantity:
     versions: tuple[str, ...]
     change: str
 
+    def as_json(self) -> JSON:
+        """Return the JSON representation."""
+        stage, pod, quantity = self.key
+        return {
+            "stage": stage,
+            "pod": pod,
+            "quantity": quantity,
+            "unit": self.unit,
+            "cells": self.versions,
+            "a": self.a,
+            "b": self.b,
+            "change": self.change,
+        }
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class EffectPair:
+    """One effect on both sides."""
+
+    label: str
+    version: str
+    a: EffectValue
+    b: EffectValue
+
+    def as_json(self) -> JSON:
+        """Return the JSON representation."""
+        return {
+            "effect": self.label,
+            "cell": self.version,
+            "a": self.a.text,
+            "b": self.b.text,
+            "good": [self.a.good, self.b.good],
+        }
+
+
+class _Values(NamedTuple):
+    """What versions must have in common to share a :class:`Quantity`."""
+
+    key: Key
+    unit: str
+    rule: Rule
+    a: tuple[Point, ...]
+    b: tuple[Point, ...]
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Diff:
-    """The result of a comparison. ``effects`` holds the label, version and value on each side."""
+    """The result of a comparison."""
 
     a: Side
     b: Side
-    effects: Sequence[tuple[str, str, EffectValue, EffectValue]]
+    effects: Sequence[EffectPair]
     rows: Sequence[Quantity]
     software: Sequence[str] = ()
     stamp_differences: Sequence[str] = ()
@@ -94,18 +102,29 @@ class Diff:
 
     def summarize(self) -> str:
         """Summarise the changes in one sentence."""
-        better = sum(old[1] is False and new[1] is True for _, _, old, new in self.effects)
-        worse = sum(old[1] is True and new[1] is False for _, _, old, new in self.effects)
-        impact = f"{better or 'nothing'} better, {worse or 'nothing'} worse; " if self.effects else ""
         missing = self.count("missing")
         total = sum(len(row.versions) for row in self.rows) - missing
-        text = f"From {self.a.name} to {self.b.name}: {impact}{self.count('changed')} of {total} values changed"
-        return f"{text}; {missing} were measured on one side only" if missing else text
+        parts = []
+        if self.effects:
+            parts.append(self._summarize_effects())
+        parts.append(f"{self.count('changed')} of {total} values changed")
+        if missing:
+            parts.append(f"{missing} were measured on one side only")
+        return f"From {self.a.name} to {self.b.name}: {'; '.join(parts)}"
+
+    def _summarize_effects(self) -> str:
+        transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
+        better = transitions.count((False, True)) or "nothing"
+        worse = transitions.count((True, False)) or "nothing"
+        return f"{better} better, {worse} worse"
 
     def inputs(self) -> list[str]:
         """List the inputs that both sides record with different values."""
-        names = [name for name in self.a.inputs if self.b.inputs.get(name, self.a.inputs[name]) != self.a.inputs[name]]
-        inputs = [f"{name} ({self.a.inputs[name][:40]} / {self.b.inputs[name][:40]})" for name in names]
+        inputs = []
+        for name, old in self.a.inputs.items():
+            new = self.b.inputs.get(name, old)
+            if new != old:
+                inputs.append(f"{name} ({old[:40]} / {new[:40]})")
         return [*self.software, *inputs, *self.stamp_differences]
 
     def as_json(self) -> JSON:
@@ -115,21 +134,8 @@ class Diff:
             "b": self.b.name,
             "result": self.summarize(),
             "inputs_that_differ": self.inputs(),
-            "effects": [
-                {"effect": label, "cell": version, "a": old[0], "b": new[0], "good": [old[1], new[1]]}
-                for label, version, old, new in self.effects
-            ],
-            "values": [
-                {
-                    **dict(zip(("stage", "pod", "quantity"), row.key, strict=True)),
-                    "unit": row.unit,
-                    "cells": row.versions,
-                    "a": row.a,
-                    "b": row.b,
-                    "change": row.change,
-                }
-                for row in self.rows
-            ],
+            "effects": [effect.as_json() for effect in self.effects],
+            "values": [row.as_json() for row in self.rows],
         }
 
 
@@ -137,21 +143,32 @@ def load_side(name: str, results: Path, read: Callable[[Path], Sequence[Finding]
     """Load a results folder, ``[FOLDER:]VERSION``, a cell or a TOML file. ``read`` loads the findings of a folder."""
     if name.endswith(".toml"):
         return load_published(Path(name))
-    folder, _, selector = ("", "", name) if not Path(name).is_dir() else (name, "", "")
-    if ":" in selector:
-        folder, _, selector = selector.rpartition(":")
+    if Path(name).is_dir():
+        folder = name
+        selector = ""
+    else:
+        folder, _, selector = name.rpartition(":")
     findings = read(Path(folder) if folder else results)
     for first in findings:
         # Different releases of the lab may have measured the cells of one environment.
         related = [finding for finding in findings if finding.group.facts == first.group.facts]
-        known = sorted({cell for finding in related for cell in finding.group.cells}, key=get_sort_key)
+        known = sorted(set(_list_cells(related)), key=get_sort_key)
         if cells := _select_cells(selector, known):
-            return _build_side(cells[0].label if len(cells) == 1 else name, related, cells)
-    available = ", ".join(dict.fromkeys(cell.label for finding in findings for cell in finding.group.cells))
+            title = cells[0].label if len(cells) == 1 else name
+            return build_side(title, related, cells)
+    labels = dict.fromkeys(cell.label for cell in _list_cells(findings))
+    available = ", ".join(labels) or "none"
     raise UsageError(
-        f"{name}: no such results; available: {available or 'none'}. Specify one of these, a folder of results, "
+        f"{name}: no such results; available: {available}. Specify one of these, a folder of results, "
         "FOLDER:VERSION, or a TOML file with published numbers"
     )
+
+
+def _list_cells(findings: Sequence[Finding]) -> list[Cell]:
+    cells = []
+    for finding in findings:
+        cells.extend(finding.group.cells)
+    return cells
 
 
 def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
@@ -159,98 +176,11 @@ def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
     if not selector:
         return list(cells)
     label = "v" + selector.removeprefix("v")
-    exact = [cell for cell in cells if selector == cell.name or label == cell.label]
-    newest = [cell for cell in cells if not cell.changes and label == f"v1.{cell.minor}"]
-    return exact or sorted(newest, key=get_sort_key)[-1:]
-
-
-def _build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -> Side:
-    stages, inputs = findings[0].stages, dict(findings[0].group.facts)
-    names = {cell.name for cell in cells}
-    tables = [finding.group.comparisons for finding in findings]
-    comparisons = [by_stage[stage] for stage in stages for by_stage in tables if stage in by_stage]
-    attempts = [
-        attempt
-        for comparison in comparisons
-        for attempt in comparison.attempts
-        if attempt.cell.name in names and attempt.observation is not None
-    ]
-    values = list_values(attempts, stages)
-    values = values.loc[[rule.is_compared for rule in values.rule]]
-    for attempt in attempts:
-        stamp = attempt.stamp.inputs
-        params = {key.removeprefix("param/"): value for key, value in stamp.items() if key.startswith("param/")}
-        inputs |= {f"{attempt.stage} {key}": str(value) for key, value in params.items()}
-        if attempt.stage in set(values.stage[values.unit == "s"]):
-            # Nodes that run in parallel slow each other down. Legacy attempts do not record their number.
-            count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
-            inputs[f"{attempt.stage}: nodes in parallel"] = str(count)
-    measured = []
-    for cell in cells:
-        points: dict[Key, list[Point]] = {}
-        units: dict[Key, str] = {}
-        rules: dict[Key, Rule] = {}
-        for row in values[(values.cell == cell.name) & values.value.notna()].to_dict("records"):
-            key = (row["stage"], row["pod"], row["quantity"])
-            points.setdefault(key, []).append(row["value"])
-            units[key] = row["unit"] or units.get(key, "")
-            rules[key] = row["rule"]
-        effects = {row.label: row.texts[0] for finding in findings for row in finding.effects([cell])}
-        software = {
-            (attempt.stage, component): version
-            for attempt in attempts
-            if attempt.cell.name == cell.name
-            for component, version in get_software(attempt).items()
-        }
-        identities = {
-            comparison.stage: comparison.identities[cell.name]
-            for comparison in comparisons
-            if cell.name in comparison.identities
-        }
-        measured.append(
-            CellResults(
-                cell=cell,
-                points=points,
-                units=units,
-                rules=rules,
-                effects=effects,
-                software=software,
-                identities=identities,
-            )
-        )
-    return Side(name=name, cells=measured, inputs=inputs)
-
-
-def load_published(path: Path) -> Side:
-    """Load published values by cell, stage, pod and quantity. A list holds several data points."""
-    try:
-        data = tomllib.loads(read_text(path))
-        cells: dict[str, dict[Key, list[Point]]] = {}
-        for entry in data["values"]:
-            for cell in entry["cells"]:
-                points = cells.setdefault(cell, {})
-                for pod, quantities in entry["pods"].items():
-                    for quantity, value in quantities.items():
-                        key = (entry["stage"], "" if pod == "node" else pod, quantity)
-                        points[key] = [_parse_point(item) for item in (value if isinstance(value, list) else [value])]
-        measured = [
-            CellResults(cell=_parse_cell(data["distro"], label), points=points) for label, points in cells.items()
-        ]
-        return Side(name=data["name"], cells=measured, inputs=data.get("inputs", {}), is_published=True)
-    except (ValueError, KeyError, TypeError, AttributeError) as error:
-        cause = f"missing key {error}" if isinstance(error, KeyError) else error
-        raise UsageError(f"{path}: expected the format of results/published.toml: {cause}") from error
-
-
-def _parse_point(value: Point) -> Point:
-    with suppress(ValueError):
-        return float(value) if isinstance(value, str) else value
-    return value
-
-
-def _parse_cell(distro: str, label: str) -> Cell:
-    version, *gates = label.split()
-    return Cell(distro=distro, version=version, gates=tuple(map(Gate.parse, gates)))
+    if exact := [cell for cell in cells if selector == cell.name or label == cell.label]:
+        return exact
+    patches = [cell for cell in cells if not cell.changes and label == f"v1.{cell.minor}"]
+    patches.sort(key=get_sort_key)
+    return patches[-1:]
 
 
 def compare(a: Side, b: Side) -> Diff:
@@ -258,34 +188,83 @@ def compare(a: Side, b: Side) -> Diff:
     pairs = _pair_cells(a.cells, b.cells)
     if not pairs:
         raise UsageError(f"{a.name} and {b.name} have no version in common")
-    merged: dict[tuple[Any, ...], list[str]] = {}
-    effects: list[tuple[str, str, EffectValue, EffectValue]] = []
-    for (left, right), label in zip(pairs, _label_pairs(pairs), strict=True):
+    labels = _label_pairs(pairs)
+    return Diff(
+        a=a,
+        b=b,
+        effects=_pair_effects(pairs, labels),
+        rows=_drop_repeated(_compare_quantities(a, b, pairs, labels)),
+        software=_list_software_differences(pairs),
+        stamp_differences=_list_stamp_differences(pairs),
+    )
+
+
+def _pair_effects(pairs: Sequence[Pair], labels: Sequence[str]) -> list[EffectPair]:
+    effects = []
+    for (left, right), label in zip(pairs, labels, strict=True):
+        for name, old in left.effects.items():
+            if name in right.effects:
+                effects.append(EffectPair(label=name, version=label, a=old, b=right.effects[name]))
+    return effects
+
+
+def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequence[str]) -> list[Quantity]:
+    """Return a row per quantity, which the versions with the same values share."""
+    merged: dict[_Values, list[str]] = {}
+    for (left, right), label in zip(pairs, labels, strict=True):
         # Published values are a selection, so only there is an absent value no difference.
-        keys = left.points.keys() & right.points.keys()
-        if not (a.is_published or b.is_published):
+        if a.is_published or b.is_published:
+            keys = left.points.keys() & right.points.keys()
+        else:
             keys = left.points.keys() | right.points.keys()
         for key in keys:
-            old, new = tuple(left.points.get(key, ())), tuple(right.points.get(key, ()))
-            unit = left.units.get(key) or right.units.get(key, "")
-            rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
-            merged.setdefault((key, unit, rule, old, new), []).append(label)
-        shared = [name for name in left.effects if name in right.effects]
-        effects += [(name, label, left.effects[name], right.effects[name]) for name in shared]
-    order = {key: index for index, key in enumerate(key for left in (*a.cells, *b.cells) for key in left.points)}
-    rows = [
-        Quantity(key=key, unit=unit, a=old, b=new, versions=tuple(labels), change=classify_change(old, new, rule, unit))
-        for (key, unit, rule, old, new), labels in sorted(merged.items(), key=lambda item: order[item[0][0]])
-    ]
-    rows = _drop_repeated(rows)
-    software = {
-        f"{name} ({version} / {other})"
-        for left, right in pairs
-        for (stage, name), version in left.software.items()
-        if (other := right.software.get((stage, name), version)) != version
-    }
-    stamps = dict.fromkeys(text for left, right in pairs for text in _describe_stamps(left, right))
-    return Diff(a=a, b=b, effects=effects, rows=rows, software=sorted(software), stamp_differences=list(stamps))
+            merged.setdefault(_pair_values(key, left, right), []).append(label)
+    rows = []
+    for values, versions in merged.items():
+        row = Quantity(
+            key=values.key,
+            unit=values.unit,
+            a=values.a,
+            b=values.b,
+            versions=tuple(versions),
+            change=classify_change(values.a, values.b, values.rule, values.unit),
+        )
+        rows.append(row)
+    positions = _number_keys([*a.cells, *b.cells])
+    return sorted(rows, key=lambda row: positions[row.key])
+
+
+def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
+    old = tuple(left.points.get(key, ()))
+    new = tuple(right.points.get(key, ()))
+    unit = left.units.get(key) or right.units.get(key, "")
+    rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
+    return _Values(key, unit, rule, old, new)
+
+
+def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:
+    """Return the position at which each quantity last occurs."""
+    keys: list[Key] = []
+    for cell in cells:
+        keys.extend(cell.points)
+    return {key: position for position, key in enumerate(keys)}
+
+
+def _list_software_differences(pairs: Sequence[Pair]) -> list[str]:
+    differences = set()
+    for left, right in pairs:
+        for (stage, name), old in left.software.items():
+            new = right.software.get((stage, name), old)
+            if new != old:
+                differences.add(f"{name} ({old} / {new})")
+    return sorted(differences)
+
+
+def _list_stamp_differences(pairs: Sequence[Pair]) -> list[str]:
+    differences: list[str] = []
+    for left, right in pairs:
+        differences.extend(_describe_stamps(left, right))
+    return list(dict.fromkeys(differences))
 
 
 def _pair_cells(a: Sequence[CellResults], b: Sequence[CellResults]) -> list[Pair]:
@@ -307,10 +286,15 @@ def _label_pairs(pairs: Sequence[Pair]) -> list[str]:
     counts = Counter(_get_match_key(left.cell) for left, _ in pairs)
     labels = []
     for left, right in pairs:
-        label = f"1.{left.cell.minor}" if left.cell.minor == right.cell.minor else ""
-        if counts[_get_match_key(left.cell)] > 1:
-            label = " / ".join(dict.fromkeys((left.cell.version, right.cell.version)))
-        if _get_match_key(left.cell) == _get_match_key(right.cell):
+        match_key = _get_match_key(left.cell)
+        if counts[match_key] > 1:
+            releases = dict.fromkeys([left.cell.version, right.cell.version])
+            label = " / ".join(releases)
+        elif left.cell.minor == right.cell.minor:
+            label = f"1.{left.cell.minor}"
+        else:
+            label = ""
+        if match_key == _get_match_key(right.cell):
             label = " ".join([label, *left.cell.changes])
         labels.append(label)
     return labels
@@ -338,9 +322,13 @@ def _drop_repeated(rows: Sequence[Quantity]) -> list[Quantity]:
 
 def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
     """Yield the differences other than parameters and facts, which are listed with their values."""
-    for stage in (stage for stage in left.identities if stage in right.identities):
+    for stage in left.identities:
+        if stage not in right.identities:
+            continue
         difference = identity.compare(left.identities[stage], right.identities[stage])
-        yield from (f"{stage} {name}" for name in difference.inputs if not name.startswith("param/"))
+        for name in difference.inputs:
+            if not name.startswith("param/"):
+                yield f"{stage} {name}"
         if difference.release:
             yield f"{stage}: the release of the lab"
 
@@ -355,53 +343,80 @@ def classify_change(a: Sequence[Point], b: Sequence[Point], rule: Rule, unit: st
         return "missing"
     if set(a) == set(b):
         return "same"
-    left = _get_numbers(list(map(_parse_point, a)))
-    right = _get_numbers(list(map(_parse_point, b)))
+    left = _get_numbers([parse_point(point) for point in a])
+    right = _get_numbers([parse_point(point) for point in b])
     if not rule.is_sampled or not left or not right:
         return "changed"
     if rule.is_cumulative:
         return "slight" if any(left) == any(right) else "changed"
-    overlap = len(left) > 1 and len(right) > 1 and max(min(left), min(right)) <= min(max(left), max(right))
-    medians = median(left), median(right)
-    distance = abs(medians[0] - medians[1])
-    is_near = distance < SLIGHT * max(map(abs, medians)) or distance <= rule.noise
-    is_single_timing = unit == "s" and not rule.noise and min(len(left), len(right)) == 1
-    return "slight" if overlap or is_near or is_single_timing else "changed"
+    is_repeated = len(left) > 1 and len(right) > 1
+    if is_repeated and _do_ranges_overlap(left, right):
+        return "slight"
+    if _are_near(median(left), median(right), rule):
+        return "slight"
+    is_single_timing = unit == "s" and not rule.noise and not is_repeated
+    return "slight" if is_single_timing else "changed"
 
 
-def _get_numbers(points: Iterable[Point]) -> list[float]:
+def _do_ranges_overlap(left: Sequence[float], right: Sequence[float]) -> bool:
+    start = max(min(left), min(right))
+    end = min(max(left), max(right))
+    return start <= end
+
+
+def _are_near(left: float, right: float, rule: Rule) -> bool:
+    distance = abs(left - right)
+    magnitude = max(abs(left), abs(right))
+    return distance < SLIGHT * magnitude or distance <= rule.noise
+
+
+def _get_numbers(points: Sequence[Point]) -> list[float]:
     """Return the points if all are numbers, otherwise an empty list."""
     numbers = [point for point in points if not isinstance(point, str)]
-    return numbers if len(numbers) == len(list(points)) else []
+    return numbers if len(numbers) == len(points) else []
 
 
 def render(diff: Diff, labels: Mapping[str, str]) -> str:
     """Render the diff as Markdown. ``labels`` maps pod names to display names."""
-    effects = [
-        [label, version, SIGNS[old[1]] + old[0], SIGNS[new[1]] + new[0]]
-        for label, version, old, new in diff.effects
-        if old != new
-    ]
+    effects = []
+    for effect in diff.effects:
+        if effect.a != effect.b:
+            effects.append([effect.label, effect.version, effect.a.format(), effect.b.format()])
     blocks = [f"## {escape(diff.summarize())}", _format_table(diff, ["What happens"], effects)]
-    if diff.inputs():
-        blocks.append(f"These inputs differ and may affect the results: {escape(', '.join(diff.inputs()))}.")
-    changed: dict[str, list[list[str]]] = {}
-    for row in diff.rows:
-        if row.change == "changed":
-            stage, pod, quantity = row.key
-            columns = [labels.get(pod, pod) or "node", quantity, ", ".join(row.versions)]
-            changed.setdefault(stage, []).append(
-                [*columns, _format_points(row.a, row.unit), _format_points(row.b, row.unit)]
-            )
-    for stage, rows in changed.items():
+    if inputs := diff.inputs():
+        names = escape(", ".join(inputs))
+        blocks.append(f"These inputs differ and may affect the results: {names}.")
+    for stage, rows in _collect_changed_rows(diff, labels).items():
         blocks += [f"### {escape(stage)}", _format_table(diff, ["Pod", "Quantity"], rows)]
     if missing := [row for row in diff.rows if row.change == "missing"]:
-        blocks += ["### Measured on one side only", bullets(_describe_missing(diff, missing, labels))]
+        lines = _describe_missing(diff, missing, labels)
+        blocks += ["### Measured on one side only", bullets(lines)]
     blocks.append(
         f"{diff.count('same')} values are the same; {diff.count('slight')} measurements differ by "
         f"less than {SLIGHT:.0%} or are within run-to-run variation."
     )
-    return "\n\n".join(filter(None, blocks)) + "\n"
+    return "\n\n".join(block for block in blocks if block) + "\n"
+
+
+def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, list[list[str]]]:
+    by_stage: dict[str, list[list[str]]] = {}
+    for row in diff.rows:
+        if row.change != "changed":
+            continue
+        stage, pod, quantity = row.key
+        texts = [
+            _get_owner(pod, labels),
+            quantity,
+            ", ".join(row.versions),
+            _format_points(row.a, row.unit),
+            _format_points(row.b, row.unit),
+        ]
+        by_stage.setdefault(stage, []).append(texts)
+    return by_stage
+
+
+def _get_owner(pod: str, labels: Mapping[str, str]) -> str:
+    return labels.get(pod, pod) or "node"
 
 
 def _describe_missing(diff: Diff, rows: Sequence[Quantity], labels: Mapping[str, str]) -> list[str]:
@@ -410,14 +425,19 @@ def _describe_missing(diff: Diff, rows: Sequence[Quantity], labels: Mapping[str,
     for row in rows:
         stage, pod, quantity = row.key
         side = diff.b.name if row.a else diff.a.name
-        pods.setdefault((stage, side), {}).setdefault(labels.get(pod, pod) or "node", []).append(quantity)
-    return [
-        f"{stage}, missing in {side}: "
-        + ", ".join(
-            f"{pod} ({names[0] if len(names) == 1 else f'{len(names)} values'})" for pod, names in by_pod.items()
-        )
-        for (stage, side), by_pod in pods.items()
-    ]
+        by_pod = pods.setdefault((stage, side), {})
+        by_pod.setdefault(_get_owner(pod, labels), []).append(quantity)
+    lines = []
+    for (stage, side), by_pod in pods.items():
+        parts = [_describe_quantities(pod, quantities) for pod, quantities in by_pod.items()]
+        lines.append(f"{stage}, missing in {side}: {', '.join(parts)}")
+    return lines
+
+
+def _describe_quantities(pod: str, quantities: Sequence[str]) -> str:
+    if len(quantities) == 1:
+        return f"{pod} ({quantities[0]})"
+    return f"{pod} ({len(quantities)} values)"
 
 
 def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]]) -> str:
@@ -425,7 +445,8 @@ def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]])
     index = len(headers)
     if any(row[index] for row in rows):
         return table([*headers, "Version", diff.a.name, diff.b.name], rows)
-    return table([*headers, diff.a.name, diff.b.name], [row[:index] + row[index + 1 :] for row in rows])
+    without_version = [row[:index] + row[index + 1 :] for row in rows]
+    return table([*headers, diff.a.name, diff.b.name], without_version)
 
 
 def _format_points(points: Sequence[Point], unit: str) -> str:
@@ -436,5 +457,6 @@ def _format_points(points: Sequence[Point], unit: str) -> str:
     else:
         text = f"{format_value(min(numbers))} to {format_value(max(numbers))}"
         # Two points may be a published range, which has no known median.
-        text = f"{format_value(median(numbers))} ({text})" if len(numbers) > 2 else text
+        if len(numbers) > 2:
+            text = f"{format_value(median(numbers))} ({text})"
     return f"{text} {unit}" if unit and numbers else text

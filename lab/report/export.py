@@ -21,16 +21,17 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
 
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
     """
-    tables = [(group, table) for group in selection.groups for table in group.comparisons.values()]
     columns: dict[str, list[object]] = {name: [] for name in COLUMNS}
-    for group, table in tables:
-        values = list_values(table.attempts, stages)
-        for name in COLUMNS:
-            columns[name] += map(_escape, values[name])
-        if len(selection.groups) > 1:
-            origin = {"environment": format_facts(group), "inputs": table.format_inputs(table.attempts[0])}
-            for name, text in origin.items():
-                columns.setdefault(name, []).extend([text] * len(values))
+    for group in selection.groups:
+        for table in group.comparisons.values():
+            values = list_values(table.attempts, stages)
+            for name in COLUMNS:
+                columns[name].extend(_escape(value) for value in values[name])
+            if len(selection.groups) > 1:
+                environment = format_facts(group)
+                inputs = table.format_inputs(table.attempts[0])
+                columns.setdefault("environment", []).extend([environment] * len(values))
+                columns.setdefault("inputs", []).extend([inputs] * len(values))
     # Without the dtype, a column of integers and None would become floats.
     return pd.DataFrame(columns, dtype=object)
 
@@ -39,4 +40,6 @@ def _escape(value: object) -> object:
     """Escape control characters, and prefix an apostrophe to text that a spreadsheet would evaluate as a formula."""
     if not isinstance(value, str):
         return value
-    return ("'" if _FORMULA.match(value) else "") + printable(value)
+    if _FORMULA.match(value):
+        return "'" + printable(value)
+    return printable(value)

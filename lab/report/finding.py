@@ -8,6 +8,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from typing import NamedTuple
 
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.formatting import count
@@ -15,6 +16,7 @@ from lab.core.markdown import strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
 from lab.report.selection import Group
+from lab.results.revisions import Change
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -23,6 +25,14 @@ MAX_REASON_CHARS = 200
 SIGNS = {True: "✅ ", False: "❌ ", None: ""}
 """The prefix of a good, bad or neutral effect."""
 WORST_FIRST = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
+_SENTENCE_BREAK = re.compile(r"(?<=[\w`]{2}\.) (?=[A-Z])")
+
+
+class Remark(NamedTuple):
+    """A line about the claims that share an outcome and a reason."""
+
+    outcome: Outcome
+    text: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -32,6 +42,11 @@ class EffectRow:
     label: str
     stage: str
     texts: Sequence[tuple[str, bool | None]]
+
+    @property
+    def has_bad_value(self) -> bool:
+        """Whether the effect is bad in any cell."""
+        return any(good is False for _, good in self.texts)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +79,10 @@ class Finding:
     @property
     def leading_cells(self) -> list[Cell]:
         """The cells that headlines describe: those with default gates, or else with the gates of the first cell."""
-        return self.plain_cells or [cell for cell in self.group.cells if cell.changes == self.group.cells[0].changes]
+        if self.plain_cells:
+            return self.plain_cells
+        cells = self.group.cells
+        return [cell for cell in cells if cell.changes == cells[0].changes]
 
     @property
     def gated_cells(self) -> list[Cell]:
@@ -81,76 +99,117 @@ class Finding:
         by_claim: dict[str, dict[str, Verdict]] = {claim.id: {} for claim in self.claims}
         for attempt in self.group.attempts:
             for verdict in attempt.verdicts:
-                by_claim.setdefault(verdict.claim, {})[attempt.cell.name] = verdict
+                by_cell = by_claim.setdefault(verdict.claim, {})
+                by_cell[attempt.cell.name] = verdict
         return {claim: verdicts for claim, verdicts in by_claim.items() if verdicts}
 
     def collect_headlines(self) -> dict[str, list[str]]:
         """Return the headlines that the results support, by stage."""
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
-            outcomes = [(cell, verdict.outcome) for cell, verdict in self._list_verdicts(claim)]
-            failed = [cell for cell, outcome in outcomes if outcome in (Outcome.FALSIFIED, Outcome.UNKNOWN)]
-            measured = self.verdicts().get(claim.id, {})
-            cells = [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
-            if claim.headline and cells and ("{versions}" in claim.headline or not failed):
-                versions = format_versions(cells, [cell for cell in failed if cell.changes == cells[0].changes])
-                versions += f" with {', '.join(cells[0].changes)}" if cells[0].changes else ""
-                by_stage.setdefault(claim.stage, []).append(claim.headline.replace("{versions}", versions))
+            if headline := self._write_headline(claim):
+                by_stage.setdefault(claim.stage, []).append(headline)
         return by_stage
 
-    def _list_verdicts(self, claim: Claim) -> list[tuple[Cell, Verdict]]:
-        """Return the verdicts of these results and of all other current ones, which a headline must not contradict."""
-        tables = [table for group in self.others for table in group.comparisons.values() if not table.changes]
-        attempts = [*self.group.attempts, *(attempt for table in tables for attempt in table.attempts)]
-        return [
-            (attempt.cell, verdict) for attempt in attempts for verdict in attempt.verdicts if verdict.claim == claim.id
-        ]
+    def _write_headline(self, claim: Claim) -> str:
+        """Return a claim's headline for the versions that support it, or an empty string."""
+        if not claim.headline:
+            return ""
+        failed = self._list_failed_cells(claim)
+        if failed and "{versions}" not in claim.headline:
+            return ""
+        measured = self.verdicts().get(claim.id, {})
+        cells = [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
+        if not cells:
+            return ""
+        changes = cells[0].changes
+        excluded = [cell for cell in failed if cell.changes == changes]
+        versions = format_versions(cells, excluded)
+        if changes:
+            versions += f" with {', '.join(changes)}"
+        return claim.headline.replace("{versions}", versions)
+
+    def _list_failed_cells(self, claim: Claim) -> list[Cell]:
+        """Return where a claim is falsified or unknown in any current results, which a headline must not contradict."""
+        attempts = list(self.group.attempts)
+        for group in self.others:
+            for table in group.comparisons.values():
+                if not table.changes:
+                    attempts.extend(table.attempts)
+        cells = []
+        for attempt in attempts:
+            for verdict in attempt.verdicts:
+                has_failed = verdict.outcome in (Outcome.FALSIFIED, Outcome.UNKNOWN)
+                if verdict.claim == claim.id and has_failed:
+                    cells.append(attempt.cell)
+        return cells
 
     def list_changes(self) -> list[str]:
         """Describe the inputs that were edited since their stage was measured."""
-        return [
-            f"changed since {stage} was measured: {', '.join(map(_format_input, comparison.changes))}"
-            for stage, comparison in self.group.comparisons.items()
-            if comparison.changes
-        ]
+        lines = []
+        for stage, comparison in self.group.comparisons.items():
+            if comparison.changes:
+                inputs = ", ".join(_format_input(name) for name in comparison.changes)
+                lines.append(f"changed since {stage} was measured: {inputs}")
+        return lines
 
     def list_failed_stages(self) -> list[str]:
         """Describe the stages that failed without making a claim UNKNOWN."""
-        return [
-            f"{attempt.stage} failed on {attempt.cell.label}: {textwrap.shorten(attempt.problem, MAX_REASON_CHARS)}"
-            for attempt in self.group.attempts
-            if attempt.problem and all(verdict.outcome is not Outcome.UNKNOWN for verdict in attempt.verdicts)
-        ]
+        lines = []
+        for attempt in self.group.attempts:
+            outcomes = [verdict.outcome for verdict in attempt.verdicts]
+            if attempt.problem and Outcome.UNKNOWN not in outcomes:
+                problem = textwrap.shorten(attempt.problem, MAX_REASON_CHARS)
+                lines.append(f"{attempt.stage} failed on {attempt.cell.label}: {problem}")
+        return lines
 
     def describe_release(self) -> str:
         """Return why superseded results are apart, and the command that measures them again."""
-        cells, stages = self.group.cells, ",".join(self.group.comparisons)
-        flags = [f"--distro {cells[0].distro}"] if cells[0].distro != "upstream" else []
-        flags += [f"--versions {','.join(cell.version for cell in self.plain_cells)}"] if self.plain_cells else []
-        flags += [f"--gate-leg {cell.version}:{','.join(cell.changes)}" for cell in self.gated_cells]
-        sentences = [
-            f"Another release of the lab measured {', '.join(cell.label for cell in cells)}, so these results have "
-            "separate tables."
-        ]
-        changes = dict.fromkeys(change for table in self.group.comparisons.values() for change in table.missed_changes)
+        labels = ", ".join(cell.label for cell in self.group.cells)
+        sentences = [f"Another release of the lab measured {labels}, so these results have separate tables."]
+        changes: list[Change] = []
+        for table in self.group.comparisons.values():
+            changes.extend(table.missed_changes)
         if changes:
-            sentences.append(f"In that release, {', and '.join(change.before for change in changes)}.")
-        sentences.append(f"To join them, run `lab run {' '.join(flags)} --stages {stages}` with your usual options.")
+            behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
+            sentences.append(f"In that release, {behaviour}.")
+        sentences.append(f"To join them, run `{self._format_run_command()}` with your usual options.")
         return " ".join(sentences)
+
+    def _format_run_command(self) -> str:
+        words = ["lab", "run"]
+        distro = self.group.cells[0].distro
+        if distro != "upstream":
+            words += ["--distro", distro]
+        if self.plain_cells:
+            versions = ",".join(cell.version for cell in self.plain_cells)
+            words += ["--versions", versions]
+        for cell in self.gated_cells:
+            gates = ",".join(cell.changes)
+            words += ["--gate-leg", f"{cell.version}:{gates}"]
+        words += ["--stages", ",".join(self.group.comparisons)]
+        return " ".join(words)
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""
-        return next(iter(self.collect_headlines().values()), [])[1:]
+        by_stage = list(self.collect_headlines().values())
+        if not by_stage:
+            return []
+        return by_stage[0][1:]
 
     def collect_other_headlines(self) -> dict[str, list[str]]:
         """Return the headlines of all stages except the one that provides the title."""
-        return dict(list(self.collect_headlines().items())[1:])
+        by_stage = list(self.collect_headlines().items())
+        return dict(by_stage[1:])
 
     def title(self) -> str:
         """Return the first headline, or else the verdict counts."""
-        for sentences in self.collect_headlines().values():
-            return sentences[0]
-        return self.count() if self.claims else f"Measurements on {', '.join(cell.label for cell in self.group.cells)}"
+        if by_stage := list(self.collect_headlines().values()):
+            return by_stage[0][0]
+        if self.claims:
+            return self.count()
+        labels = ", ".join(cell.label for cell in self.group.cells)
+        return f"Measurements on {labels}"
 
     def effects(self, cells: Sequence[Cell]) -> list[EffectRow]:
         """Return a row for each effect measured on any of these cells, bad effects first."""
@@ -158,53 +217,79 @@ class Finding:
         for claim in self.claims:
             if claim.effect is None or claim.stage not in self.group.comparisons:
                 continue
-            views = {attempt.cell.name: attempt.view for attempt in self.group.comparisons[claim.stage].attempts}
+            comparison = self.group.comparisons[claim.stage]
+            views = {attempt.cell.name: attempt.view for attempt in comparison.attempts}
             if any(cell.name in views for cell in cells):
                 texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
                 rows.append(EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts))
-        return sorted(rows, key=lambda row: all(good is not False for _, good in row.texts))
+        return sorted(rows, key=lambda row: not row.has_bad_value)
 
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
-        outcomes = Counter(
-            get_worst(verdict.outcome for verdict in cells.values()) for cells in self.verdicts().values()
-        )
+        outcomes: Counter[Outcome | None] = Counter()
+        for by_cell in self.verdicts().values():
+            worst = get_worst(verdict.outcome for verdict in by_cell.values())
+            outcomes[worst] += 1
         total = outcomes.total()
-        held, missed = outcomes[Outcome.HELD], outcomes[Outcome.MISSED]
-        parts = [f"{held} held"]
-        if missed:
-            parts.append(f"{missed} missed {'its' if missed == 1 else 'their'} prediction")
-        parts.append(f"{outcomes[Outcome.FALSIFIED] or 'none'} falsified")
-        parts.append(f"{outcomes[Outcome.UNKNOWN] or 'none'} unknown")
+        parts = [f"{outcomes[Outcome.HELD]} held"]
+        if missed := outcomes[Outcome.MISSED]:
+            pronoun = "its" if missed == 1 else "their"
+            parts.append(f"{missed} missed {pronoun} prediction")
+        falsified = outcomes[Outcome.FALSIFIED] or "none"
+        unknown = outcomes[Outcome.UNKNOWN] or "none"
+        parts += [f"{falsified} falsified", f"{unknown} unknown"]
         unmeasured = sum(claim.stage not in self.group.comparisons for claim in self.claims)
         if unmeasured and not self.group.is_superseded:
             parts.append(f"{unmeasured} more not measured")
         return f"{count(total, 'claim')}: {', '.join(parts)}"
 
-    def list_remarks(self) -> list[tuple[Outcome, str]]:
+    def list_remarks(self) -> list[Remark]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""
-        label = {cell.name: cell.label for cell in self.group.cells}
-        by_reason: dict[tuple[Outcome, str], tuple[dict[str, None], dict[str, None]]] = {}
+        labels = {cell.name: cell.label for cell in self.group.cells}
+        claims: dict[tuple[Outcome, str], list[str]] = {}
+        versions: dict[tuple[Outcome, str], list[str]] = {}
         for claim, verdicts in self.verdicts().items():
             for cell, verdict in verdicts.items():
-                if verdict.outcome is not Outcome.HELD or verdict.warning:
-                    claims, versions = by_reason.setdefault((verdict.outcome, _shorten_reason(verdict)), ({}, {}))
-                    claims[f"`{claim}`"], versions[label[cell]] = None, None
-        lines = [
-            (outcome, f"{', '.join(claims)} on {', '.join(versions)}: {reason}")
-            for (outcome, reason), (claims, versions) in by_reason.items()
-        ]
-        return sorted(lines, key=lambda line: WORST_FIRST.index(line[0]))
+                if verdict.outcome is Outcome.HELD and not verdict.warning:
+                    continue
+                key = (verdict.outcome, _shorten_reason(verdict))
+                claims.setdefault(key, []).append(f"`{claim}`")
+                versions.setdefault(key, []).append(labels[cell])
+        remarks = []
+        for key in claims:
+            outcome, reason = key
+            text = f"{_join_distinct(claims[key])} on {_join_distinct(versions[key])}: {reason}"
+            remarks.append(Remark(outcome, text))
+        return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.outcome))
 
     def describe_run(self) -> str:
         """Describe the run: ``Measured on 17 December 2026 on local nodes (user-mode, 2 CPUs, 4096 MiB)``."""
-        days = sorted({attempt.started[:10] for attempt in self.group.attempts})
-        first, last = (f"{day.day} {day:%B %Y}" for day in map(date.fromisoformat, (days[0], days[-1])))
-        facts = self.group.facts
-        cpus = facts.get("vcpus")
-        node = [facts.get("engine"), cpus and f"{cpus} CPU{'s' * (cpus != '1')}", facts.get("memory_class")]
+        days = {attempt.started[:10] for attempt in self.group.attempts}
+        first = _format_day(min(days))
+        last = _format_day(max(days))
         when = f"on {first}" if first == last else f"from {first} to {last}"
-        return f"Measured {when} on {facts.get('provider', 'unknown')} nodes ({', '.join(filter(None, node))})"
+        provider = self.group.facts.get("provider", "unknown")
+        return f"Measured {when} on {provider} nodes ({_describe_node(self.group.facts)})"
+
+
+def _format_day(iso_date: str) -> str:
+    day = date.fromisoformat(iso_date)
+    return f"{day.day} {day:%B %Y}"
+
+
+def _describe_node(facts: Mapping[str, str]) -> str:
+    parts = []
+    if engine := facts.get("engine"):
+        parts.append(engine)
+    if cpus := facts.get("vcpus"):
+        parts.append("1 CPU" if cpus == "1" else f"{cpus} CPUs")
+    if memory := facts.get("memory_class"):
+        parts.append(memory)
+    return ", ".join(parts)
+
+
+def _join_distinct(names: Iterable[str]) -> str:
+    return ", ".join(dict.fromkeys(names))
 
 
 def _shorten_reason(verdict: Verdict) -> str:
@@ -216,8 +301,9 @@ def build_findings(
     groups: Sequence[Group], claims: Sequence[Claim], experiment: Experiment, heading: str = ""
 ) -> list[Finding]:
     """Return a finding for every group."""
-    return [
-        Finding(
+    findings = []
+    for group in groups:
+        finding = Finding(
             group=group,
             claims=claims,
             stages=by_name,
@@ -225,12 +311,13 @@ def build_findings(
             others=[other for other in groups if other is not group],
             heading=heading,
         )
-        for group in groups
-    ]
+        findings.append(finding)
+    return findings
 
 
 def _format_input(name: str) -> str:
-    return f"`{name.removeprefix('manifest/').replace('/', '.', 1)}`"
+    key = name.removeprefix("manifest/").replace("/", ".", 1)
+    return f"`{key}`"
 
 
 def format_value(value: float | int | str | None) -> str:
@@ -256,16 +343,26 @@ def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str
             runs.append([minor])
     texts: list[str] = []
     for run in runs:
-        texts += [f"1.{run[0]} to 1.{run[-1]}"] if len(run) > 2 else [f"1.{minor}" for minor in run]
+        if len(run) > 2:
+            texts.append(f"1.{run[0]} to 1.{run[-1]}")
+        else:
+            texts.extend(f"1.{minor}" for minor in run)
     texts += [cell.version for cell in cells if cell.minor in partial]
-    return " and ".join(filter(None, [", ".join(texts[:-1]), texts[-1]]))
+    if len(texts) == 1:
+        return texts[0]
+    return f"{', '.join(texts[:-1])} and {texts[-1]}"
 
 
 def format_answer(finding: Finding) -> str:
     """Return the first sentence of the title, as plain text."""
-    return strip_markup(re.split(r"(?<=[\w`]{2}\.) (?=[A-Z])", finding.title())[0]).rstrip(".") + "."
+    sentences = _SENTENCE_BREAK.split(finding.title())
+    return strip_markup(sentences[0]).rstrip(".") + "."
 
 
 def format_conclusion(finding: Finding) -> str:
     """Summarise the finding in one or two plain-text sentences."""
-    return " ".join(dict.fromkeys([format_answer(finding), f"{finding.count()}."]))
+    answer = format_answer(finding)
+    counts = f"{finding.count()}."
+    if answer == counts:
+        return answer
+    return f"{answer} {counts}"

@@ -19,10 +19,11 @@ def list_values(attempts: Sequence[Reading], stages: Mapping[str, Stage]) -> pd.
 
     The columns hold Python objects, so an integer never becomes a float and a missing value stays None.
     """
-    rows = [
-        (attempt.cell.name, attempt.stage, *(getattr(value, name) for name in FIELDS))
-        for attempt in attempts
-        if attempt.observation is not None
-        for value in stages[attempt.stage].values(attempt.observation)
-    ]
+    rows = []
+    for attempt in attempts:
+        if attempt.observation is None:
+            continue
+        for value in stages[attempt.stage].values(attempt.observation):
+            attributes = [getattr(value, name) for name in FIELDS]
+            rows.append((attempt.cell.name, attempt.stage, *attributes))
     return pd.DataFrame(rows, columns=["cell", "stage", *FIELDS], dtype=object)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 
 from lab.core.formatting import group_pairs
 from lab.report.finding import PLACEHOLDER
@@ -30,7 +31,7 @@ class Column:
     @property
     def header(self) -> str:
         """The title and the versions, on separate lines."""
-        return "\n".join(filter(None, (self.title, self.versions)))
+        return "\n".join(line for line in (self.title, self.versions) if line)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -50,15 +51,20 @@ class Grid:
         """Yield the names and the entries of every row. Names that repeat those above are blank."""
         above: tuple[str, ...] = ()
         for key in self.keys:
-            if any(key in column.entries for column in self.columns):
-                names = ["" if key[:size] == above[:size] else name for size, name in enumerate(key, start=1)]
-                yield names, [column.entries.get(key, Entry(key, PLACEHOLDER)) for column in self.columns]
-                above = key
+            if not any(key in column.entries for column in self.columns):
+                continue
+            placeholder = Entry(key, PLACEHOLDER)
+            entries = [column.entries.get(key, placeholder) for column in self.columns]
+            yield _blank_repeated_names(key, above), entries
+            above = key
 
     def to_text(self, show: Callable[[Entry], str] = lambda entry: entry.text) -> tuple[list[str], list[list[str]]]:
         """Return the header and the rows."""
-        rows = [[*names, *map(show, entries)] for names, entries in self.iter_rows()]
-        return [*self.index, *(column.header for column in self.columns)], rows
+        header = [*self.index, *(column.header for column in self.columns)]
+        rows = []
+        for names, entries in self.iter_rows():
+            rows.append(names + [show(entry) for entry in entries])
+        return header, rows
 
     def list_captions(self) -> list[str]:
         """Return the sentences that introduce the grid: its caption, and the versions that no header names."""
@@ -71,15 +77,25 @@ class Grid:
         return sentences
 
 
+def _blank_repeated_names(key: tuple[str, ...], above: tuple[str, ...]) -> list[str]:
+    names = []
+    for length, name in enumerate(key, start=1):
+        is_repeated = key[:length] == above[:length]
+        names.append("" if is_repeated else name)
+    return names
+
+
 def fits_page(grid: Grid) -> bool:
     """Estimate whether a browser shows the grid without a scroll bar, and without wrapping short texts."""
     header, rows = grid.to_text()
     width = 0
-    for position, (title, *texts) in enumerate(zip(header, *rows, strict=True)):
+    for position, title in enumerate(header):
+        texts = [row[position] for row in rows]
         words = re.split(r"\s|(?<=\w-)", " ".join([title, *texts]))
         unwrapped = NAME_CHARS if position < len(grid.index) else VALUE_CHARS
-        longest_text = max(map(len, texts), default=0)
-        characters = max(*map(len, words), min(longest_text, unwrapped))
+        longest_word = max(len(word) for word in words)
+        longest_text = max((len(text) for text in texts), default=0)
+        characters = max(longest_word, min(longest_text, unwrapped))
         width += characters * CHARACTER_PX + PADDING_PX
     return width <= PAGE_PX
 
@@ -92,21 +108,22 @@ def split(grid: Grid, fits: Callable[[Grid], bool] = fits_page) -> list[Grid]:
         return [grid]
     differing = [column for column in grid.columns if column.versions]
     common = [column for column in grid.columns if not column.versions]
-    first, *others = [*_fill(grid, differing, fits), *_fill(grid, common, fits)]
+    first, *others = _fill(grid, differing, fits) + _fill(grid, common, fits)
     return [first, *(replace(part, caption="") for part in others)]
 
 
 def _fill(grid: Grid, columns: Sequence[Column], fits: Callable[[Grid], bool]) -> list[Grid]:
     """Fill one grid after the other. The columns of one title stay together if they fit."""
     bundles: list[list[Column]] = []
-    for bundle in group_pairs((column.title, column) for column in columns).values():
+    by_title = group_pairs((column.title, column) for column in columns)
+    for bundle in by_title.values():
         if fits(replace(grid, columns=bundle)):
             bundles.append(bundle)
         else:
             bundles.extend([column] for column in bundle)
 
     def join(chosen: Sequence[Sequence[Column]]) -> Grid:
-        return replace(grid, columns=[column for bundle in chosen for column in bundle])
+        return replace(grid, columns=list(chain.from_iterable(chosen)))
 
     parts: list[list[list[Column]]] = []
     for bundle in bundles:
@@ -115,6 +132,8 @@ def _fill(grid: Grid, columns: Sequence[Column], fits: Callable[[Grid], bool]) -
         else:
             parts.append([bundle])
     # Two grids of similar width read better than a full one and a remainder.
-    while len(parts) > 1 and len(parts[-2]) > len(parts[-1]) + 1 and fits(join([parts[-2][-1], *parts[-1]])):
-        parts[-1].insert(0, parts[-2].pop())
+    if len(parts) > 1:
+        previous, last = parts[-2:]
+        while len(previous) > len(last) + 1 and fits(join([previous[-1], *last])):
+            last.insert(0, previous.pop())
     return [join(part) for part in parts]

@@ -49,14 +49,17 @@ class RawLines:
         if not name:
             return ""
         if attempt.path not in self._files:
-            self._files[attempt.path] = {file: text.splitlines() for file, text in attempt.raw().items()}
+            raw = attempt.raw()
+            self._files[attempt.path] = {file: text.splitlines() for file, text in raw.items()}
         lines = self._files[attempt.path].get(name, [])
         if not 1 <= int(number) <= len(lines):
             return ""
         location = f"{attempt.place}/raw/{name}, line {number}"
         anchor = re.sub(r"[^A-Za-z0-9.-]+", "-", location)
         line = lines[int(number) - 1].strip()
-        self.lines[anchor] = (location, line if len(line) <= MAX_LINE_CHARS else line[:MAX_LINE_CHARS] + " …")
+        if len(line) > MAX_LINE_CHARS:
+            line = line[:MAX_LINE_CHARS] + " …"
+        self.lines[anchor] = (location, line)
         return anchor
 
 
@@ -72,7 +75,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
         summary=summary,
         values=lambda finding, comparison: build_values_table(finding, comparison, raw),
-        picture=lambda finding, comparison, width: Markup(pictures.render_svg(finding, comparison, width)),
+        picture=_render_picture,
         pictures=pictures,
         grids=grids,
         pivot=pivot,
@@ -86,6 +89,10 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     return _render_document(findings[0].heading or findings[0].title(), body)
 
 
+def _render_picture(finding: Finding, comparison: Comparison, width: int) -> Markup:
+    return Markup(pictures.render_svg(finding, comparison, width))
+
+
 def render_markdown(title: str, text: str) -> str:
     """Render Markdown as an HTML page in the style of the report."""
     return _render_document(title, MARKDOWN.render(text.translate(SIGNS)))
@@ -93,15 +100,24 @@ def render_markdown(title: str, text: str) -> str:
 
 def _render_document(title: str, body: str) -> str:
     template = _load_templates().get_template("document.html.j2")
-    return markdown.escape_controls(template.render(title=title.replace("`", ""), body=Markup(body)))
+    document = template.render(title=title.replace("`", ""), body=Markup(body))
+    return markdown.escape_controls(document)
 
 
 def _load_templates() -> jinja2.Environment:
     templates = jinja2.Environment(
-        loader=jinja2.PackageLoader("lab.report", "."), autoescape=True, trim_blocks=True, lstrip_blocks=True
+        loader=jinja2.PackageLoader("lab.report", "."),
+        autoescape=True,
+        trim_blocks=True,
+        lstrip_blocks=True,
     )
-    templates.filters["prose"] = lambda text: Markup(MARKDOWN.renderInline(markdown.escape(text).translate(SIGNS)))
+    templates.filters["prose"] = _render_prose
     return templates
+
+
+def _render_prose(text: str) -> Markup:
+    source = markdown.escape(text).translate(SIGNS)
+    return Markup(MARKDOWN.renderInline(source))
 
 
 def build_values_table(
@@ -113,5 +129,10 @@ def build_values_table(
     for row in list_values(comparison.attempts, finding.stages).to_dict("records"):
         columns = rows.setdefault((row["pod"], row["quantity"]), {cell: [] for cell in attempts})
         anchor = raw.add(attempts[row["cell"]], row["source"])
-        columns[row["cell"]].append(LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor))
-    return [(finding.labels.get(pod, pod), quantity, list(cells.values())) for (pod, quantity), cells in rows.items()]
+        value = LinkedValue(text=format_value(row["value"]), unit=row["unit"], anchor=anchor)
+        columns[row["cell"]].append(value)
+    table = []
+    for (pod, quantity), columns in rows.items():
+        label = finding.labels.get(pod, pod)
+        table.append((label, quantity, list(columns.values())))
+    return table

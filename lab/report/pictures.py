@@ -6,6 +6,7 @@ import importlib.resources
 import io
 import re
 import textwrap
+from collections.abc import Sequence
 from typing import Any
 
 import matplotlib as mpl
@@ -28,17 +29,35 @@ from lab.stages.common.contract import Entry, Tone
 SERIES = ("#0b5fa5", "#a8440a", "#0a6b50", "#7b3b78", "#6d5a00", "#333333", "#666666", "#8a8a8a")
 """The matplotlib colour cycle: readable on white and distinguishable with colour blindness."""
 CSS_VARIABLES = {
-    "#ffffff": "back", "#000000": "text", "#1a1a1a": "text", "#555555": "soft", "#c9c9c9": "rule",
+    "#ffffff": "back",
+    "#000000": "text",
+    "#1a1a1a": "text",
+    "#555555": "soft",
+    "#c9c9c9": "rule",
     **{colour: f"s{number}" for number, colour in enumerate(SERIES)},
-}  # fmt: skip
+}
 """The CSS variable of each colour, so that charts follow the light or dark theme."""
 SETTINGS: dict[str, Any] = {
-    "svg.fonttype": "none", "font.family": ["DejaVu Sans"], "text.parse_math": False, "text.color": "#1a1a1a",
-    "axes.edgecolor": "#c9c9c9", "axes.labelcolor": "#555555", "xtick.color": "#555555", "ytick.color": "#1a1a1a",
-    "grid.color": "#c9c9c9", "grid.linewidth": 0.7, "axes.prop_cycle": cycler(color=SERIES), "xtick.major.size": 0,
-    "ytick.major.size": 0, "axes.spines.top": False, "axes.spines.right": False, "axes.facecolor": "none",
-}  # fmt: skip
-WIDE, NARROW = 860, 360
+    "svg.fonttype": "none",
+    "font.family": ["DejaVu Sans"],
+    "text.parse_math": False,
+    "text.color": "#1a1a1a",
+    "axes.edgecolor": "#c9c9c9",
+    "axes.labelcolor": "#555555",
+    "xtick.color": "#555555",
+    "ytick.color": "#1a1a1a",
+    "grid.color": "#c9c9c9",
+    "grid.linewidth": 0.7,
+    "axes.prop_cycle": cycler(color=SERIES),
+    "xtick.major.size": 0,
+    "ytick.major.size": 0,
+    "axes.spines.top": False,
+    "axes.spines.right": False,
+    "axes.facecolor": "none",
+}
+_TONE_COLOURS = {"good": "C0", "bad": "C1", "": "C7"}
+WIDE = 860
+NARROW = 360
 """Chart widths in pixels for desktops and for phones, where a scaled-down chart would be illegible."""
 
 
@@ -55,14 +74,16 @@ def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, tit
         observed = [attempt for attempt in comparison.attempts if attempt.observation is not None]
         observed.sort(key=lambda attempt: attempt.cell.changes)
         columns = [(_wrap_label(attempt.cell, width), attempt.observation) for attempt in observed]
-        chart(axes, columns, {name: printable(text) for name, text in finding.labels.items()})
+        labels = {name: printable(text) for name, text in finding.labels.items()}
+        chart(axes, columns, labels)
         axes.set_xlabel(textwrap.fill(axes.get_xlabel(), width // 8))
-        size = width / 72, 0.9 + 0.45 * len(columns)
+        size = (width / 72, 0.9 + 0.45 * len(columns))
     else:
-        grids = build_grids(finding, comparison.stage)[:1]
-        captions = [text for grid in grids for text in grid.list_captions()]
-        axes.set_xlabel("\n".join([*captions, *explain_gates(finding.group.cells)]))
-        size = _draw_grid(axes, grids[0] if grids else Grid(index=(), keys=[], columns=[]))
+        grids = build_grids(finding, comparison.stage)
+        grid = grids[0] if grids else Grid(index=(), keys=[], columns=[])
+        captions = grid.list_captions() + explain_gates(finding.group.cells)
+        axes.set_xlabel("\n".join(captions))
+        size = _draw_grid(axes, grid)
     figure.set_size_inches(*size)
     return figure
 
@@ -77,53 +98,84 @@ def _build_effects_grid(finding: Finding) -> Grid:
     tones: dict[bool | None, Tone] = {True: "good", False: "bad", None: ""}
     columns = []
     for index, cell in enumerate(cells):
-        entries = [Entry((row.label,), row.texts[index][0], tone=tones[row.texts[index][1]]) for row in rows]
-        columns.append(Column("", cell.version, {entry.row: entry for entry in entries}))
+        entries: dict[tuple[str, ...], Entry] = {}
+        for row in rows:
+            text, good = row.texts[index]
+            entry = Entry((row.label,), text, tone=tones[good])
+            entries[entry.row] = entry
+        columns.append(Column("", cell.version, entries))
     return Grid(index=("What happens",), keys=[(row.label,) for row in rows], columns=columns)
 
 
 def _draw_grid(axes: Axes, grid: Grid) -> tuple[float, float]:
     """Draw a coloured table, and return the size in inches at which its texts fit."""
-
-    def wrap(text: str, width: int = 16) -> str:
-        lines = (printable(strip_markup(line)) for line in text.split("\n"))
-        return "\n".join(textwrap.fill(line, width, break_long_words=False) for line in lines)
-
-    def count_lines(*texts: str) -> int:
-        return max((text.count("\n") + 1 for text in texts), default=1)
-
-    headers, names, middles, top = [wrap(column.header) for column in grid.columns], [], [], 0.0
+    headers = [_wrap_text(column.header) for column in grid.columns]
     texts = list(headers)
+    names = []
+    middles = []
+    top = 0.0
     for _, entries in grid.iter_rows():
-        names.append(wrap(": ".join(entries[0].row), 40))
-        row = [wrap(entry.text) for entry in entries]
-        height = count_lines(names[-1], *row) + 0.8
-        middles.append(top + height / 2)
-        for x, (entry, text) in enumerate(zip(entries, row, strict=True)):
-            colour = {"good": "C0", "bad": "C1", "": "C7"}[entry.tone]
-            axes.add_patch(Rectangle((x + 0.02, top + 0.1), 0.96, height - 0.2, facecolor=colour, alpha=0.25, lw=0))
-            axes.text(x + 0.5, middles[-1], text, ha="center", va="center")
-        top, texts = top + height, texts + row
+        name = _wrap_text(": ".join(entries[0].row), 40)
+        row = [_wrap_text(entry.text) for entry in entries]
+        height = _count_lines([name, *row]) + 0.8
+        middle = top + height / 2
+        for x, entry in enumerate(entries):
+            colour = _TONE_COLOURS[entry.tone]
+            corner = (x + 0.02, top + 0.1)
+            axes.add_patch(Rectangle(corner, 0.96, height - 0.2, facecolor=colour, alpha=0.25, lw=0))
+            axes.text(x + 0.5, middle, row[x], ha="center", va="center")
+        names.append(name)
+        middles.append(middle)
+        texts.extend(row)
+        top += height
     axes.set(xlim=(0, len(headers) or 1), ylim=(top or 1, 0))
     axes.set_xticks([x + 0.5 for x in range(len(headers))], headers)
     axes.set_yticks(middles, names)
     axes.tick_params(length=0, labeltop=True, labelbottom=False)
     axes.spines[:].set_visible(False)
-    name_chars, chars = (max(map(len, "\n".join(part).split("\n"))) for part in (names, texts))
-    return max(8.0, 0.12 * (name_chars + (chars + 2) * len(headers))), 0.25 * (top + count_lines(*headers) + 4)
+    column_chars = _measure_longest_line(texts) + 2
+    total_chars = _measure_longest_line(names) + column_chars * len(headers)
+    total_lines = top + _count_lines(headers) + 4
+    return max(8.0, 0.12 * total_chars), 0.25 * total_lines
+
+
+def _wrap_text(text: str, width: int = 16) -> str:
+    lines = [printable(strip_markup(line)) for line in text.split("\n")]
+    return "\n".join(textwrap.fill(line, width, break_long_words=False) for line in lines)
+
+
+def _count_lines(texts: Sequence[str]) -> int:
+    """Count the lines of the tallest text."""
+    return max((text.count("\n") + 1 for text in texts), default=1)
+
+
+def _measure_longest_line(texts: Sequence[str]) -> int:
+    lines = "\n".join(texts).split("\n")
+    return max(len(line) for line in lines)
 
 
 def render_svg(finding: Finding, comparison: Comparison, width: int) -> str:
     """Render a scalable inline SVG that takes its colours from the style sheet."""
-    overrides = {"font.size": 13 if width == WIDE else 11, "svg.hashsalt": f"{comparison.stage}{width}"}
+    overrides = {
+        "font.size": 13 if width == WIDE else 11,
+        "svg.hashsalt": f"{comparison.stage}{width}",
+    }
+    buffer = io.StringIO()
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
-        buffer = io.StringIO()
-        draw(finding, comparison, width).savefig(buffer, format="svg", transparent=True, metadata={"Date": None})
-    text = buffer.getvalue()
-    text = re.sub(r"<metadata>.*?</metadata>", "", text[text.index("<svg") :], flags=re.DOTALL)
+        figure = draw(finding, comparison, width)
+        figure.savefig(buffer, format="svg", transparent=True, metadata={"Date": None})
+    return _make_inline(buffer.getvalue())
+
+
+def _make_inline(document: str) -> str:
+    """Drop the prologue, fixed size and group ids of an SVG file, and use the page's fonts and colours."""
+    text = document[document.index("<svg") :]
+    text = re.sub(r"<metadata>.*?</metadata>", "", text, flags=re.DOTALL)
     text = re.sub(r'^<svg[^>]*?viewBox="([^"]*)"[^>]*>', r'<svg viewBox="\1" role="img">', text)
-    text = re.sub(r'<g id="[^"]*"', "<g", text).replace("'DejaVu Sans'", "system-ui, 'DejaVu Sans', sans-serif")
-    return re.sub(rf"(?:{'|'.join(CSS_VARIABLES)})\b", lambda match: f"var(--{CSS_VARIABLES[match[0]]})", text)
+    text = re.sub(r'<g id="[^"]*"', "<g", text)
+    text = text.replace("'DejaVu Sans'", "system-ui, 'DejaVu Sans', sans-serif")
+    colours = "|".join(CSS_VARIABLES)
+    return re.sub(rf"(?:{colours})\b", lambda match: f"var(--{CSS_VARIABLES[match[0]]})", text)
 
 
 def render_files(finding: Finding) -> dict[str, bytes]:
@@ -146,16 +198,18 @@ def render_file(finding: Finding, name: str, extension: str) -> bytes:
     with mpl.rc_context(SETTINGS | overrides):  # type: ignore[arg-type]
         figure = draw(finding, comparison, title=title)
         figure.savefig(buffer, format=extension, dpi=150, facecolor="white", metadata=metadata)
-    return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + _build_dark_style().encode(), 1)
+    style = _build_dark_style().encode()
+    return buffer.getvalue().replace(b"</metadata>", b"</metadata>" + style, 1)
 
 
 def _build_dark_style() -> str:
     """Return the dark theme of an SVG file. Viewers without media queries show the light colours."""
     css = importlib.resources.files("lab.report").joinpath("style.css").read_text(encoding="utf-8")
-    dark = dict(re.findall(r"--(\w+): (#[0-9a-f]+)", css[css.index("prefers-color-scheme: dark") : css.index("* {")]))
-    rules = [
-        f'[style*="{kind}: {colour}"] {{ {kind}: {dark[name]} !important }}'
-        for colour, name in CSS_VARIABLES.items()
-        for kind in ("fill", "stroke")
-    ]
+    start = css.index("prefers-color-scheme: dark")
+    end = css.index("* {")
+    dark = dict(re.findall(r"--(\w+): (#[0-9a-f]+)", css[start:end]))
+    rules = []
+    for colour, name in CSS_VARIABLES.items():
+        for kind in ("fill", "stroke"):
+            rules.append(f'[style*="{kind}: {colour}"] {{ {kind}: {dark[name]} !important }}')
     return f"<style>@media (prefers-color-scheme: dark) {{ {' '.join(rules)} }}</style>"

@@ -28,7 +28,8 @@ def build_grids(finding: Finding, stage: str, section: Section = "main") -> list
             continue
         for table in finding.stages[stage].tables(attempt.observation, finding.labels):
             if table.section == section:
-                tables.setdefault(table.index, {})[attempt.cell] = table
+                by_cell = tables.setdefault(table.index, {})
+                by_cell[attempt.cell] = table
     grids = [merge_tables(by_cell, finding.group.cells) for by_cell in tables.values()]
     return [grid for grid in grids if grid.columns]
 
@@ -53,18 +54,25 @@ def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:
 
 def _drop_defaults(tables: Mapping[Cell, Table]) -> dict[Cell, list[Entry]]:
     """Return the entries without the rows and columns that have only defaults."""
-    notable = [entry for table in tables.values() for entry in table.entries if not entry.is_default]
+    notable = [entry for entry in _list_entries(tables) if not entry.is_default]
     rows = {entry.row for entry in notable}
     titles = {entry.column for entry in notable}
-    return {
-        cell: [entry for entry in table.entries if entry.row in rows and entry.column in titles]
-        for cell, table in tables.items()
-    }
+    kept = {}
+    for cell, table in tables.items():
+        kept[cell] = [entry for entry in table.entries if entry.row in rows and entry.column in titles]
+    return kept
+
+
+def _list_entries(tables: Mapping[Cell, Table]) -> list[Entry]:
+    entries: list[Entry] = []
+    for table in tables.values():
+        entries.extend(table.entries)
+    return entries
 
 
 def _order_rows(tables: Mapping[Cell, Table]) -> list[Row]:
     """Return the rows. One that only a later version has belongs with the others of its first name."""
-    entries = [entry for table in tables.values() for entry in table.entries]
+    entries = _list_entries(tables)
     first_names = list(dict.fromkeys(entry.row[0] for entry in entries))
     rows = dict.fromkeys(entry.row for entry in entries if not entry.is_default)
     return sorted(rows, key=lambda row: first_names.index(row[0]))
@@ -72,8 +80,11 @@ def _order_rows(tables: Mapping[Cell, Table]) -> list[Row]:
 
 def _resolve_tones(entries: Mapping[Cell, Sequence[Entry]]) -> dict[Cell, list[Entry]]:
     """Decide ``bad-if-changed``: such an entry is bad if a version without that tone has another value."""
-    unmarked = [entry for listed in entries.values() for entry in listed if not entry.tone and entry.is_known]
-    references = group_pairs(((entry.row, entry.column), entry) for entry in unmarked)
+    references: dict[tuple[Row, str], list[Entry]] = {}
+    for listed in entries.values():
+        for entry in listed:
+            if entry.is_known and not entry.tone:
+                references.setdefault((entry.row, entry.column), []).append(entry)
 
     def resolve(entry: Entry) -> Entry:
         if entry.tone != "bad-if-changed":
@@ -91,12 +102,15 @@ def _put_versions_in_columns(
     by_title: dict[str, dict[Cell, dict[Row, Entry]]] = {}
     for cell, listed in entries.items():
         for entry in listed:
-            by_title.setdefault(entry.column, {}).setdefault(cell, {})[entry.row] = entry
+            by_cell = by_title.setdefault(entry.column, {})
+            by_row = by_cell.setdefault(cell, {})
+            by_row[entry.row] = entry
     columns = []
     for title, by_cell in by_title.items():
         groups = _group_agreeing(by_cell)
         if len(by_title) > 1 and groups == [list(entries)]:
-            columns.append(Column(title, "", _merge_entries(list(by_cell.values()))))
+            merged = _merge_entries(list(by_cell.values()))
+            columns.append(Column(title, "", merged))
             continue
         if gates_apart and len(groups) > 1:
             groups = _separate_gates(groups)
@@ -113,7 +127,9 @@ def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], k
     by_title: dict[str, dict[Row, Entry]] = {}
     for cell, listed in entries.items():
         for entry in listed:
-            by_row.setdefault(entry.row, {}).setdefault(cell, {})[entry.column] = entry
+            by_cell = by_row.setdefault(entry.row, {})
+            by_column = by_cell.setdefault(cell, {})
+            by_column[entry.column] = entry
             by_title.setdefault(entry.column, {})
     everywhere = list(entries)
     groups = {row: _group_agreeing(by_row[row]) for row in grid.keys}
@@ -124,7 +140,8 @@ def _put_versions_in_rows(grid: Grid, entries: Mapping[Cell, Sequence[Entry]], k
             versions = ALL_VERSIONS if cells == list(known) else name_cells(cells, known)
             key = (*row, versions) if do_versions_differ else row
             keys.append(key)
-            for title, entry in _merge_entries([by_row[row][cell] for cell in cells]).items():
+            merged = _merge_entries([by_row[row][cell] for cell in cells])
+            for title, entry in merged.items():
                 by_title[title][key] = replace(entry, row=key)
     columns = [Column(title, "", by_key) for title, by_key in by_title.items()]
     if do_versions_differ:
@@ -136,7 +153,9 @@ def _group_agreeing(by_cell: Mapping[Cell, Mapping[Key, Entry]]) -> list[list[Ce
     """Group the cells so that any two of a group agree in every entry."""
 
     def agree(first: Mapping[Key, Entry], second: Mapping[Key, Entry]) -> bool:
-        return first.keys() == second.keys() and all(first[key].agrees_with(second[key]) for key in first)
+        if first.keys() != second.keys():
+            return False
+        return all(first[key].agrees_with(second[key]) for key in first)
 
     groups: list[list[Cell]] = []
     for cell, entries in by_cell.items():
@@ -153,7 +172,8 @@ def _separate_gates(groups: Sequence[Sequence[Cell]]) -> list[list[Cell]]:
     """Split the groups by their feature gates. Those with default gates come first."""
     parts: list[list[Cell]] = []
     for cells in groups:
-        parts.extend(group_pairs((cell.changes, cell) for cell in cells).values())
+        by_gates = group_pairs((cell.changes, cell) for cell in cells)
+        parts.extend(by_gates.values())
     return sorted(parts, key=lambda cells: cells[0].changes)
 
 

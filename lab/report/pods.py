@@ -27,7 +27,8 @@ def build_pod_grids(finding: Finding) -> dict[str, Grid]:
     for stage in finding.measured_stages:
         by_cell = {}
         for attempt in finding.group.comparisons[stage].attempts:
-            pods = {name: pod for name, pod in _read_pods(attempt.raw()).items() if name not in shown}
+            listed = _read_pods(attempt.raw())
+            pods = {name: pod for name, pod in listed.items() if name not in shown}
             if pods:
                 by_cell[attempt.cell] = pods
         if by_cell:
@@ -40,7 +41,7 @@ def build_pod_grids(finding: Finding) -> dict[str, Grid]:
 def _read_pods(raw: Raw) -> dict[str, ListedPod]:
     """Return every pod as it was first listed, that is, before any resize."""
     files = [name for name in raw if POD_LIST.fullmatch(name)]
-    files.sort(key=lambda name: ([int(number) for number in re.findall(r"\d+", name)], name))
+    files.sort(key=_get_file_order)
     pods: dict[str, ListedPod] = {}
     for file in files:
         try:
@@ -54,14 +55,24 @@ def _read_pods(raw: Raw) -> dict[str, ListedPod]:
     return pods
 
 
+def _get_file_order(name: str) -> tuple[list[int], str]:
+    numbers = [int(number) for number in re.findall(r"\d+", name)]
+    return numbers, name
+
+
 def _build_grid(by_cell: Mapping[Cell, Mapping[str, ListedPod]], finding: Finding) -> Grid:
-    names_containers = any(len(pod.containers) > 1 for pods in by_cell.values() for pod in pods.values())
-    index = ("Pod", "Container") if names_containers else ("Pod",)
+    index: tuple[str, ...] = ("Pod",)
+    for pods in by_cell.values():
+        if any(len(pod.containers) > 1 for pod in pods.values()):
+            index = ("Pod", "Container")
     tables = {}
     for cell, pods in by_cell.items():
         entries = _list_entries(pods, finding.labels, index)
         tables[cell] = Table(
-            index, entries, caption="Requests and limits, as the API server stored them", has_versions_in_rows=True
+            index,
+            entries,
+            caption="Requests and limits, as the API server stored them",
+            has_versions_in_rows=True,
         )
     return merge_tables(tables, finding.group.cells)
 
@@ -71,8 +82,10 @@ def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence
     for name, label in label_pods(pods, labels):
         pod = pods[name]
         for position, container in enumerate(pod.containers):
-            title = container.name if container.kind == CONTAINER else f"{container.name} ({container.kind})"
-            row = (label, title)[: len(index)]
+            title = container.name
+            if container.kind != CONTAINER:
+                title += f" ({container.kind})"
+            row = (label, title) if "Container" in index else (label,)
             block = _format_block(pod.spec.get("resources")) if position == 0 else ""
             resources = container.spec.get("resources") or {}
             entries += [
@@ -86,7 +99,10 @@ def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence
 def _format_block(block: Mapping[str, Any] | None) -> str:
     if block is None:
         return NONE
-    parts = [f"{kind}: {_format_quantities(block[kind])}" for kind in ("requests", "limits") if block.get(kind)]
+    parts = []
+    for kind in ("requests", "limits"):
+        if block.get(kind):
+            parts.append(f"{kind}: {_format_quantities(block[kind])}")
     return "; ".join(parts) or "{}"
 
 
@@ -94,5 +110,9 @@ def _format_quantities(quantities: Mapping[str, Any] | None) -> str:
     """Format a resource list: ``100m CPU, 256Mi, 1Gi ephemeral-storage``."""
     if not quantities:
         return NONE
-    names = {"cpu": "CPU", "memory": ""}
-    return ", ".join(f"{quantity} {names.get(name, name)}".strip() for name, quantity in quantities.items())
+    suffixes = {"cpu": "CPU", "memory": ""}
+    parts = []
+    for name, quantity in quantities.items():
+        suffix = suffixes.get(name, name)
+        parts.append(f"{quantity} {suffix}".strip())
+    return ", ".join(parts)

@@ -5,18 +5,24 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from lab.core.formatting import group_pairs
 from lab.report.finding import Finding
-from lab.report.selection import Selection, get_facts
+from lab.report.selection import Facts, Selection, get_facts
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
 
 
 def sort_newest_first(findings: Sequence[Finding]) -> list[Finding]:
     """Sort findings by the newest attempt of their environment. Those of one environment keep their order."""
-    attempts = [attempt for finding in findings for attempt in finding.group.attempts]
-    starts = group_pairs((get_facts(attempt), attempt.started_unix) for attempt in attempts)
-    return sorted(findings, key=lambda finding: -max(starts[get_facts(finding.group.attempts[0])]))
+    starts: dict[Facts, list[float]] = {}
+    for finding in findings:
+        for attempt in finding.group.attempts:
+            starts.setdefault(get_facts(attempt), []).append(attempt.started_unix)
+
+    def get_newest_start(finding: Finding) -> float:
+        facts = get_facts(finding.group.attempts[0])
+        return max(starts[facts])
+
+    return sorted(findings, key=get_newest_start, reverse=True)
 
 
 def describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
@@ -48,5 +54,9 @@ def _describe_coverage(attempts: Sequence[Reading], finding: Finding) -> str:
     stages: dict[str, list[str]] = {}
     for stage in finding.measured_stages:
         if cells := [attempt.cell for attempt in attempts if attempt.stage == stage]:
-            stages.setdefault(name_cells(cells, finding.group.cells), []).append(f"`{stage}`")
-    return ", and ".join(f"{', '.join(names)} on {versions}" for versions, names in stages.items())
+            versions = name_cells(cells, finding.group.cells)
+            stages.setdefault(versions, []).append(f"`{stage}`")
+    parts = []
+    for versions, names in stages.items():
+        parts.append(f"{', '.join(names)} on {versions}")
+    return ", and ".join(parts)

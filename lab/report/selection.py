@@ -8,9 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import zip_longest
+from itertools import chain, zip_longest
 
-from lab.core.formatting import group_pairs
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
@@ -36,9 +35,11 @@ class Comparison:
 
     def __post_init__(self) -> None:
         stamps = {identity.stamp.digest for identity in self.identities.values()}
-        if len(stamps) > 1 or len({(attempt.stage, get_facts(attempt)) for attempt in self.attempts}) > 1:
+        settings = {(attempt.stage, get_facts(attempt)) for attempt in self.attempts}
+        if len(stamps) > 1 or len(settings) > 1:
             raise ResultsError("a table cannot mix stages, inputs or environments")
-        if len({attempt.cell.name for attempt in self.attempts}) < len(self.attempts):
+        cells = {attempt.cell.name for attempt in self.attempts}
+        if len(cells) < len(self.attempts):
             raise ResultsError(f"stage {self.stage}: a table allows only one attempt per cell")
 
     @property
@@ -54,8 +55,10 @@ class Comparison:
     @property
     def experiment_error(self) -> str:
         """Why it is unknown whether these attempts are current, or an empty string."""
-        errors = [identity.experiment_error for identity in self.identities.values()]
-        return next(filter(None, errors), "")
+        for identity in self.identities.values():
+            if identity.experiment_error:
+                return identity.experiment_error
+        return ""
 
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
@@ -76,12 +79,16 @@ class Group:
     @property
     def attempts(self) -> list[Reading]:
         """The attempts of all stages."""
-        return [attempt for comparison in self.comparisons.values() for attempt in comparison.attempts]
+        attempts: list[Reading] = []
+        for comparison in self.comparisons.values():
+            attempts.extend(comparison.attempts)
+        return attempts
 
     @property
     def cells(self) -> list[Cell]:
         """The cells, sorted by version."""
-        return sorted({attempt.cell.name: attempt.cell for attempt in self.attempts}.values(), key=get_sort_key)
+        by_name = {attempt.cell.name: attempt.cell for attempt in self.attempts}
+        return sorted(by_name.values(), key=get_sort_key)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,7 +107,7 @@ class Selection:
     @property
     def attempts(self) -> list[Reading]:
         """The selected attempts of all environments."""
-        return [attempt for group in self.groups for attempt in group.attempts]
+        return _list_attempts(self.groups)
 
     def list_excluded_names(self) -> list[str]:
         """Return the names of the replaced and the invalid attempts."""
@@ -115,12 +122,12 @@ def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
     newest: dict[tuple[Facts, str, str], Reading] = {}
     replaced: list[Reading] = []
     left_out: dict[str, list[str]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: (get_sort_key(attempt.cell), attempt.stage, attempt.started)):
+    for attempt in sorted(attempts, key=lambda attempt: (_get_position(attempt), attempt.started)):
         if attempt.quick or not attempt.countable:
             reason = "; ".join(attempt.uncountable_reasons) or "a quick run"
             left_out.setdefault(reason, []).append(format_attempt(attempt))
             continue
-        key = (get_facts(attempt), attempt.cell.name, attempt.stage)
+        key = get_slot(attempt)
         if key in newest:
             replaced.append(newest[key])
         newest[key] = attempt
@@ -136,44 +143,67 @@ def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
 def group_attempts(attempts: Iterable[Reading], experiment: Experiment) -> tuple[Group, ...]:
     """Group attempts, at most one per environment, cell and stage. Raise ResultsError if their inputs differ."""
     environments: dict[Facts, dict[str, list[Reading]]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: (get_sort_key(attempt.cell), attempt.stage)):
-        environments.setdefault(get_facts(attempt), {}).setdefault(attempt.stage, []).append(attempt)
+    for attempt in sorted(attempts, key=_get_position):
+        by_stage = environments.setdefault(get_facts(attempt), {})
+        by_stage.setdefault(attempt.stage, []).append(attempt)
     problems = []
-    grouped = []
-    for facts, stages in environments.items():
+    by_environment = []
+    for facts, by_stage in environments.items():
         tables = []
-        for stage in stages.values():
-            identities = {attempt.cell.name: identify(attempt, experiment) for attempt in stage}
-            problems += _explain_refusal(stage, identities)
-            tables.append(_split_by_release(stage, identities, experiment))
-        grouped.append(_form_groups(facts, tables))
+        for members in by_stage.values():
+            identities = {attempt.cell.name: identify(attempt, experiment) for attempt in members}
+            problems += _explain_refusal(members, identities)
+            tables.append(_split_by_release(members, identities, experiment))
+        by_environment.append(_form_groups(facts, tables))
     if problems:
         raise ResultsError("\n".join(problems))
-    return tuple(group for groups in sorted(grouped, key=_rank, reverse=True) for group in groups)
+    by_environment.sort(key=_rank, reverse=True)
+    return tuple(chain.from_iterable(by_environment))
+
+
+def _get_position(attempt: Attempt) -> tuple[object, ...]:
+    return get_sort_key(attempt.cell), attempt.stage
+
+
+def _list_attempts(groups: Iterable[Group]) -> list[Reading]:
+    attempts = []
+    for group in groups:
+        attempts.extend(group.attempts)
+    return attempts
 
 
 def _explain_refusal(attempts: Sequence[Reading], identities: Mapping[str, Identity]) -> list[str]:
     newest = max(attempts, key=lambda attempt: attempt.started)
     problems = []
     for attempt in attempts:
-        if names := compare(identities[attempt.cell.name], identities[newest.cell.name]).inputs:
-            problems.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {', '.join(names)}")
+        difference = compare(identities[attempt.cell.name], identities[newest.cell.name])
+        if difference.inputs:
+            names = ", ".join(difference.inputs)
+            problems.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {names}")
+    if not problems:
+        return []
     message = f"stage {newest.stage}: results of different inputs cannot share a table"
     advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
-    return [message, *problems, advice] if problems else []
+    return [message, *problems, advice]
 
 
 def _split_by_release(
     attempts: Sequence[Reading], identities: Mapping[str, Identity], experiment: Experiment
 ) -> list[Comparison]:
     """Return a table for every stamp of one stage: the newest first, but those that missed a change last."""
-    by_stamp = group_pairs((identities[attempt.cell.name].stamp.digest, attempt) for attempt in attempts)
+    by_stamp: dict[str, list[Reading]] = {}
+    for attempt in attempts:
+        digest = identities[attempt.cell.name].stamp.digest
+        by_stamp.setdefault(digest, []).append(attempt)
     tables = []
     for members in by_stamp.values():
-        changes = dict.fromkeys(name for attempt in members for name in list_changes(attempt, experiment))
+        edited: list[str] = []
+        for attempt in members:
+            edited.extend(list_changes(attempt, experiment))
+        changes = tuple(dict.fromkeys(edited))
         own = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
-        tables.append(Comparison(attempts=tuple(members), changes=tuple(changes), identities=own))
-    tables.sort(key=lambda table: max(attempt.started for attempt in table.attempts), reverse=True)
+        tables.append(Comparison(attempts=tuple(members), changes=changes, identities=own))
+    tables.sort(key=lambda table: _get_newest_start(table.attempts), reverse=True)
     return sorted(tables, key=lambda table: bool(table.missed_changes))
 
 
@@ -187,14 +217,27 @@ def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[G
 
 
 def _rank(groups: Sequence[Group]) -> tuple[bool, int, str]:
-    attempts = [attempt for group in groups for attempt in group.attempts]
-    is_current = any(not table.changes for group in groups for table in group.comparisons.values())
-    return is_current, len({attempt.cell.version for attempt in attempts}), max(attempt.started for attempt in attempts)
+    is_current = False
+    for group in groups:
+        if any(not table.changes for table in group.comparisons.values()):
+            is_current = True
+    attempts = _list_attempts(groups)
+    versions = {attempt.cell.version for attempt in attempts}
+    return is_current, len(versions), _get_newest_start(attempts)
+
+
+def _get_newest_start(attempts: Iterable[Attempt]) -> str:
+    return max(attempt.started for attempt in attempts)
 
 
 def get_facts(attempt: Attempt) -> Facts:
     """Return the environment facts that must match. A missing fact matches only a missing fact."""
     return tuple(sorted(attempt.environment.must_agree.items()))
+
+
+def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
+    """Return the environment, cell and stage, in which a newer attempt replaces an older one."""
+    return get_facts(attempt), attempt.cell.name, attempt.stage
 
 
 def format_facts(group: Group) -> str:
@@ -204,7 +247,8 @@ def format_facts(group: Group) -> str:
 
 def get_software(attempt: Attempt) -> dict[str, str]:
     """Return the recorded versions of the node's software."""
-    return {name: version for name, version in attempt.environment.shown.items() if name in NODE_SOFTWARE}
+    shown = attempt.environment.shown
+    return {name: version for name, version in shown.items() if name in NODE_SOFTWARE}
 
 
 def get_sort_key(cell: Cell) -> tuple[object, ...]:

@@ -7,7 +7,6 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from lab.core.formatting import group_pairs
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, table
 from lab.core.model import Cell, Outcome
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
@@ -15,8 +14,9 @@ from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
 from lab.report.runs import describe_newest_run, sort_newest_first
-from lab.report.selection import Comparison, Selection, format_attempt, get_facts, get_software
+from lab.report.selection import Comparison, Selection, format_attempt, get_slot, get_software
 from lab.report.versions import explain_gates, name_cells, name_exactly
+from lab.results.reading import Reading
 from lab.stages.common import admission
 from lab.stages.common.contract import Entry
 
@@ -48,11 +48,16 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     # What an earlier release measured in the same environment is part of the answer.
     superseded = [other for other in others if other.group.facts == first.group.facts]
     elsewhere = others[len(superseded) :]
-    origin = paragraph(join_sentences([first.describe_run(), *describe_newest_run(first, selection)]))
+    origin = _render_sentences([first.describe_run(), *describe_newest_run(first, selection)])
     if elsewhere:
         origin += f" [{OTHER_RESULTS}](#other-results) follow at the end."
-    blocks = [f"# {escape(first.heading or first.title())}"]
-    blocks += [_render_answer(first, is_in_title=not first.heading), origin, *_render_overview(first)]
+    title = first.heading or first.title()
+    blocks = [
+        f"# {escape(title)}",
+        _render_answer(first, is_in_title=not first.heading),
+        origin,
+        *_render_overview(first),
+    ]
     for other in superseded:
         blocks += _render_other(other, "##")
     if advice := extract_advice(notes):
@@ -66,7 +71,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         blocks.append(_collapse("Excluded attempts", [bullets(hidden)]))
     if rest := remove_advice(notes):
         blocks.append(_collapse("Notes", [rest]))
-    return escape_controls("\n\n".join(filter(None, blocks))) + "\n"
+    return escape_controls(_join_blocks(blocks)) + "\n"
 
 
 def list_charted_stages(finding: Finding) -> list[str]:
@@ -74,24 +79,31 @@ def list_charted_stages(finding: Finding) -> list[str]:
     names = []
     for name in finding.measured_stages:
         attempts = finding.group.comparisons[name].attempts
-        if finding.stages[name].chart and any(attempt.observation is not None for attempt in attempts):
+        is_observed = any(attempt.observation is not None for attempt in attempts)
+        if finding.stages[name].chart and is_observed:
             names.append(name)
     return names
 
 
 def _render_other(finding: Finding, level: str) -> list[str]:
-    blocks = [f"{level} {escape(finding.describe_run())}", _render_answer(finding, is_in_title=False)]
+    blocks = [
+        f"{level} {escape(finding.describe_run())}",
+        _render_answer(finding, is_in_title=False),
+    ]
     if finding.group.is_superseded:
         blocks.append(finding.describe_release())
     evidence = _render_evidence(finding, f"{level}#", with_charts=False)
-    return [*blocks, *_render_overview(finding), _collapse("The measurements behind these results", evidence)]
+    blocks += _render_overview(finding)
+    blocks.append(_collapse("The measurements behind these results", evidence))
+    return blocks
 
 
 def _render_answer(finding: Finding, *, is_in_title: bool) -> str:
-    lead = paragraph(join_sentences(finding.list_lead_headlines()))
+    lead = _render_sentences(finding.list_lead_headlines())
     if is_in_title:
         return lead
-    return f"**{escape(join_sentences([finding.title()]))}** {lead}".rstrip()
+    answer = join_sentences([finding.title()])
+    return f"**{escape(answer)}** {lead}".rstrip()
 
 
 def _render_overview(finding: Finding) -> list[str]:
@@ -101,7 +113,7 @@ def _render_overview(finding: Finding) -> list[str]:
         blocks.append(_collapse(describe_further_effects(finding), further))
     claims = [*_render_claims(finding), bullets(list_misses(finding))]
     failures = bullets([*list_failures(finding), *list_software_differences(finding)])
-    gates = paragraph(join_sentences(explain_gates(finding.group.cells)))
+    gates = _render_sentences(explain_gates(finding.group.cells))
     if are_claims_collapsed(finding):
         return [*blocks, gates, failures, _collapse(finding.count(), [HOW_TO_READ, *claims])]
     if finding.claims and finding.title() != finding.count():
@@ -126,8 +138,10 @@ def _render_claims(finding: Finding) -> list[str]:
     grid = build_claims_grid(finding)
     if fits_page(grid):
         return _render_grids([grid])
-    plain = len(finding.plain_cells)
-    return _render_grids([replace(grid, columns=grid.columns[:plain]), replace(grid, columns=grid.columns[plain:])])
+    boundary = len(finding.plain_cells)
+    plain = replace(grid, columns=grid.columns[:boundary])
+    gated = replace(grid, columns=grid.columns[boundary:])
+    return _render_grids([plain, gated])
 
 
 def are_claims_collapsed(finding: Finding) -> bool:
@@ -137,41 +151,58 @@ def are_claims_collapsed(finding: Finding) -> bool:
 
 def list_failures(finding: Finding) -> list[str]:
     """List falsified and unknown claims and outdated results. Reports never collapse these."""
-    lines = [
-        f"{OUTCOME_LABELS[outcome]}: {text}"
-        for outcome, text in finding.list_remarks()
-        if outcome is not Outcome.MISSED
-    ]
-    lines += [f"{OUTCOME_LABELS[Outcome.UNKNOWN]}: {text}" for text in finding.list_failed_stages()]
-    lines += [f"⚠️ {text}" for text in finding.doubts]
-    return lines + [f"⚠️ {text}. Measure again with `lab run --missing`" for text in finding.list_changes()]
+    lines = []
+    for remark in finding.list_remarks():
+        if remark.outcome is not Outcome.MISSED:
+            lines.append(_add_label(remark.outcome, remark.text))
+    for text in finding.list_failed_stages():
+        lines.append(_add_label(Outcome.UNKNOWN, text))
+    for text in finding.doubts:
+        lines.append(f"⚠️ {text}")
+    for text in finding.list_changes():
+        lines.append(f"⚠️ {text}. Measure again with `lab run --missing`")
+    return lines
+
+
+def _add_label(outcome: Outcome, text: str) -> str:
+    return f"{OUTCOME_LABELS[outcome]}: {text}"
 
 
 def list_software_differences(finding: Finding) -> list[str]:
     """List the kernel, containerd and runc versions that differ between the cells of a stage."""
     stages: dict[tuple[str, str], list[str]] = {}
     for stage, comparison in finding.group.comparisons.items():
-        cells = group_pairs(
-            (name, (version, attempt.cell.label))
-            for attempt in comparison.attempts
-            for name, version in get_software(attempt).items()
-        )
-        for name, pairs in cells.items():
-            versions = group_pairs(pairs)
-            if len(versions) > 1:
-                listed = "; ".join(f"{version} with {', '.join(labels)}" for version, labels in versions.items())
-                stages.setdefault((name, listed), []).append(stage)
-    return [
-        f"⚠️ {name} differs between columns and may affect the results ({', '.join(names)}): {listed}"
-        for (name, listed), names in stages.items()
-    ]
+        for name, versions in _describe_differing_software(comparison).items():
+            stages.setdefault((name, versions), []).append(stage)
+    lines = []
+    for (name, versions), affected in stages.items():
+        where = ", ".join(affected)
+        lines.append(f"⚠️ {name} differs between columns and may affect the results ({where}): {versions}")
+    return lines
+
+
+def _describe_differing_software(comparison: Comparison) -> dict[str, str]:
+    """Return which cells had which version, for the software that has several."""
+    by_name: dict[str, dict[str, list[str]]] = {}
+    for attempt in comparison.attempts:
+        for name, version in get_software(attempt).items():
+            by_version = by_name.setdefault(name, {})
+            by_version.setdefault(version, []).append(attempt.cell.label)
+    descriptions = {}
+    for name, by_version in by_name.items():
+        if len(by_version) > 1:
+            parts = [f"{version} with {', '.join(labels)}" for version, labels in by_version.items()]
+            descriptions[name] = "; ".join(parts)
+    return descriptions
 
 
 def list_misses(finding: Finding) -> list[str]:
     """List the claims whose prediction was wrong but that were not falsified."""
-    return [
-        f"{OUTCOME_LABELS[outcome]}: {text}" for outcome, text in finding.list_remarks() if outcome is Outcome.MISSED
-    ]
+    lines = []
+    for remark in finding.list_remarks():
+        if remark.outcome is Outcome.MISSED:
+            lines.append(_add_label(remark.outcome, remark.text))
+    return lines
 
 
 def _render_evidence(finding: Finding, level: str, *, with_charts: bool) -> list[str]:
@@ -183,12 +214,13 @@ def _render_evidence(finding: Finding, level: str, *, with_charts: bool) -> list
     diagnostics = []
     for name in finding.measured_stages:
         title = finding.stages[name].title
-        blocks += [f"{level} {title}", paragraph(join_sentences(headlines.get(name, [])))]
+        blocks += [f"{level} {title}", _render_sentences(headlines.get(name, []))]
         blocks += _render_grids(build_grids(finding, name))
         if with_charts and name in list_charted_stages(finding):
             blocks.append(f"![{title}]({name}.svg)")
         blocks.append(bullets(list_notes(finding, finding.group.comparisons[name])))
-        if details := _render_grids([*build_grids(finding, name, "details"), *later_pods.get(name, [])]):
+        detail_grids = build_grids(finding, name, "details") + later_pods.get(name, [])
+        if details := _render_grids(detail_grids):
             blocks.append(_collapse("Details", details))
         if tables := _render_grids(build_grids(finding, name, "diagnostics")):
             diagnostics += [f"**{title}**", *tables]
@@ -206,7 +238,8 @@ def split_pod_grids(finding: Finding) -> tuple[list[Grid], dict[str, list[Grid]]
     grids = {stage: [grid] for stage, grid in build_pod_grids(finding).items()}
     if not grids:
         return [], {}
-    first = grids.pop(next(iter(grids)))
+    first_stage = next(iter(grids))
+    first = grids.pop(first_stage)
     return first, grids
 
 
@@ -214,8 +247,9 @@ def _render_grids(grids: Iterable[Grid]) -> list[str]:
     blocks = []
     for grid in grids:
         for part in split(grid):
-            if rendered := table(*part.to_text(_highlight)):
-                blocks += [paragraph(join_sentences(part.list_captions())), rendered]
+            header, rows = part.to_text(_highlight)
+            if rendered := table(header, rows):
+                blocks += [_render_sentences(part.list_captions()), rendered]
     return blocks
 
 
@@ -226,7 +260,15 @@ def _highlight(entry: Entry) -> str:
 def _collapse(title: str, blocks: Iterable[str]) -> str:
     """Wrap the non-empty blocks in a ``<details>`` element. GitHub requires the blank lines."""
     start = f"<details><summary>{html.escape(title, quote=False)}</summary>"
-    return "\n\n".join([start, *filter(None, blocks), "</details>"])
+    return _join_blocks([start, *blocks, "</details>"])
+
+
+def _join_blocks(blocks: Iterable[str]) -> str:
+    return "\n\n".join(block for block in blocks if block)
+
+
+def _render_sentences(sentences: Iterable[str]) -> str:
+    return paragraph(join_sentences(sentences))
 
 
 Table = tuple[list[str], list[list[str]]]
@@ -234,7 +276,11 @@ Table = tuple[list[str], list[list[str]]]
 
 def join_sentences(sentences: Iterable[str]) -> str:
     """Join sentences, adding a full stop unless one ends with punctuation or a command."""
-    return " ".join(text if text[-1] in ".`?" else f"{text}." for text in sentences)
+    return " ".join(_end_sentence(text) for text in sentences)
+
+
+def _end_sentence(text: str) -> str:
+    return text if text[-1] in ".`?" else f"{text}."
 
 
 def _join_lines(text: str) -> str:
@@ -244,7 +290,9 @@ def _join_lines(text: str) -> str:
 def _build_effects_grid(finding: Finding, cells: Sequence[Cell]) -> Grid:
     texts: dict[str, list[str]] = {}
     for row in finding.effects(cells):
-        label = f"{row.label} (row {len(texts) + 1})" if row.label in texts else row.label
+        label = row.label
+        if label in texts:
+            label += f" (row {len(texts) + 1})"
         texts[label] = [SIGNS[good] + text for text, good in row.texts]
     return _build_overview_grid(cells, "What happens", texts)
 
@@ -255,7 +303,8 @@ def build_claims_grid(finding: Finding) -> Grid:
     texts = {}
     for claim, verdicts in finding.verdicts().items():
         labels = {cell: OUTCOME_LABELS[verdict.outcome] for cell, verdict in verdicts.items()}
-        name = f"{titles.get(claim, 'no longer in CLAIM.md')} (`{claim}`)"
+        title = titles.get(claim, "no longer in CLAIM.md")
+        name = f"{title} (`{claim}`)"
         texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in finding.ordered_cells]
     return _build_overview_grid(finding.ordered_cells, "Claim", texts)
 
@@ -263,8 +312,11 @@ def build_claims_grid(finding: Finding) -> Grid:
 def _build_overview_grid(cells: Sequence[Cell], index: str, texts: Mapping[str, Sequence[str]]) -> Grid:
     columns = []
     for position, cell in enumerate(cells):
-        entries = [Entry((name,), row[position]) for name, row in texts.items()]
-        columns.append(Column("", name_exactly(cell), {entry.row: entry for entry in entries}))
+        entries: dict[tuple[str, ...], Entry] = {}
+        for name, row in texts.items():
+            key = (name,)
+            entries[key] = Entry(key, row[position])
+        columns.append(Column("", name_exactly(cell), entries))
     return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
 
 
@@ -273,10 +325,12 @@ def list_notes(finding: Finding, comparison: Comparison) -> list[str]:
     stage = finding.stages[comparison.stage]
     by_note: dict[str, list[Cell]] = {}
     for attempt in comparison.attempts:
-        notes = [] if attempt.observation is None else stage.notes(attempt.observation, finding.labels)
-        notes = [*notes, *admission.list_notes(attempt.raw(), finding.labels)]
+        notes: list[str] = []
+        if attempt.observation is not None:
+            notes.extend(stage.notes(attempt.observation, finding.labels))
+        notes.extend(admission.list_notes(attempt.raw(), finding.labels))
         if attempt.problem:
-            notes = [*notes, f"problem: {attempt.problem}"]
+            notes.append(f"problem: {attempt.problem}")
         for note in dict.fromkeys(map(_join_lines, notes)):
             by_note.setdefault(note, []).append(attempt.cell)
     lines = []
@@ -301,27 +355,40 @@ def build_attempts_table(finding: Finding) -> Table:
 
 def list_facts(finding: Finding) -> list[str]:
     """List the environment facts: first those that must match, then the informational ones."""
-    by_name: dict[str, dict[str, None]] = {name: {value: None} for name, value in finding.group.facts.items()}
+    by_name = {name: [value] for name, value in finding.group.facts.items()}
     for attempt in finding.group.attempts:
         for name, value in attempt.environment.shown.items():
-            by_name.setdefault(name, {})[value[:12] if len(value) == 64 else _join_lines(value)] = None
+            text = _format_fact(value)
+            values = by_name.setdefault(name, [])
+            if text not in values:
+                values.append(text)
     return [f"{name}: {', '.join(values)}" for name, values in by_name.items()]
+
+
+def _format_fact(value: str) -> str:
+    is_sha256 = len(value) == 64
+    return value[:12] if is_sha256 else _join_lines(value)
 
 
 def list_excluded(selection: Selection) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in selection.left_out.items()]
-    newest = {(get_facts(attempt), attempt.cell.name, attempt.stage): attempt for attempt in selection.attempts}
+    newest = {get_slot(attempt): attempt for attempt in selection.attempts}
     for attempt in selection.replaced:
-        latest = newest[get_facts(attempt), attempt.cell.name, attempt.stage]
-        outcomes = {verdict.claim: verdict.outcome for verdict in latest.verdicts}
-        changed = [
-            f"{verdict.claim} was {verdict.outcome.value}, now {outcomes[verdict.claim].value}"
-            for verdict in attempt.verdicts
-            if outcomes.get(verdict.claim, verdict.outcome) is not verdict.outcome
-        ]
-        lines.append(f"replaced by a newer attempt: {'; '.join([format_attempt(attempt), *changed])}")
+        changes = _list_changed_verdicts(attempt, newest[get_slot(attempt)])
+        description = "; ".join([format_attempt(attempt), *changes])
+        lines.append(f"replaced by a newer attempt: {description}")
     return lines
+
+
+def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:
+    outcomes = {verdict.claim: verdict.outcome for verdict in new.verdicts}
+    changes = []
+    for verdict in old.verdicts:
+        outcome = outcomes.get(verdict.claim, verdict.outcome)
+        if outcome is not verdict.outcome:
+            changes.append(f"{verdict.claim} was {verdict.outcome.value}, now {outcome.value}")
+    return changes
 
 
 def extract_advice(notes: str) -> str:

@@ -87,4 +87,5 @@ def _hash_results(selection: Selection) -> str:
                     "is_verified": not table.experiment_error,
                     "verdicts": {verdict.claim: verdict.outcome.value for verdict in attempt.verdicts},
                 }
-    return sha256_json({"shown": shown, "excluded": sorted(selection.list_excluded_names())})[:_DIGEST_CHARS]
+    excluded = sorted(selection.list_excluded_names())
+    return sha256_json({"shown": shown, "excluded": excluded})[:_DIGEST_CHARS]

@@ -48,9 +48,10 @@ def find_difference(text: str, selection: Selection, notes: str) -> str:
     attempts = set()
     verdicts = set()
     for attempt in selection.attempts:
-        attempts.add(_Attempt(attempt.stage, attempt.cell.label, str(attempt.number), attempt.run_id))
+        cell = attempt.cell.label
+        attempts.add(_Attempt(attempt.stage, cell, str(attempt.number), attempt.run_id))
         for verdict in attempt.verdicts:
-            verdicts.add(_Verdict(verdict.claim, attempt.cell.label, verdict.outcome.value))
+            verdicts.add(_Verdict(verdict.claim, cell, verdict.outcome.value))
     if other_attempts := attempts ^ _read_attempts(text):
         return f"{max(other_attempts)} was added, replaced or removed"
     excluded = set(selection.list_excluded_names()) ^ set(_ATTEMPT_NAME.findall(text))
@@ -59,10 +60,16 @@ def find_difference(text: str, selection: Selection, notes: str) -> str:
     if other_verdicts := verdicts ^ set(_read_verdicts(text)):
         first = min(other_verdicts)
         return f"the verdict of {first.claim} on {first.cell} differs"
-    tables = [table for group in selection.groups for table in group.comparisons.values()]
-    if any(table.changes for table in tables) != bool(_CHANGED.search(text)):
+    if _has_edited_inputs(selection) != bool(_CHANGED.search(text)):
         return "the experiment's inputs have changed"
     return ""
+
+
+def _has_edited_inputs(selection: Selection) -> bool:
+    for group in selection.groups:
+        if any(table.changes for table in group.comparisons.values()):
+            return True
+    return False
 
 
 def _read_attempts(text: str) -> set[_Attempt]:
@@ -97,7 +104,8 @@ def _read_verdicts(text: str) -> Iterator[_Verdict]:
         for cell, label in zip(header[first_column:], row[first_column:], strict=True):
             if label != "-":
                 # Later releases put a symbol before the word.
-                yield _Verdict(claim, cell, label.rpartition(" ")[2].upper())
+                _, _, word = label.rpartition(" ")
+                yield _Verdict(claim, cell, word.upper())
 
 
 def _read_rows(text: str) -> Iterator[tuple[list[str], list[str]]]:

@@ -31,7 +31,11 @@ def _describe_gate(gate: Gate) -> str:
 
 def explain_gates(cells: Sequence[Cell]) -> list[str]:
     """Name the feature gates that the descriptions of these cells abbreviate."""
-    gates = dict.fromkeys(gate for cell in cells for gate in cell.gates if gate.name == FIX_GATE)
+    gates = []
+    for cell in cells:
+        for gate in cell.gates:
+            if gate.name == FIX_GATE and gate not in gates:
+                gates.append(gate)
     return [f'"{_describe_gate(gate)}" means the feature gate {gate}' for gate in gates]
 
 
@@ -45,8 +49,8 @@ def name_cells(cells: Sequence[Cell], known: Sequence[Cell], separator: str = ";
 
     A minor version stands for its patch release, unless several of them are known.
     """
-    releases = group_pairs(dict.fromkeys((cell.minor, cell.version) for cell in known))
-    ambiguous = {minor for minor, versions in releases.items() if len(versions) > 1}
+    releases = group_pairs((cell.minor, cell.version) for cell in known)
+    ambiguous = {minor for minor, versions in releases.items() if len(set(versions)) > 1}
     by_gates = group_pairs((cell.changes, cell) for cell in cells)
     names = []
     for changes in sorted(by_gates):

@@ -37,12 +37,20 @@ def find(readings):
 
 def columns_of(finding, stage, section="main"):
     header, rows = build_grids(finding, stage, section)[0].to_text()
-    return {title: {row[0]: row[index] for row in rows} for index, title in enumerate(header)}
+    columns = {}
+    for index, title in enumerate(header):
+        columns[title] = {row[0]: row[index] for row in rows}
+    return columns
 
 
 def list_highlighted(finding, stage):
     [grid] = build_grids(finding, stage)
-    return {(column.header, *row) for column in grid.columns for row, entry in column.entries.items() if entry.tone}
+    highlighted = set()
+    for column in grid.columns:
+        for row, entry in column.entries.items():
+            if entry.tone:
+                highlighted.add((column.header, *row))
+    return highlighted
 
 
 def test_versions_with_equal_values_share_a_column(readings):
@@ -128,7 +136,8 @@ def test_a_container_has_one_set_of_rows_if_another_pod_has_a_sidecar(readings):
         "meshed": dataclasses.replace(plain, containers=meshed_containers),
     }
     observation = dataclasses.replace(reading.observation, pods=pods)
-    _, rows = build_grids(find([dataclasses.replace(reading, observation=observation)]), "kernel")[0].to_text()
+    finding = find([dataclasses.replace(reading, observation=observation)])
+    _, rows = build_grids(finding, "kernel")[0].to_text()
 
     assert [row for row in rows if "oom_score_adj" in row[0]] == [
         ["container app oom_score_adj", "-997", "969"],
@@ -157,7 +166,11 @@ def test_the_summary_has_one_name_per_pod_and_collapses_what_supports_the_result
 def test_terminal_tables_are_split_so_that_no_word_breaks(readings):
     tables, _ = terminal.build_stage_tables(find(readings), "kernel")
     for header, rows in tables:
-        assert sum(max(map(len, " ".join(column).split())) + 2 for column in zip(header, *rows, strict=True)) <= 80
+        width = 0
+        for column in zip(header, *rows, strict=True):
+            words = " ".join(column).split()
+            width += max(len(word) for word in words) + 2
+        assert width <= 80
     assert sum(len(header) - 1 for header, _ in tables if header[0] == "Setting") == 8
 
 

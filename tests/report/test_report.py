@@ -26,6 +26,7 @@ from lab.report import ci, diff, export, page, pictures, summary, terminal
 from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
+from lab.report.sides import load_published
 from lab.results.identity import identify_plan
 from lab.results.reading import Reading, read_all
 from lab.results.revisions import CURRENT, REVISION
@@ -89,7 +90,15 @@ def with_outcome(reading: Reading, claim: str, outcome: Outcome, reason: str = "
     return dataclasses.replace(reading, verdicts=verdicts)
 
 
-BEFORE, AFTER = "v1.34.12", "v1.37.1"
+def export_rows(reading: Reading) -> list[dict[str, str]]:
+    """The rows of the attempt's CSV export."""
+    frame = export.build_frame(select([reading]), by_name)
+    text = frame.to_csv(index=False)
+    return list(csv.DictReader(io.StringIO(text)))
+
+
+BEFORE = "v1.34.12"
+AFTER = "v1.37.1"
 
 
 # --- comparable attempts ----------------------------------------------------------------------------------------------
@@ -362,19 +371,14 @@ def test_a_diff_starts_with_a_summary_of_effects():
 
 
 def test_published_numbers_refer_to_measured_quantities():
-    published = diff.load_published(ROOT / "results" / "published.toml")
-    measured = {
-        (stage, value.pod, value.quantity)
-        for version, stage in [
-            (AFTER, "class"),
-            (AFTER, "kernel"),
-            (AFTER, "quota"),
-            ("v1.36.5", "cpu"),
-            (AFTER, "eviction"),
-        ]
-        for value in by_name[stage].values(attempt(version, stage).observation)
-    }
-    assert {key for cell in published.cells for key in cell.points} <= measured
+    published = load_published(ROOT / "results" / "published.toml")
+    versions = {"class": AFTER, "kernel": AFTER, "quota": AFTER, "cpu": "v1.36.5", "eviction": AFTER}
+    measured = set()
+    for stage, version in versions.items():
+        for value in by_name[stage].values(attempt(version, stage).observation):
+            measured.add((stage, value.pod, value.quantity))
+    for cell in published.cells:
+        assert set(cell.points) <= measured
 
 
 def test_published_numbers_written_as_strings_are_parsed(tmp_path):
@@ -382,7 +386,7 @@ def test_published_numbers_written_as_strings_are_parsed(tmp_path):
     text = (ROOT / "results" / "published.toml").read_text()
     (tmp_path / "published.toml").write_text(re.sub(r"= (\d+(?:\.\d+)?)\b", r'= "\1"', text))
 
-    assert diff.load_published(tmp_path / "published.toml") == diff.load_published(ROOT / "results" / "published.toml")
+    assert load_published(tmp_path / "published.toml") == load_published(ROOT / "results" / "published.toml")
 
 
 def test_unmeasured_values_are_empty_in_the_table_of_values():
@@ -390,7 +394,7 @@ def test_unmeasured_values_are_empty_in_the_table_of_values():
     pods = reading.observation.pods
     unlisted = {**pods, "be": dataclasses.replace(pods["be"], listed=None)}
     reading = dataclasses.replace(reading, observation=dataclasses.replace(reading.observation, pods=unlisted))
-    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([reading]), by_name).to_csv(index=False))))
+    rows = export_rows(reading)
     values = {(row["pod"], row["quantity"]): row["value"] for row in rows}
     assert values["be", "class"] == ""
     assert values["emp-burstable", "class"] == "BestEffort"
@@ -490,13 +494,15 @@ def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
 
 def test_a_diff_lists_every_changed_setting():
     findings = [build_finding(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
-    rows = diff.compare(*(diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER))).rows
+    sides = [diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER)]
+    rows = diff.compare(*sides).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
 
 def test_a_stage_without_an_observation_shows_its_problem():
     failed = attempt(BEFORE, "class", observation=None, view=None, problem="timed out")
-    finding, selection = build_finding(failed), select([failed])
+    finding = build_finding(failed)
+    selection = select([failed])
     assert "timed out" in summary.render([finding], selection)
     assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
@@ -520,7 +526,7 @@ def test_csv_escapes_names_but_not_numbers(name, written):
     reading = attempt(AFTER, "kernel")
     pods = {**reading.observation.pods, name: reading.observation.pods["be"]}
     reading = dataclasses.replace(reading, observation=dataclasses.replace(reading.observation, pods=pods))
-    rows = list(csv.DictReader(io.StringIO(export.build_frame(select([reading]), by_name).to_csv(index=False))))
+    rows = export_rows(reading)
     assert written in {row["pod"] for row in rows}
     assert "-997" in {row["value"] for row in rows}
 
@@ -548,7 +554,8 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
     for report in (summary, page):
         assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
     sides = [diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER)]
-    assert diff.compare(*sides).inputs() == ["runc (1.3.6 / 1.4.0)"] * differs
+    expected = ["runc (1.3.6 / 1.4.0)"] if differs else []
+    assert diff.compare(*sides).inputs() == expected
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,197 @@
+"""One side of `lab diff`: the values of stored attempts, or those of a TOML file of published values."""
+
+from __future__ import annotations
+
+import tomllib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import NamedTuple
+
+import pandas as pd
+
+from lab.core.model import JSON, Cell, Gate, UsageError
+from lab.core.texts import read_text
+from lab.report.finding import SIGNS, Finding
+from lab.report.frames import list_values
+from lab.report.selection import Comparison, get_software
+from lab.results.identity import Identity
+from lab.results.reading import Reading
+from lab.stages.common.declarations import Rule
+
+Point = float | int | str
+Key = tuple[str, str, str]
+"""Stage, pod, quantity."""
+
+
+class EffectValue(NamedTuple):
+    """An effect's text, and whether it is good (None if neutral)."""
+
+    text: str
+    good: bool | None
+
+    def format(self) -> str:
+        """Return the text after its sign."""
+        return SIGNS[self.good] + self.text
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CellResults:
+    """One side's data points, units and effects for a cell."""
+
+    cell: Cell
+    points: Mapping[Key, Sequence[Point]]
+    units: Mapping[Key, str] = field(default_factory=dict)
+    rules: Mapping[Key, Rule] = field(default_factory=dict)
+    effects: Mapping[str, EffectValue] = field(default_factory=dict)
+    software: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """The versions of kernel, containerd and runc, by stage and name."""
+    identities: Mapping[str, Identity] = field(default_factory=dict)
+    """By stage."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Side:
+    """One side of a diff. ``inputs`` are the known environment facts and parameters, which may explain a difference."""
+
+    name: str
+    cells: Sequence[CellResults]
+    inputs: Mapping[str, str]
+    is_published: bool = False
+
+
+def build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -> Side:
+    """Collect the results of some cells from the findings of one environment."""
+    comparisons = _list_comparisons(findings)
+    attempts = _list_observed_attempts(comparisons, cells)
+    values = list_values(attempts, findings[0].stages)
+    values = values.loc[[rule.is_compared for rule in values.rule]]
+    inputs = dict(findings[0].group.facts) | _collect_parameters(attempts, values)
+    measured = []
+    for cell in cells:
+        results = replace(
+            _collect_points(cell, values),
+            effects=_collect_effects(cell, findings),
+            software=_collect_software(cell, attempts),
+            identities=_collect_identities(cell, comparisons),
+        )
+        measured.append(results)
+    return Side(name=name, cells=measured, inputs=inputs)
+
+
+def _list_comparisons(findings: Sequence[Finding]) -> list[Comparison]:
+    """Return the tables of all findings, in the order of the stages."""
+    comparisons = []
+    for stage in findings[0].stages:
+        for finding in findings:
+            if stage in finding.group.comparisons:
+                comparisons.append(finding.group.comparisons[stage])
+    return comparisons
+
+
+def _list_observed_attempts(comparisons: Sequence[Comparison], cells: Sequence[Cell]) -> list[Reading]:
+    names = {cell.name for cell in cells}
+    attempts = []
+    for comparison in comparisons:
+        for attempt in comparison.attempts:
+            if attempt.cell.name in names and attempt.observation is not None:
+                attempts.append(attempt)
+    return attempts
+
+
+def _collect_parameters(attempts: Sequence[Reading], values: pd.DataFrame) -> dict[str, str]:
+    timed_stages = set(values.stage[values.unit == "s"])
+    parameters = {}
+    for attempt in attempts:
+        for key, value in attempt.stamp.inputs.items():
+            if key.startswith("param/"):
+                name = key.removeprefix("param/")
+                parameters[f"{attempt.stage} {name}"] = str(value)
+        if attempt.stage in timed_stages:
+            # Nodes that run in parallel slow each other down. Legacy attempts do not record their number.
+            count = attempt.extra.get("side_by_side", f"not recorded, {attempt.run_id}")
+            parameters[f"{attempt.stage}: nodes in parallel"] = str(count)
+    return parameters
+
+
+def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
+    points: dict[Key, list[Point]] = {}
+    units: dict[Key, str] = {}
+    rules: dict[Key, Rule] = {}
+    measured = values[(values.cell == cell.name) & values.value.notna()]
+    for row in measured.to_dict("records"):
+        key = (row["stage"], row["pod"], row["quantity"])
+        points.setdefault(key, []).append(row["value"])
+        units[key] = row["unit"] or units.get(key, "")
+        rules[key] = row["rule"]
+    return CellResults(cell=cell, points=points, units=units, rules=rules)
+
+
+def _collect_effects(cell: Cell, findings: Sequence[Finding]) -> dict[str, EffectValue]:
+    effects = {}
+    for finding in findings:
+        for row in finding.effects([cell]):
+            text, good = row.texts[0]
+            effects[row.label] = EffectValue(text, good)
+    return effects
+
+
+def _collect_software(cell: Cell, attempts: Sequence[Reading]) -> dict[tuple[str, str], str]:
+    software = {}
+    for attempt in attempts:
+        if attempt.cell.name == cell.name:
+            for component, version in get_software(attempt).items():
+                software[attempt.stage, component] = version
+    return software
+
+
+def _collect_identities(cell: Cell, comparisons: Sequence[Comparison]) -> dict[str, Identity]:
+    identities = {}
+    for comparison in comparisons:
+        if cell.name in comparison.identities:
+            identities[comparison.stage] = comparison.identities[cell.name]
+    return identities
+
+
+def load_published(path: Path) -> Side:
+    """Load published values by cell, stage, pod and quantity. A list holds several data points."""
+    try:
+        data = tomllib.loads(read_text(path))
+        cells: dict[str, dict[Key, list[Point]]] = {}
+        for entry in data["values"]:
+            for cell in entry["cells"]:
+                points = cells.setdefault(cell, {})
+                points.update(_parse_entry(entry))
+        measured = []
+        for label, points in cells.items():
+            cell = _parse_cell(data["distro"], label)
+            measured.append(CellResults(cell=cell, points=points))
+        return Side(name=data["name"], cells=measured, inputs=data.get("inputs", {}), is_published=True)
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        cause = f"missing key {error}" if isinstance(error, KeyError) else error
+        raise UsageError(f"{path}: expected the format of results/published.toml: {cause}") from error
+
+
+def _parse_entry(entry: JSON) -> dict[Key, list[Point]]:
+    points = {}
+    for pod, quantities in entry["pods"].items():
+        owner = "" if pod == "node" else pod
+        for quantity, value in quantities.items():
+            items = value if isinstance(value, list) else [value]
+            points[entry["stage"], owner, quantity] = [parse_point(item) for item in items]
+    return points
+
+
+def parse_point(value: Point) -> Point:
+    """Convert a string that holds a number. Any other value is unchanged."""
+    if not isinstance(value, str):
+        return value
+    try:
+        return float(value)
+    except ValueError:
+        return value
+
+
+def _parse_cell(distro: str, label: str) -> Cell:
+    version, *gates = label.split()
+    return Cell(distro=distro, version=version, gates=tuple(map(Gate.parse, gates)))
