@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Literal
 
 from markdown_it import MarkdownIt
+from markdown_it.token import Token
 
 _MARKDOWN = MarkdownIt("commonmark", {"html": False}).disable("inline")
 _YAML = re.compile(r"\W*ya?ml\b|$", re.IGNORECASE)
@@ -52,11 +53,24 @@ def find_blocks(text: str) -> Iterator[Block]:
     for token in _MARKDOWN.parse(text):
         if token.type not in ("fence", "code_block", "inline") or not token.map:
             continue
-        (start, end), is_fence = token.map, token.type == "fence"
-        line, content = start + 1 + is_fence, token.content.removesuffix("\n")
-        is_closed = not is_fence or (end - start - 2 == token.content.count("\n") and token.content[-1:] in ("", "\n"))
-        if is_fence and (_STANDARD.match(lines[start]) or not (is_closed or token.level)):
+        start, end = token.map
+        content = token.content.removesuffix("\n")
+        line = start + 1
+        is_closed = True
+        is_standard = False
+        if token.type == "fence":
+            line += 1
+            is_closed = _has_closing_fence(token, end - start)
+            is_left_open = not is_closed and token.level == 0
+            is_standard = is_left_open or bool(_STANDARD.match(lines[start]))
+        if is_standard:
             yield Block(line, content, "standard", is_closed)
         elif _CLAIM_KEY.search(content):
             is_yaml = token.type != "inline" and _YAML.match(token.info.strip())
             yield Block(line, content, "probable" if is_yaml else "foreign")
+
+
+def _has_closing_fence(token: Token, line_count: int) -> bool:
+    """Return whether a block of ``line_count`` lines consists of its content and two fences."""
+    ends_with_full_line = not token.content or token.content.endswith("\n")
+    return ends_with_full_line and token.content.count("\n") == line_count - 2

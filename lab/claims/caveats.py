@@ -29,8 +29,11 @@ class _Caveat:
     names: set[str] = field(default_factory=set)
 
     def describe(self, remedy: str) -> str:
-        actions = [action.format(pods=", ".join(sorted(pods))) for action, pods in self.pods.items()]
-        return f"the lab {' and '.join(actions)}, which can decide {', '.join(sorted(self.names))}: {remedy}"
+        actions = []
+        for action, pods in self.pods.items():
+            actions.append(action.format(pods=", ".join(sorted(pods))))
+        names = ", ".join(sorted(self.names))
+        return f"the lab {' and '.join(actions)}, which can decide {names}: {remedy}"
 
 
 def write_warning(claim: Claim, stage: Stage, pods: Mapping[str, EditedPod], steps: Sequence[JSON]) -> str:
@@ -45,11 +48,14 @@ def write_warning(claim: Claim, stage: Stage, pods: Mapping[str, EditedPod], ste
             caveat = caveats.setdefault(decision.remedy, _Caveat())
             caveat.pods.setdefault(decision.action, set()).add(name)
             caveat.names.add(read.name)
-    return "; ".join(caveat.describe(remedy) for remedy, caveat in sorted(caveats.items()))
+    return "; ".join(caveats[remedy].describe(remedy) for remedy in sorted(caveats))
 
 
 def _find_decided(pod: EditedPod, reads: Sequence[Read]) -> Iterator[tuple[Decision, Read]]:
-    decisions = [decision for row in (*TABLE, HANDLER) if row.name in pod.rows for decision in row.decides]
+    decisions: list[Decision] = []
+    for row in (*TABLE, HANDLER):
+        if row.name in pod.rows:
+            decisions.extend(row.decides)
     for decision in decisions:
         for read in reads:
             if read.value in decision.values and _applies(decision, pod, read):
@@ -62,7 +68,9 @@ def _applies(decision: Decision, pod: EditedPod, read: Read) -> bool:
     container = pod.select_container(read.container)
     if not container.containers:
         return False
-    return decision.applies(container) or (read.value in _AFTER_OTHER_CONTAINERS and decision.applies(pod))
+    if decision.applies(container):
+        return True
+    return read.value in _AFTER_OTHER_CONTAINERS and decision.applies(pod)
 
 
 def _concerns(read: Read, pod: str, steps: Sequence[JSON]) -> bool:
@@ -78,7 +86,11 @@ def _concerns(read: Read, pod: str, steps: Sequence[JSON]) -> bool:
 
 def _list_awaited(step: JSON) -> list[str]:
     """Return the names that a step applies, deletes, runs a command in, or mentions in a condition."""
-    names = [*to_tuple(step.get("apply")), *to_tuple(step.get("delete")), get_mapping(step, "exec").get("pod", "")]
+    names = [
+        *to_tuple(step.get("apply")),
+        *to_tuple(step.get("delete")),
+        get_mapping(step, "exec").get("pod", ""),
+    ]
     for key in ("after", "wait", "until"):
         names += re.findall(r"[\w.-]+", step.get(key, ""))
     return names

@@ -59,7 +59,9 @@ class ClaimFile:
     @property
     def uncountable_reasons(self) -> tuple[str, ...]:
         """The reasons why an attempt started now would be invalid."""
-        return () if self.state == "clean" else (_STATE_REASONS[self.state],)
+        if self.state == "clean":
+            return ()
+        return (_STATE_REASONS[self.state],)
 
     def select_digests(self, stage: str, cell: Cell) -> frozenset[str]:
         """Return the digests of the claims about this stage and cell."""
@@ -99,9 +101,17 @@ def read_valid_claims(path: Path) -> ClaimFile:
     errors: list[str] = []
     claims = language.parse_claims(text, warnings.append, errors.append)
     state = _read_state(path)
-    if state in ("untracked", "no-git") and read_released(path).keys() == {claim.digest for claim in claims}:
+    digests = {claim.digest for claim in claims}
+    if state in ("untracked", "no-git") and read_released(path).keys() == digests:
         state = "clean"
-    return ClaimFile(path=path, text=text, claims=claims, state=state, warnings=tuple(warnings), errors=tuple(errors))
+    return ClaimFile(
+        path=path,
+        text=text,
+        claims=claims,
+        state=state,
+        warnings=tuple(warnings),
+        errors=tuple(errors),
+    )
 
 
 def _read_regular_file(path: Path) -> str:
@@ -128,13 +138,20 @@ def list_revisions(path: Path) -> tuple[Revision, ...]:
 
 def is_shallow(folder: Path) -> bool:
     """Return whether the folder is in a clone with truncated history."""
-    return (_run_git(folder, "rev-parse", "--is-shallow-repository") or "").strip() == "true"
+    return _read_git(folder, "rev-parse", "--is-shallow-repository").strip() == "true"
 
 
 def is_in_commit(folder: Path, commit: str, file: Path) -> bool:
     """Return whether a commit of the folder's repository has a file with this content, under any name."""
-    blob = (_run_git(folder, "hash-object", "--", str(file.resolve())) or "").strip()
-    return bool(blob) and blob in (_run_git(folder, "ls-tree", "-r", "--full-tree", commit) or "")
+    blob = _read_git(folder, "hash-object", "--", str(file.resolve())).strip()
+    if not blob:
+        return False
+    return blob in _read_git(folder, "ls-tree", "-r", "--full-tree", commit)
+
+
+def _read_git(folder: Path, *arguments: str) -> str:
+    """Return git's standard output, which is empty if git fails."""
+    return _run_git(folder, *arguments) or ""
 
 
 def _run_git(folder: Path, *arguments: str) -> str | None:
@@ -148,35 +165,46 @@ def _run_git(folder: Path, *arguments: str) -> str | None:
 
 
 def _read_state(path: Path) -> State:
-    if (_run_git(path.parent, "rev-parse", "--is-inside-work-tree") or "").strip() != "true":
+    if _read_git(path.parent, "rev-parse", "--is-inside-work-tree").strip() != "true":
         return "no-git"
     status = _run_git(path.parent, "status", "--porcelain", "--ignored", "--untracked-files=all", "--", path.name)
     if status is None:
         return "no-git"
-    if status and all(line.startswith(("??", "!!")) for line in status.splitlines()):
+    if not status:
+        return "clean"
+    if all(line.startswith(("??", "!!")) for line in status.splitlines()):
         return "untracked"
-    return "dirty" if status else "clean"
+    return "dirty"
 
 
 def _walk(root: Path, start: str, name: str) -> tuple[Revision, ...]:
     """Use plumbing: ``git log --follow`` skips merges, follows copies and depends on the user's configuration."""
-    lines = (_run_git(root, "rev-list", "--timestamp", start, "--", name) or "").splitlines()
-    revisions = tuple(
-        Revision(commit=commit, committed_unix=int(unix), claims=_read_claims(root, commit, name))
-        for unix, commit in map(str.split, lines)
-    )
+    revisions = []
+    for line in _read_git(root, "rev-list", "--timestamp", start, "--", name).splitlines():
+        timestamp, commit = line.split()
+        claims = _read_claims(root, commit, name)
+        revisions.append(Revision(commit=commit, committed_unix=int(timestamp), claims=claims))
     if not revisions:
         return ()
     oldest = revisions[-1].commit
-    renames = _run_git(root, "diff-tree", "-r", "-z", "-M", "--diff-filter=R", "--name-status", f"{oldest}^", oldest)
-    columns = (renames or "").split("\0")
-    previous = dict(zip(columns[2::3], columns[1::3], strict=True)).get(name)
-    return revisions + (_walk(root, f"{oldest}^", previous) if previous else ())
+    if previous_name := _find_previous_name(root, oldest, name):
+        revisions.extend(_walk(root, f"{oldest}^", previous_name))
+    return tuple(revisions)
+
+
+def _find_previous_name(root: Path, commit: str, name: str) -> str | None:
+    """Return the name that a file had before a commit renamed it."""
+    options = ["-r", "-z", "-M", "--diff-filter=R", "--name-status"]
+    # Each rename has three fields: the status, the old name and the new name.
+    fields = _read_git(root, "diff-tree", *options, f"{commit}^", commit).split("\0")
+    old_names = fields[1::3]
+    new_names = fields[2::3]
+    return dict(zip(new_names, old_names, strict=True)).get(name)
 
 
 @functools.cache
 def _read_claims(root: Path, commit: str, name: str) -> tuple[language.Claim, ...]:
-    content = os.fsencode(_run_git(root, "cat-file", "blob", f"{commit}:{name}") or "")
+    content = os.fsencode(_read_git(root, "cat-file", "blob", f"{commit}:{name}"))
     try:
         return language.parse_claims(decode_text(content, name))
     except UsageError:

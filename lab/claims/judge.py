@@ -52,10 +52,12 @@ def judge(
     if PAUSES not in raw:
         observation, parse_error = _try_read(stage, stage.parse, raw)
     mismatch = verify_components(cell, raw)
-    has_view = observation is not None and not mismatch
-    view, view_error = _try_read(stage, stage.view, observation) if has_view else (None, "")
-    reasons = dict.fromkeys((raw.get(PROBLEM, "").strip(), parse_error, mismatch, view_error))
-    problem = "; ".join(text for text in reasons if text)
+    view = None
+    view_error = ""
+    if observation is not None and not mismatch:
+        view, view_error = _try_read(stage, stage.view, observation)
+    collection_error = raw.get(PROBLEM, "").strip()
+    problem = _join_reasons([collection_error, parse_error, mismatch, view_error])
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
     verdicts = []
@@ -66,8 +68,14 @@ def judge(
             verdicts.append(language.judge(claim, cell, None, LATER))
         else:
             verdict = language.judge(claim, cell, view, problem)
-            verdicts.append(_add_warning(verdict, write_warning(claim, stage, pods, steps)))
+            warning = write_warning(claim, stage, pods, steps)
+            verdicts.append(_add_warning(verdict, warning))
     return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))
+
+
+def _join_reasons(reasons: Sequence[str]) -> str:
+    distinct = dict.fromkeys(reasons)
+    return "; ".join(reason for reason in distinct if reason)
 
 
 def _add_warning(verdict: Verdict, warning: str) -> Verdict:
@@ -134,14 +142,15 @@ def _verify_gates(cell: Cell, raw: Mapping[str, str]) -> str:
         configured = cell.select_gates(component)
         for name in unknown.get(component, ()):
             del configured[name]
-        for name, expected in {**configured, **qos.resolve_class_gates(cell.minor, configured)}.items():
-            actual = (
-                require_gate(reported, name, component)
-                if name in configured
-                else qos.is_gate_enabled(name, cell.minor, reported)
-            )
+        expected_gates = {**configured, **qos.resolve_class_gates(cell.minor, configured)}
+        for name, expected in expected_gates.items():
+            if name in configured:
+                actual = require_gate(reported, name, component)
+            else:
+                actual = qos.is_gate_enabled(name, cell.minor, reported)
             if actual is not expected:
-                return f"the {component} had {name}={str(actual).lower()}, which does not match {cell.name}"
+                setting = f"{name}={str(actual).lower()}"
+                return f"the {component} had {setting}, which does not match {cell.name}"
     return ""
 
 

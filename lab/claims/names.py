@@ -21,16 +21,21 @@ def find_unknown_names(claim: Claim, shape: Scope) -> list[str]:
 
 
 def _get_key(node: ast.AST) -> str | None:
-    if isinstance(node, ast.Subscript):
-        return str(node.slice.value) if isinstance(node.slice, ast.Constant) else None
-    return node.id if isinstance(node, ast.Name) else node.attr if isinstance(node, ast.Attribute) else None
+    if isinstance(node, ast.Name):
+        return node.id
+    if isinstance(node, ast.Attribute):
+        return node.attr
+    if isinstance(node, ast.Subscript) and isinstance(node.slice, ast.Constant):
+        return str(node.slice.value)
+    return None
 
 
 def _resolve(node: ast.AST, scope: Scope, errors: list[str]) -> Shape:
     """Return the shape of an expression's value, or None if anything may be read from it."""
     if isinstance(node, ast.Name):
         if node.id not in scope:
-            errors.append(f"unknown name {node.id}; available: {', '.join(sorted(scope))}")
+            available = ", ".join(sorted(scope))
+            errors.append(f"unknown name {node.id}; available: {available}")
         return scope.get(node.id)
     if isinstance(node, ast.Attribute | ast.Subscript):
         if isinstance(node, ast.Subscript):
@@ -40,12 +45,18 @@ def _resolve(node: ast.AST, scope: Scope, errors: list[str]) -> Shape:
         for clause in node.generators:
             items = _resolve(clause.iter, scope, errors)
             # Iterating over a mapping gives its keys.
-            scope = {**scope, str(_get_key(clause.target)): items.item if _is_list(items) else None}
+            item = items.item if _is_list(items) else None
+            variable = str(_get_key(clause.target))
+            scope = {**scope, variable: item}
             for test in clause.ifs:
                 _resolve(test, scope, errors)
         _resolve(node.elt, scope, errors)
         return None
-    for child in [*node.args, *node.keywords] if isinstance(node, ast.Call) else ast.iter_child_nodes(node):
+    if isinstance(node, ast.Call):
+        children: list[ast.AST] = [*node.args, *node.keywords]
+    else:
+        children = list(ast.iter_child_nodes(node))
+    for child in children:
         _resolve(child, scope, errors)
     return None
 
@@ -61,9 +72,11 @@ def _select(node: ast.Attribute | ast.Subscript, shape: Shape, errors: list[str]
         if key is not None and shape.names is not None and key not in shape.names and "/" not in key:
             available = ", ".join(shape.names) or "none (an upgrade needs --path)"
             errors.append(f"unknown {shape.kind} {key}; available: {available}")
-        return shape if isinstance(getattr(node, "slice", None), ast.Slice) else shape.item
+        is_slice = isinstance(node, ast.Subscript) and isinstance(node.slice, ast.Slice)
+        return shape if is_slice else shape.item
     if shape is None or key is None:
         return None
     if key not in shape:
-        errors.append(f"{ast.unparse(node.value)} has no {key}; available: {', '.join(sorted(shape))}")
+        available = ", ".join(sorted(shape))
+        errors.append(f"{ast.unparse(node.value)} has no {key}; available: {available}")
     return shape.get(key)

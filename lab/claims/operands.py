@@ -46,7 +46,8 @@ def abbreviate(value: Any) -> str:
 def parse_number(value: Any) -> float | None:
     """Return the value of a number, a quantity or ``max``; otherwise None."""
     if not isinstance(value, str):
-        return value if isinstance(value, (int, float)) and not isinstance(value, bool) else None
+        is_number = isinstance(value, (int, float)) and not isinstance(value, bool)
+        return value if is_number else None
     try:
         quantity = parse_quantity(value)
     except ParseError:
@@ -71,8 +72,9 @@ def to_numbers(operands: Sequence[Any]) -> list[float]:
 
 def add(left: Any, right: Any) -> Any:
     """Add numbers, or join two lists or two strings of which one is not a number."""
-    is_text = isinstance(left, str) and isinstance(right, str) and not all(map(_is_number_text, (left, right)))
-    if is_text or (isinstance(left, list) and isinstance(right, list)):
+    if _are_all(list, left, right):
+        return left + right
+    if _are_all(str, left, right) and not (_is_number_text(left) and _is_number_text(right)):
         return left + right
     return to_term(left) + to_term(right)
 
@@ -90,9 +92,12 @@ def _to_number(value: Any, *, allow_suffix: bool) -> float:
     number = parse_number(value)
     if number is None or math.isnan(number):
         raise OperandError(f"{abbreviate(value)} is not a number; {_advise(value)}")
-    if not allow_suffix and isinstance(value, str) and value != "max" and value[-1].isalpha():
-        in_mib = f", or mib({value!r}) for MiB" if value.endswith("i") else ""
-        raise OperandError(f"{value!r} has a unit, but a number has none; write {number}{in_mib}")
+    has_suffix = isinstance(value, str) and value != "max" and value[-1].isalpha()
+    if has_suffix and not allow_suffix:
+        message = f"{value!r} has a unit, but a number has none; write {number}"
+        if value.endswith("i"):
+            message += f", or mib({value!r}) for MiB"
+        raise OperandError(message)
     return number
 
 
@@ -108,31 +113,37 @@ def is_true(value: Any) -> bool:
 
 def equal(left: Any, right: Any) -> bool:
     """Compare by value. All pairs of items are compared, so that a difference cannot hide an error."""
-    if isinstance(left, list) and isinstance(right, list):
-        return sum(map(equal, left, right)) == len(left) == len(right)
-    if isinstance(left, dict) and isinstance(right, dict):
-        return sum(equal(left[key], right[key]) for key in left if key in right) == len(left) == len(right)
-    if isinstance(left, str) and isinstance(right, str) and (isinstance(left, Text) or isinstance(right, Text)):
-        return left == right
+    if _are_all(list, left, right):
+        matches = [equal(first, second) for first, second in zip(left, right, strict=False)]
+        return len(left) == len(right) and all(matches)
+    if _are_all(dict, left, right):
+        matches = [equal(left[key], right[key]) for key in left if key in right]
+        return left.keys() == right.keys() and all(matches)
+    are_strings = _are_all(str, left, right)
+    if are_strings and (isinstance(left, Text) or isinstance(right, Text)):
+        return bool(left == right)
     if parse_boolean(left) is not None and parse_boolean(right) is not None:
         return parse_boolean(left) is parse_boolean(right)
-    others = [value for value in (left, right) if parse_number(value) is None]
-    if not others:
+    non_numbers = [value for value in (left, right) if parse_number(value) is None]
+    if not non_numbers:
         first, second = to_numbers((left, right))
         return first == second
     # Numeric text is comparable with other text (a cpuset is '2' or '2-3'), but not with 'max 100000' or '128MB'.
-    if isinstance(left, str) and isinstance(right, str) and (len(others) > 1 or not _looks_numeric(others[0])):
-        return left == right
-    subject = next((value for value in others if not isinstance(value, bool)), left)
-    raise OperandError(f"cannot compare {abbreviate(left)} with {abbreviate(right)}; {_advise(subject)}")
+    if are_strings and (len(non_numbers) > 1 or not _looks_numeric(non_numbers[0])):
+        return bool(left == right)
+    subject = next((value for value in non_numbers if not isinstance(value, bool)), left)
+    advice = _advise(subject)
+    raise OperandError(f"cannot compare {abbreviate(left)} with {abbreviate(right)}; {advice}")
 
 
 def contains(item: Any, container: Any) -> bool:
     """Return whether a list has an equal item, or a string has a substring."""
     if isinstance(container, list):
-        if isinstance(item, str) and all(isinstance(member, str) for member in container) and item in container:
+        if _are_all(str, item, *container) and item in container:
             return True
-        return sum(equal(item, member) for member in container) > 0
+        # Every member is compared, so that a match cannot hide an error.
+        matches = [equal(item, member) for member in container]
+        return any(matches)
     if isinstance(item, str) and isinstance(container, str):
         return item in container
     raise OperandError(
@@ -149,25 +160,46 @@ def to_list(items: Any) -> list[Any]:
 
 def choose_sort_key(items: Sequence[Any]) -> Callable[[Any], Any]:
     """Return the key that orders numbers, CPU quotas and versions by value, and other text alphabetically."""
-    if all(isinstance(item, (list, tuple)) for item in items) or set(map(type, items)) == {bool}:
+    are_lists = all(isinstance(item, (list, tuple)) for item in items)
+    if are_lists or _are_all(bool, *items):
         return lambda item: item
-    if all(isinstance(item, str) for item in items):
+    if _are_all(str, *items):
         if all(map(_CPU_MAX.fullmatch, items)):
-            return lambda item: math.inf if item.startswith("max") else Fraction(item.replace(" ", "/"))
+            return _parse_cpu_max
         if all(map(_VERSION.fullmatch, items)):
-            return lambda item: [int(number) for number in _VERSION.sub(r"\1", item).split(".")]
-        are_names = all(type(item) is Text for item in items) and None in map(parse_number, items)
+            return _parse_version
+        are_texts = all(type(item) is Text for item in items)
+        are_names = are_texts and any(parse_number(item) is None for item in items)
         if are_names or not all(map(_looks_numeric, items)):
             return str
     to_numbers(items)
     return parse_number
 
 
+def _parse_cpu_max(text: str) -> Fraction | float:
+    """Return the CPUs that a quota and period allow."""
+    if text.startswith("max"):
+        return math.inf
+    return Fraction(text.replace(" ", "/"))
+
+
+def _parse_version(text: str) -> list[int]:
+    numbers = _VERSION.sub(r"\1", text)
+    return [int(number) for number in numbers.split(".")]
+
+
 def to_comparable(sides: Sequence[Any]) -> list[Any]:
     """Convert the operands of ``<`` and ``>``. Unlike sorting, these never compare a number with other text."""
-    if all(isinstance(side, str) for side in sides) and len(set(map(_looks_numeric, sides))) == 1:
-        return list(map(choose_sort_key(sides), sides))
+    if _are_all(str, *sides):
+        looks_numeric = {_looks_numeric(side) for side in sides}
+        if len(looks_numeric) == 1:
+            sort_key = choose_sort_key(sides)
+            return [sort_key(side) for side in sides]
     return list(to_numbers(sides))
+
+
+def _are_all(kind: type, *values: Any) -> bool:
+    return all(isinstance(value, kind) for value in values)
 
 
 def _is_number_text(text: str) -> bool:
@@ -175,7 +207,9 @@ def _is_number_text(text: str) -> bool:
 
 
 def _looks_numeric(text: str) -> bool:
-    return parse_number(text) is not None or bool(_CPU_MAX.fullmatch(text) or _INVALID_UNIT.fullmatch(text))
+    if parse_number(text) is not None:
+        return True
+    return bool(_CPU_MAX.fullmatch(text) or _INVALID_UNIT.fullmatch(text))
 
 
 def _advise(value: Any) -> str:

@@ -78,28 +78,33 @@ class _Finder:
             case ast.Constant(value=str(text)):
                 return [text]
             case ast.Name(id=name):
-                return variables[name] if name in variables else self._select([self._view], [name])
+                if name in variables:
+                    return variables[name]
+                return self._select([self._view], [name])
             case ast.Attribute():
                 return self._select(self.resolve(node.value, variables), [node.attr])
             case ast.Subscript(slice=ast.Slice()):
                 self.resolve(node.slice, variables)
                 return self.resolve(node.value, variables)
             case ast.Subscript():
-                return self._select(self.resolve(node.value, variables), self.resolve(node.slice, variables))
+                containers = self.resolve(node.value, variables)
+                keys = self.resolve(node.slice, variables)
+                return self._select(containers, keys)
             case ast.List() | ast.Tuple():
-                return [_List([option for item in node.elts for option in self.resolve(item, variables)])]
+                return self._resolve_list(node, variables)
             case ast.ListComp() | ast.GeneratorExp():
                 return self._resolve_comprehension(node, variables)
             case ast.IfExp():
                 self.resolve(node.test, variables)
                 return self.resolve(node.body, variables) + self.resolve(node.orelse, variables)
             case ast.Call(func=ast.Name(id="len" | "list" | "sorted" | "min" | "max" as function)):
-                items = [item for argument in node.args for item in self._iterate(self.resolve(argument, variables))]
+                items = self._iterate_arguments(node, variables)
                 return [_List(items)] if function in ("list", "sorted") else [None]
             case ast.Compare(ops=[ast.In() | ast.NotIn()]):
                 self._resolve_membership(node, variables)
                 return [None]
-        for child in node.args if isinstance(node, ast.Call) else ast.iter_child_nodes(node):
+        children = node.args if isinstance(node, ast.Call) else ast.iter_child_nodes(node)
+        for child in children:
             self.read_all(self.resolve(child, variables))
         return [None]
 
@@ -111,10 +116,23 @@ class _Finder:
             elif isinstance(option, _Part):
                 self.read_all(self._select([option], [None]))
 
+    def _resolve_list(self, node: ast.List | ast.Tuple, variables: Mapping[str, _Options]) -> _Options:
+        items: _Options = []
+        for element in node.elts:
+            items += self.resolve(element, variables)
+        return [_List(items)]
+
+    def _iterate_arguments(self, node: ast.Call, variables: Mapping[str, _Options]) -> _Options:
+        items: _Options = []
+        for argument in node.args:
+            items += self._iterate(self.resolve(argument, variables))
+        return items
+
     def _resolve_comprehension(self, node: ast.ListComp | ast.GeneratorExp, outer: Mapping[str, _Options]) -> _Options:
         variables = dict(outer)
         for clause in node.generators:
-            variables[ast.unparse(clause.target)] = self._iterate(self.resolve(clause.iter, variables))
+            iterable = self.resolve(clause.iter, variables)
+            variables[ast.unparse(clause.target)] = self._iterate(iterable)
             for test in clause.ifs:
                 self.resolve(test, variables)
         return [_List(self.resolve(node.elt, variables))]
@@ -146,7 +164,8 @@ class _Finder:
                 selected += option.items
             elif isinstance(option, _Part):
                 for key in keys:
-                    selected += self._select_key(option, key if isinstance(key, str) else None)
+                    name = key if isinstance(key, str) else None
+                    selected += self._select_key(option, name)
             else:
                 selected.append(None)
         return selected
@@ -155,9 +174,12 @@ class _Finder:
         shape = part.shape
         if isinstance(shape, Each):
             place = part.place.enter(shape.kind, key)
-            return [None if shape.item is None else _Part(shape.item, place)]
+            if shape.item is None:
+                return [None]
+            return [_Part(shape.item, place)]
         selected: _Options = []
-        for name in _list_names(shape) if key is None else [key]:
+        names = _list_names(shape) if key is None else [key]
+        for name in names:
             child = shape.get(name)
             if isinstance(child, Each) and child.kind in ("", *OWNERS):
                 selected.append(_Part(child, part.place))

@@ -29,7 +29,8 @@ def test_a_nested_claim_has_the_same_digest_and_its_own_line(containers, fence, 
     text = f"{fence}{info}\n{body('second')}{fence}\n"
     for head, prefix in containers:
         text = head + textwrap.indent(text, prefix, lambda line: True)
-    text, warnings = FIRST + text, []
+    text = FIRST + text
+    warnings = []
     _, claim = parse_claims(text.replace("\n", newline), warnings.append)
 
     assert claim.digest == parse_claims(f"```yaml\n{body('second')}```")[0].digest

@@ -137,8 +137,13 @@ def list_names(shape, owner="stage"):
 
 
 def test_every_declared_value_is_one_that_a_stage_measures():
-    measured = set().union(*(list_names(stage.record.describe({})) for stage in STAGES))
-    declared = {value for row in ROWS.values() for decision in row.decides for value in decision.values}
+    measured = set()
+    for stage in STAGES:
+        measured.update(list_names(stage.record.describe({})))
+    declared = set()
+    for row in ROWS.values():
+        for decision in row.decides:
+            declared.update(decision.values)
     assert declared - measured == set()
 
 

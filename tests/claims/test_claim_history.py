@@ -110,7 +110,8 @@ def test_saved_as_utf_16(repository):
 def test_digests_are_selected_by_stage_and_cell(repository):
     text = claim_text() + claim_text("other-stage", stage="class") + claim_text("other-version", when="minor < 34")
     repository.commit(text, 100)
-    file, (revision,) = claim_history.read(repository.path), claim_history.list_revisions(repository.path)
+    file = claim_history.read(repository.path)
+    [revision] = claim_history.list_revisions(repository.path)
     first, _, other_version = (claim.digest for claim in file.claims)
 
     assert file.select_digests("cpu", Cell(distro="upstream", version="v1.37.1")) == {first}

@@ -309,10 +309,12 @@ def test_expression_values(expression, expected):
         ("pods[[1]] == 0", "TypeError"),
         ("within(1)", "TypeError"),
         ("'%99999999d' % 1 == 'x'", "is not a number"),
-        ("len([a for a in version for b in version for c in version for d in version for e in version]) > 1",
-         "IterableTooLong"),
+        (
+            "len([a for a in version for b in version for c in version for d in version for e in version]) > 1",
+            "IterableTooLong",
+        ),
     ],
-)  # fmt: skip
+)
 def test_an_undecidable_expression_is_unknown_with_the_reason(expression, part):
     for predict, falsify in ((expression, "1 == 2"), ("1 == 1", expression)):
         verdict = claims.judge(claim(predict, falsify), CELL, VIEW)
@@ -465,8 +467,11 @@ def leaf_paths(value, path=""):
 
 
 def dig(value, path, *, replace=None, remove=False):
-    keys = [part.rstrip("]") for part in path.split("[")]
-    keys = [keys[0], *(int(key) if key.lstrip("-").isdigit() else key[1:-1] for key in keys[1:])]
+    name, *subscripts = [part.rstrip("]") for part in path.split("[")]
+    keys = [name]
+    for subscript in subscripts:
+        is_index = subscript.lstrip("-").isdigit()
+        keys.append(int(subscript) if is_index else subscript[1:-1])
     for key in keys[:-1]:
         value = value[key]
     if remove:

@@ -236,13 +236,12 @@ def test_a_removed_gate_counts_as_enabled(tested_stage):
         lines = later[f"gates-{component}.txt"].splitlines(True)
         later[f"gates-{component}.txt"] = "".join(line for line in lines if "PodLevelResources" not in line)
 
-    now, then = (
-        {
-            verdict.claim: verdict.outcome
-            for verdict in judging.judge(tested_stage, cell_of(version), texts, claims()).verdicts
-        }
-        for version, texts in (("v1.37.1", raw), ("v1.39.0", later))
-    )
+    def judge_outcomes(version, texts):
+        judged = judging.judge(tested_stage, cell_of(version), texts, claims())
+        return {verdict.claim: verdict.outcome for verdict in judged.verdicts}
+
+    now = judge_outcomes("v1.37.1", raw)
+    then = judge_outcomes("v1.39.0", later)
 
     assert "HELD" in now.values()
     assert then == now

@@ -65,7 +65,8 @@ def list_undescribed(view, shape, path=""):
 
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_the_shapes_have_every_name_of_real_views(folder):
-    experiment, attempts = Experiment.load(folder), Store(folder / "results").attempts()
+    experiment = Experiment.load(folder)
+    attempts = Store(folder / "results").attempts()
     assert attempts
     assert list(find_errors(history.read(folder / "CLAIM.md").claims, experiment)) == []
     for name, attempt in {attempt.stage: attempt for attempt in attempts}.items():

@@ -14,14 +14,32 @@ from lab.core.model import Cell, Outcome
 
 CELL = Cell(distro="upstream", version="v1.37.1")
 VIEW = {
-    "pids": "65535", "memory": "134217728", "unlimited": "max", "cpu": "max 100000", "pressure": "False",
-    "ready": "Unknown", "size_mib": 128, "phase": "Running", "killed": ["web"], "evicted": [], "hangs": "",
-    "swap": "0", "cpuset_cpus": "0", "pods": {"1g": 1, "512m": 2, "1000m": 3, "1": 4}, "order": ["512m", "1g"],
-    "numbered": ["10", "9"], "node": {"Ready": "Unknown"},
-}  # fmt: skip
+    "pids": "65535",
+    "memory": "134217728",
+    "unlimited": "max",
+    "cpu": "max 100000",
+    "pressure": "False",
+    "ready": "Unknown",
+    "size_mib": 128,
+    "phase": "Running",
+    "killed": ["web"],
+    "evicted": [],
+    "hangs": "",
+    "swap": "0",
+    "cpuset_cpus": "0",
+    "pods": {"1g": 1, "512m": 2, "1000m": 3, "1": 4},
+    "order": ["512m", "1g"],
+    "numbered": ["10", "9"],
+    "node": {"Ready": "Unknown"},
+}
 COMPARISONS = {
-    "==": operator.eq, "!=": operator.ne, "<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge,
-}  # fmt: skip
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+}
 
 
 def evaluate(expression, view=VIEW):
@@ -103,7 +121,8 @@ def test_an_error_says_what_to_write(expression, advice):
 @given(st.integers(-(2**64), 2**64), st.integers(-1, 1) | st.integers(), st.data())
 def test_numbers_compare_alike_as_text_and_as_numbers(left, difference, data):
     right = left + difference
-    a, b = (data.draw(st.sampled_from([number, str(number)])) for number in (left, right))
+    a = data.draw(st.sampled_from([left, str(left)]))
+    b = data.draw(st.sampled_from([right, str(right)]))
     view = {"a": a, "b": b, "x": {"k": [a]}, "y": {"k": [b]}}
     for symbol, compare in COMPARISONS.items():
         assert evaluate(f"a {symbol} b", view) is compare(left, right)

@@ -1,0 +1,371 @@
+"""Compile the expressions of claims and evaluate them against the view of a stage.
+
+Expressions run in ``simpleeval`` with restricted syntax: no method calls, no ``None``, and arithmetic and ordering only
+for numbers (as strings, v1.34.9 sorts after v1.34.12). Accessing an absent or None value raises Missing, as does
+iterating over or counting its container, so a missing measurement never makes a comparison false.
+"""
+
+from __future__ import annotations
+
+import ast
+import functools
+import math
+import operator
+import statistics
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import simpleeval
+
+from lab.claims import operands
+from lab.claims.operands import OperandError, abbreviate
+from lab.core.formatting import MIB
+from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
+
+_MAX_READS = 6
+_PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
+_ALLOWED_NODES = (
+    ast.And, ast.Or, ast.Not, ast.USub, ast.UAdd, ast.Add, ast.Sub, ast.Mult, ast.Div, ast.FloorDiv, ast.Mod,
+    ast.Eq, ast.NotEq, ast.Lt, ast.LtE, ast.Gt, ast.GtE, ast.In, ast.NotIn, ast.Load, ast.Store, ast.keyword,
+    ast.BoolOp, ast.UnaryOp, ast.BinOp, ast.Compare, ast.IfExp, ast.Call, ast.Name, ast.Attribute, ast.Slice,
+    ast.Subscript, ast.Constant, ast.List, ast.Tuple, ast.ListComp, ast.GeneratorExp, ast.comprehension,
+)  # fmt: skip
+
+
+class ExpressionError(Exception):
+    """An expression has invalid or disallowed syntax."""
+
+
+@functools.lru_cache(maxsize=1024)
+def compile_expression(expression: str) -> ast.expr:
+    """Return the syntax tree, or raise ExpressionError."""
+    if "#" in expression or "\\" in expression:
+        raise ExpressionError("comments and backslashes are not allowed")
+    try:
+        tree = ast.parse(expression.strip(), mode="eval").body
+    except (SyntaxError, ValueError, RecursionError, MemoryError) as error:
+        raise ExpressionError(str(error)) from error
+    for node in ast.walk(tree):
+        _check_node(node)
+        # The library tests these with bool(), for which 'False' is true. `not not` applies is_true() instead.
+        if isinstance(node, ast.IfExp):
+            node.test = _negate_twice(node.test)
+        elif isinstance(node, ast.comprehension):
+            node.ifs = [_negate_twice(test) for test in node.ifs]
+    return tree
+
+
+def _negate_twice(node: ast.expr) -> ast.expr:
+    return ast.UnaryOp(ast.Not(), ast.UnaryOp(ast.Not(), node))
+
+
+def _check_node(node: ast.AST) -> None:
+    if not isinstance(node, _ALLOWED_NODES):
+        raise ExpressionError(f"{type(node).__name__} is not allowed")
+    if isinstance(node, ast.Constant) and node.value is None:
+        raise ExpressionError("None is not allowed, because a missing value is UNKNOWN; for no limit, write 'max'")
+    if isinstance(node, ast.Constant) and type(node.value) not in (bool, int, float, str):
+        raise ExpressionError(f"{node.value!r} is not allowed")
+    if isinstance(node, ast.comprehension) and (node.is_async or not isinstance(node.target, ast.Name)):
+        raise ExpressionError("the target of a comprehension must be a single name")
+    if isinstance(node, ast.Call):
+        name = node.func.id if isinstance(node.func, ast.Name) else ""
+        if name != "gate" and name not in _FUNCTIONS:
+            available = ", ".join(sorted([*_FUNCTIONS, "gate"]))
+            raise ExpressionError(f"unknown function; the functions are {available}")
+        allowed_keywords = ["component"] if name == "gate" else []
+        if any(keyword.arg not in allowed_keywords for keyword in node.keywords):
+            raise ExpressionError(f"{name}() got an unexpected keyword argument")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Result:
+    """The value of an expression and what it read. If it is undecided, the value is None and ``reason`` says why."""
+
+    value: Any
+    reason: str = ""
+    reads: Mapping[str, Any]
+
+    def format_reads(self) -> str:
+        """Format the accessed values for a verdict: ``; found pods.emp.adj=1000``."""
+        if not self.reads:
+            return ""
+        shown = list(self.reads.items())[:_MAX_READS]
+        parts = [f"{path}={abbreviate(value)}" for path, value in shown]
+        if len(self.reads) > _MAX_READS:
+            parts.append("…")
+        return f"; found {', '.join(parts)}"
+
+
+def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
+    """Evaluate an expression that must be true or false."""
+    result = evaluate_expression(expression, cell, view)
+    if result.reason:
+        return result
+    if (value := operands.parse_boolean(result.value)) is not None:
+        return Result(value=value, reads=result.reads)
+    reason = f"{expression} is neither true nor false; write a comparison"
+    return Result(value=None, reason=reason, reads=result.reads)
+
+
+def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
+    """Evaluate an expression. A missing value or an error leaves it undecided."""
+    reads: dict[str, Any] = {}
+    names = _Record("", {**view, "minor": cell.minor, "version": cell.version}, reads)
+    gate = functools.partial(_read_gate, cell, reads)
+    try:
+        evaluator = _build_evaluator(names, gate)
+        value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
+    except Missing as error:
+        return Result(value=None, reason=str(error), reads=reads)
+    except OperandError as error:
+        return Result(value=None, reason=f"{error} (in {expression})", reads=reads)
+    except (simpleeval.InvalidExpression, ExpressionError, *_PYTHON_ERRORS) as error:
+        return Result(value=None, reason=f"{expression}: {type(error).__name__}: {error}", reads=reads)
+    return Result(value=value, reads=reads)
+
+
+def _build_evaluator(names: _Record, gate: Callable[..., bool]) -> Any:
+    evaluator = simpleeval.EvalWithCompoundTypes(operators=dict(_OPERATORS), names=names)
+    # Replace the functions that the constructor adds (list, tuple, dict and set).
+    evaluator.functions = {**_FUNCTIONS, "gate": gate}
+    evaluator.nodes = {kind: run for kind, run in evaluator.nodes.items() if kind in _ALLOWED_NODES}
+
+    def evaluate_attribute(node: ast.Attribute) -> Any:
+        return _get_attribute(evaluator._eval(node.value), node.attr)
+
+    # The library would try Python attributes first: pods.values would be a method, not the key of that name.
+    evaluator.nodes[ast.Attribute] = evaluate_attribute
+    evaluator.nodes[ast.BoolOp] = functools.partial(_evaluate_and_or, evaluator._eval)
+    return evaluator
+
+
+def _evaluate_and_or(evaluate: Callable[[ast.expr], Any], node: ast.BoolOp) -> Any:
+    stops_at = isinstance(node.op, ast.Or)
+    for operand in node.values[:-1]:
+        value = evaluate(operand)
+        if operands.is_true(value) == stops_at:
+            return value
+    return evaluate(node.values[-1])
+
+
+def _get_attribute(value: Any, name: str) -> Any:
+    if not isinstance(value, _Record):
+        raise TypeError(f"cannot read .{name}: {abbreviate(value)} is not a record")
+    return value[name]
+
+
+class _Record:
+    """A mapping or list in the view, with its path. Accessing a missing value raises Missing."""
+
+    __slots__ = ("_path", "_raw", "_reads", "is_mapping")
+
+    def __init__(self, path: str, raw: Any, reads: dict[str, Any]) -> None:
+        self._path = path
+        self._raw = raw
+        self._reads = reads
+        self.is_mapping = isinstance(raw, Mapping)
+
+    def __repr__(self) -> str:
+        return self._path
+
+    def _format_path(self, key: Any) -> str:
+        if isinstance(key, str) and key.isidentifier():
+            return f"{self._path}.{key}" if self._path else key
+        return f"{self._path}[{key!r}]"
+
+    def _get_child(self, key: Any) -> Any:
+        label = self._format_path(key)
+        value = self._raw[key]
+        if value is None or (isinstance(value, float) and not math.isfinite(value)):
+            # A failed measurement records its cause under "problem".
+            problem = self._raw.get("problem") if self.is_mapping else ""
+            cause = problem or f"its value is {value}"
+            raise Missing(f"{label} was not measured: {cause}")
+        if isinstance(value, (Mapping, list, tuple)):
+            return _Record(label, value, self._reads)
+        if not isinstance(value, (bool, int, float, str)):
+            raise ValueError(f"{label} has the type {type(value).__name__}, which a claim cannot read")
+        if key == "Ready" and value == "Unknown":
+            return operands.UnknownReadiness(value)
+        # The strings in lists are names.
+        is_text = isinstance(value, str) and (not self.is_mapping or str(key).startswith("cpuset"))
+        return operands.Text(value) if is_text else value
+
+    def has_extra(self, key: Any) -> bool:
+        """Return whether a key can be read although it is not listed."""
+        return isinstance(self._raw, Extended) and key in self._raw.extras
+
+    def _get_children(self) -> dict[Any, Any]:
+        keys = self._raw if self.is_mapping else range(len(self._raw))
+        return {key: self._get_child(key) for key in keys}
+
+    def _is_listed(self, key: Any) -> bool:
+        if self.is_mapping:
+            return key in self._raw
+        return bool(-len(self._raw) <= key < len(self._raw))
+
+    def __getitem__(self, key: Any) -> Any:
+        if isinstance(key, slice):
+            return list(self)[key]
+        if not (self._is_listed(key) or self.has_extra(key)):
+            raise Missing(f"{self._format_path(key)} was not measured: the record has no such value")
+        child = self._get_child(key)
+        if not isinstance(child, _Record):
+            self._reads[self._format_path(key)] = child
+        return child
+
+    def __iter__(self) -> Iterator[Any]:
+        keys = self._get_children()
+        if self.is_mapping:
+            return iter([_mark_as_name(key) for key in keys])
+        return iter([self[key] for key in keys])
+
+    def __len__(self) -> int:
+        count = len(self._get_children())
+        self._reads[f"len({self._path})"] = count
+        return count
+
+    def unwrap(self) -> Any:
+        """Return the plain value. Raise Missing if any nested value is missing."""
+        children = {key: _unwrap(child) for key, child in self._get_children().items()}
+        value = children if self.is_mapping else list(children.values())
+        self._reads[self._path] = value
+        return value
+
+
+def _mark_as_name(key: Any) -> Any:
+    return operands.Text(key) if isinstance(key, str) else key
+
+
+def _unwrap(value: Any) -> Any:
+    if isinstance(value, _Record):
+        return value.unwrap()
+    if isinstance(value, (list, tuple)):
+        return [_unwrap(item) for item in value]
+    return value
+
+
+def _read_gate(cell: Cell, reads: dict[str, Any], name: str, default: bool, component: str | None = None) -> bool:
+    if not isinstance(default, bool) or component not in (None, *GATED_COMPONENTS):
+        available = ", ".join(GATED_COMPONENTS)
+        raise TypeError(f"write gate(name, True or False) or add component= with one of {available}")
+    if component is None:
+        named = [gate.component for gate in cell.gates if gate.name == name and gate.component]
+        components = [*PRIMARY_COMPONENTS, *named]
+        label = f"gate {name}"
+    else:
+        components = [component]
+        label = f"gate {name}@{component}"
+    values = [cell.gate(name, part, default) for part in components]
+    if len(set(values)) > 1:
+        raise Missing(f"gate {name} differs between components; the claim must name a component")
+    reads[label] = values[0]
+    return values[0]
+
+
+def _wrap_arithmetic(function: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda *terms: function(*map(operands.to_term, terms))
+
+
+def _wrap_ordering(function: Callable[..., Any]) -> Callable[..., Any]:
+    return lambda *sides: function(*operands.to_comparable(sides))
+
+
+def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
+    def call(*arguments: Any) -> Any:
+        values = arguments[0] if len(arguments) == 1 else arguments
+        items = operands.to_list(values)
+        return function(items, key=operands.choose_sort_key(items))
+
+    return call
+
+
+def _equal(left: Any, right: Any) -> bool:
+    return operands.equal(_unwrap(left), _unwrap(right))
+
+
+def _contains(item: Any, container: Any) -> bool:
+    # A key that is absent from a mapping was not measured, so the lookup raises instead of returning False.
+    if isinstance(container, _Record) and container.is_mapping:
+        return not container.has_extra(item) and container[item] is not None
+    return operands.contains(_unwrap(item), _unwrap(container))
+
+
+def _parse_booleans(values: Any) -> list[bool | None]:
+    truths = [operands.parse_boolean(value) for value in values]
+    if None in truths:
+        raise TypeError("all() and any() require boolean values")
+    return truths
+
+
+def _any(values: Any) -> bool:
+    return any(_parse_booleans(values))
+
+
+def _all(values: Any) -> bool:
+    items = list(values)
+    if not items:
+        raise Missing("all() was given an empty list, which proves nothing")
+    return all(_parse_booleans(items))
+
+
+def _median(values: Any) -> float:
+    terms = [operands.to_term(value) for value in operands.to_list(values)]
+    return float(statistics.median(terms))
+
+
+def _within(value: Any, low: Any, high: Any) -> bool:
+    value, low, high = operands.to_numbers((value, low, high))
+    if low > high:
+        raise ValueError(f"within(): lower bound {low} exceeds upper bound {high}")
+    return bool(low <= value <= high)
+
+
+def _percent(value: Any) -> str:
+    return f"{operands.to_term(value):.0%}"
+
+
+def _mib(text: Any) -> float:
+    """Convert a quantity, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
+    if not isinstance(text, str):
+        raise OperandError(f"mib() requires a string, got {abbreviate(text)}; divide a number of bytes by 1048576")
+    return operands.to_numbers([text])[0] / MIB
+
+
+_FUNCTIONS: Mapping[str, Callable[..., Any]] = {
+    "all": _all,
+    "any": _any,
+    "abs": _wrap_arithmetic(abs),
+    "round": _wrap_arithmetic(round),
+    "len": len,
+    "min": _wrap_sorting(min),
+    "max": _wrap_sorting(max),
+    "sorted": _wrap_sorting(sorted),
+    "list": list,
+    "median": _median,
+    "within": _within,
+    "same": _equal,
+    "percent": _percent,
+    "mib": _mib,
+}
+_OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
+    ast.Add: lambda left, right: operands.add(_unwrap(left), _unwrap(right)),
+    ast.Sub: _wrap_arithmetic(operator.sub),
+    ast.Mult: _wrap_arithmetic(operator.mul),
+    ast.Div: _wrap_arithmetic(operator.truediv),
+    ast.FloorDiv: _wrap_arithmetic(operator.floordiv),
+    ast.Mod: _wrap_arithmetic(operator.mod),
+    ast.USub: _wrap_arithmetic(operator.neg),
+    ast.UAdd: _wrap_arithmetic(operator.pos),
+    ast.Lt: _wrap_ordering(operator.lt),
+    ast.LtE: _wrap_ordering(operator.le),
+    ast.Gt: _wrap_ordering(operator.gt),
+    ast.GtE: _wrap_ordering(operator.ge),
+    ast.Not: lambda value: not operands.is_true(value),
+    ast.Eq: _equal,
+    ast.NotEq: lambda left, right: not _equal(left, right),
+    ast.In: _contains,
+    ast.NotIn: lambda item, container: not _contains(item, container),
+}
