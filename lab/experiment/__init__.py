@@ -19,7 +19,14 @@ from lab.core.model import JSON, UsageError
 from lab.experiment import legacy
 from lab.experiment.cases import HELPERS, Case, decode_case
 from lab.experiment.decode import decode
-from lab.experiment.files import could_change_measurements, find_misnamed, hash_folder, read_cases, read_folder
+from lab.experiment.files import (
+    Manifests,
+    could_change_measurements,
+    find_misnamed,
+    hash_folder,
+    read_cases,
+    read_folder,
+)
 from lab.experiment.loads import build_command
 from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.program import Program
@@ -75,20 +82,19 @@ class Experiment:
         if not manifests.pods and not path.exists():
             hints = "".join(f"; {file} is not read under that name" for file in find_misnamed(folder))
             raise UsageError(f"{path.parent} has no pods: add cases.toml or a manifest such as web.yaml{hints}")
-        cases = {
-            name: Case(name=name, spec=spec, metadata=manifests.metadata[name], origin=manifests.origins[name])
-            for name, spec in manifests.pods.items()
-        }
-        cases |= {name: Case(template="", objects=tuple(objects)) for name, objects in manifests.objects.items()}
+        cases = _build_cases(manifests)
         data = read_cases(path) if path.exists() else {}
         try:
             experiment = cls.from_cases(folder, data, cases)
         except UsageError as error:
-            raise UsageError(f"{path if data else path.parent}: {error}") from error
-        warnings = [*manifests.warnings, *(f"{path}: {warning}" for warning in experiment.warnings)]
+            source = path if data else path.parent
+            raise UsageError(f"{source}: {error}") from error
+        warnings = list(manifests.warnings)
+        warnings += [f"{path}: {warning}" for warning in experiment.warnings]
         misnamed = []
         for file in find_misnamed(folder):
-            if file.name.lower().startswith("case") and not path.exists() and could_change_measurements(file):
+            stands_for_cases = file.name.lower().startswith("case") and not path.exists()
+            if stands_for_cases and could_change_measurements(file):
                 misnamed.append(f"{file} is not read: rename it to {path}")
             else:
                 warnings.append(
@@ -126,24 +132,22 @@ class Experiment:
         if reserved := cases.keys() & HELPERS:
             raise UsageError(f"the name {min(reserved)!r} is reserved for a built-in case; choose another name")
         for stage, settings in file.stages.items():
-            if stage != "watch" and (keys := converted["stages"][stage].keys() & {"duration_s", "sequential"}):
-                raise UsageError(f"stages.{stage}.{min(keys)}: only the watch stage has this key; remove it")
-            for key in ("pods", "objects", "compare", "neighbour"):
-                if unknown := {*to_tuple(getattr(settings, key))} - {*cases, *HELPERS}:
-                    raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {', '.join(cases)}")
-        loader = jinja2.FileSystemLoader([folder / "manifests", TEMPLATES])
-        templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
-        templates.filters["flow"] = _format_flow
-        templates.globals.update(data.get("defaults", {}))
+            _check_watch_keys(stage, converted["stages"][stage])
+            _check_case_names(stage, settings, cases)
+        templates = _load_templates(folder, data.get("defaults", {}))
+        built_in = {name: decode_case(name, table) for name, table in (HELPERS | helpers).items()}
+        program = None
+        if file.node.program is not None:
+            program = Program.find(folder, file.node.program)
         experiment = cls(
             folder=folder,
             results=folder / "results",
-            cases={name: decode_case(name, table) for name, table in (HELPERS | helpers).items()} | cases,
+            cases=built_in | cases,
             pods=tuple(name for name, case in cases.items() if case.template == POD),
             stages=file.stages,
             kubelet=file.kubelet,
             node=file.node,
-            program=None if file.node.program is None else Program.find(folder, file.node.program),
+            program=program,
             images={reference: folder / archive for reference, archive in file.images.items()},
             presets=file.presets,
             step_tables=data.get("steps", []),
@@ -169,29 +173,38 @@ class Experiment:
     @cached_property
     def steps(self) -> list[Step]:
         """The decoded steps."""
-        return decode(list(map(legacy.convert_step, self.step_tables)), list[Step], "steps")
+        tables = [legacy.convert_step(table) for table in self.step_tables]
+        return decode(tables, list[Step], "steps")
 
     @property
     def labels(self) -> dict[str, str]:
         """A distinct display label for every pod, in the order of the experiment."""
         labels = {name: self.cases[name].label or name for name in self.pods}
-        taken = [*labels.values(), *(name for name, label in labels.items() if label != name)]
-        return {
-            name: label if label == name or taken.count(label) == 1 else f"{label} ({name})"
-            for name, label in labels.items()
-        }
+        taken = list(labels.values())
+        taken += [name for name, label in labels.items() if label != name]
+        distinct = dict(labels)
+        for name, label in labels.items():
+            if label != name and taken.count(label) > 1:
+                distinct[name] = f"{label} ({name})"
+        return distinct
 
     @property
     def writes_to_disk(self) -> bool:
         """Whether the pods may fill the node's disk."""
-        loads = [case.get_load(name) for case in self.cases.values() for name in case.containers]
+        loads = []
+        for case in self.cases.values():
+            loads += case.list_loads()
         return self.node.real_images or any(load.file_mib or load.write_mib for load in loads)
 
     @property
     def uses_services(self) -> bool:
         """Whether the pods run their own programs and there is a Service, so that the node needs cluster DNS."""
-        kinds = [obj.get("kind") for case in self.cases.values() for obj in case.objects]
-        return self.node.real_images and SERVICE in kinds
+        if not self.node.real_images:
+            return False
+        for case in self.cases.values():
+            if any(obj.get("kind") == SERVICE for obj in case.objects):
+                return True
+        return False
 
     @property
     def runs_in_containers(self) -> bool:
@@ -200,8 +213,12 @@ class Experiment:
 
     def list_node_commands(self) -> list[str]:
         """Return the command lines that steps run on the node itself."""
-        commands = [step.exec.command for step in self.steps if step.exec and step.exec.node]
-        return [command if isinstance(command, str) else shlex.join(command) for command in commands]
+        lines = []
+        for step in self.steps:
+            if step.exec and step.exec.node:
+                command = step.exec.command
+                lines.append(command if isinstance(command, str) else shlex.join(command))
+        return lines
 
     def name_pod(self, case: str) -> str:
         """Return the name of a case's pod in the API. That of a mirror pod ends with the node's name."""
@@ -209,14 +226,20 @@ class Experiment:
 
     def list_object_names(self) -> set[tuple[str, str]]:
         """Return the namespace and name of every object that a stage may apply."""
-        documents = [document for name in self.cases for document in yaml.safe_load_all(self.render(name))]
-        entries = [get_mapping(document, "metadata") for document in documents if isinstance(document, dict)]
-        return {(entry.get("namespace", "default"), str(entry.get("name"))) for entry in entries}
+        names = set()
+        for case in self.cases:
+            for document in yaml.safe_load_all(self.render(case)):
+                if isinstance(document, dict):
+                    metadata = get_mapping(document, "metadata")
+                    namespace = metadata.get("namespace", "default")
+                    names.add((namespace, str(metadata.get("name"))))
+        return names
 
     def get_preset(self, name: str) -> Preset:
         """Return a preset, or raise UsageError."""
         if name not in self.presets:
-            raise UsageError(f"--preset {name}: unknown preset; available: {', '.join(self.presets) or 'none'}")
+            available = ", ".join(self.presets) or "none"
+            raise UsageError(f"--preset {name}: unknown preset; available: {available}")
         return self.presets[name]
 
     def get_settings(self, stage: str) -> StageSettings:
@@ -245,10 +268,16 @@ class Experiment:
             return render_objects(case.objects, case.namespace)
         if substituted := self.substitute(name, **changes):
             return render_pod(substituted)
-        undefined = [key for key in ("label", "load", "value") if getattr(case, key) is None]
-        variables = {key: value for key, value in structs.asdict(case).items() if key not in undefined}
+        return self._render_template(name, case, changes)
+
+    def _render_template(self, name: str, case: Case, changes: Mapping[str, Any]) -> str:
+        variables = structs.asdict(case)
+        for key in ("label", "load", "value"):
+            if variables[key] is None:
+                del variables[key]
         try:
-            text = self.templates.get_template(case.template).render(variables, command=_choose_command(case, changes))
+            template = self.templates.get_template(case.template)
+            text = template.render(variables, command=_choose_command(case, changes))
             document = yaml.load(text, Loader=yaml.CSafeLoader)
         except Exception as error:
             # A template is the user's code, so it can raise anything, as {{ 1 / 0 }} does.
@@ -263,34 +292,53 @@ class Experiment:
         if not case.spec:
             return None
         objects = self.index_objects(self.cases[name].namespace)
-        hosts = list_reachable_hosts(self.cases.values(), case.namespace) if self.uses_services else set()
-        command = _choose_command(case, changes)
-        return substitute(case, command, objects, self.program is not None, self.node.real_images, hosts)
+        hosts: set[str] = set()
+        if self.uses_services:
+            hosts = list_reachable_hosts(self.cases.values(), case.namespace)
+        return substitute(
+            case,
+            _choose_command(case, changes),
+            objects,
+            has_driver=self.program is not None,
+            real_images=self.node.real_images,
+            hosts=hosts,
+        )
 
     def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:
         """Return the objects other than pods by kind and name, without those that only affect other namespaces."""
-        scoped = ("ResourceQuota", *(CONFIG_KINDS if self.node.real_images else ()))
-        return {
-            (str(obj.get("kind")), obj.get("metadata", {}).get("name")): obj
-            for name, case in self.cases.items()
-            if case.template != POD and name not in HELPERS
-            for obj in case.objects or [yaml.safe_load(self.render(name))]
-            if isinstance(obj, dict) and (obj.get("kind") not in scoped or case.namespace == namespace)
-        }
+        scoped_kinds = ["ResourceQuota"]
+        if self.node.real_images:
+            scoped_kinds += CONFIG_KINDS
+        index = {}
+        for name, case in self.cases.items():
+            if case.template == POD or name in HELPERS:
+                continue
+            objects = case.objects or [yaml.safe_load(self.render(name))]
+            for obj in objects:
+                if not isinstance(obj, dict):
+                    continue
+                kind = obj.get("kind")
+                if kind not in scoped_kinds or case.namespace == namespace:
+                    object_name = obj.get("metadata", {}).get("name")
+                    index[str(kind), object_name] = obj
+        return index
 
     def render_spec(self, name: str, **changes: Any) -> JSON:
         """Return the spec of a pod as it is applied, with the overhead of its RuntimeClass."""
         for document in yaml.load_all(self.render(name, **changes), Loader=yaml.CSafeLoader):
             if document["kind"] == "Pod":
                 spec = dict(document["spec"])
-                runtime = self.index_objects().get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
-                overhead = get_mapping(runtime, "overhead").get("podFixed")
-                return spec | {"overhead": overhead} if overhead else spec
+                runtime_name = str(spec.get("runtimeClassName"))
+                runtime = self.index_objects().get(("RuntimeClass", runtime_name), {})
+                if overhead := get_mapping(runtime, "overhead").get("podFixed"):
+                    spec["overhead"] = overhead
+                return spec
         raise UsageError(f"case {name} is not a pod; correct [stages] in cases.toml")
 
     def render_stage(self, stage: str, *names: str, **changes: Any) -> dict[str, str]:
         """Render the objects of a stage and the named cases."""
-        return {name: self.render(name, **changes) for name in (*self.select_objects(stage), *names)}
+        selected = self.select_objects(stage) + names
+        return {name: self.render(name, **changes) for name in selected}
 
     def select_pods(self, stage: str) -> tuple[str, ...]:
         """Return the pods of a stage: by default, all pods."""
@@ -298,8 +346,11 @@ class Experiment:
 
     def select_objects(self, stage: str) -> tuple[str, ...]:
         """Return the objects to apply before the pods of a stage: by default, all that no step applies."""
-        in_steps = [name for step in self.steps for name in to_tuple(step.apply)]
-        default = tuple(name for name, case in self.cases.items() if case.objects and name not in in_steps)
+        in_steps: set[str] = set()
+        for step in self.steps:
+            in_steps.update(to_tuple(step.apply))
+        objects = [name for name, case in self.cases.items() if case.objects]
+        default = tuple(name for name in objects if name not in in_steps)
         return to_tuple(self.get_settings(stage).objects, default)
 
 
@@ -307,12 +358,46 @@ def find_folder(path: Path | None) -> Path | None:
     """Return ``path``, else the working directory or the parent that has a CLAIM.md, else None."""
     if path and not path.is_dir():
         raise UsageError(f"folder {path} does not exist")
-    for folder in [path] if path else [Path.cwd(), *Path.cwd().parents]:
+    candidates = [path] if path else [Path.cwd(), *Path.cwd().parents]
+    for folder in candidates:
         if (folder / "CLAIM.md").exists():
             return folder
     if path:
         raise UsageError(f"{path} is not an experiment: it has no CLAIM.md. Use `lab new FOLDER` or `lab try POD.yaml`")
     return None
+
+
+def _build_cases(manifests: Manifests) -> dict[str, Case]:
+    cases = {}
+    for name, spec in manifests.pods.items():
+        metadata = manifests.metadata[name]
+        cases[name] = Case(name=name, spec=spec, metadata=metadata, origin=manifests.origins[name])
+    for name, objects in manifests.objects.items():
+        cases[name] = Case(template="", objects=tuple(objects))
+    return cases
+
+
+def _check_watch_keys(stage: str, table: JSON) -> None:
+    keys = table.keys() & {"duration_s", "sequential"}
+    if keys and stage != "watch":
+        raise UsageError(f"stages.{stage}.{min(keys)}: only the watch stage has this key; remove it")
+
+
+def _check_case_names(stage: str, settings: StageSettings, cases: Mapping[str, Case]) -> None:
+    known = {*cases, *HELPERS}
+    for key in ("pods", "objects", "compare", "neighbour"):
+        names = to_tuple(getattr(settings, key))
+        if unknown := set(names) - known:
+            available = ", ".join(cases)
+            raise UsageError(f"stages.{stage}.{key}: unknown case {min(unknown)!r}; cases: {available}")
+
+
+def _load_templates(folder: Path, defaults: JSON) -> jinja2.Environment:
+    loader = jinja2.FileSystemLoader([folder / "manifests", TEMPLATES])
+    templates = _Templates(loader=loader, undefined=jinja2.StrictUndefined, keep_trailing_newline=True)
+    templates.filters["flow"] = _format_flow
+    templates.globals.update(defaults)
+    return templates
 
 
 def _list_template_mistakes(case: Case) -> list[str]:
@@ -326,7 +411,8 @@ def _list_resize_warnings(steps: Sequence[Step]) -> list[str]:
     for step in steps:
         if step.resize is None:
             continue
-        for text in list_invalid_quantities({"requests": step.resize.requests, "limits": step.resize.limits}):
+        resources = {"requests": step.resize.requests, "limits": step.resize.limits}
+        for text in list_invalid_quantities(resources):
             warnings.append(f"step {step.name!r}: {text}; the API server will refuse this resize")
     return warnings
 
@@ -334,7 +420,9 @@ def _list_resize_warnings(steps: Sequence[Step]) -> list[str]:
 def _choose_command(case: Case, changes: Mapping[str, Any]) -> list[str]:
     """A load set by a stage replaces the whole load of the first container."""
     load = {key: changes[key] for key in Load.__struct_fields__ if key in changes}
-    return build_command(Load(**load) if load else case)
+    if load:
+        return build_command(Load(**load))
+    return build_command(case)
 
 
 class _Templates(jinja2.Environment):
@@ -345,4 +433,6 @@ class _Templates(jinja2.Environment):
 
 def _format_flow(value: Any) -> str:
     """Format a value in YAML flow style; raise UndefinedError for an undefined variable."""
-    return str(value) if isinstance(value, jinja2.Undefined) else json.dumps(value, sort_keys=True)
+    if isinstance(value, jinja2.Undefined):
+        return str(value)
+    return json.dumps(value, sort_keys=True)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import Any
+
 from msgspec import field
 from msgspec.structs import asdict, replace
 
@@ -25,6 +28,7 @@ HELPERS: dict[str, JSON] = {
     "quota": {"template": "quota.yaml.j2", "namespace": "lab-quota"},
 }
 """The built-in cases of every experiment."""
+_TEMPLATE_KEYS = set(TemplateCase.__struct_fields__) - set(ManifestCase.__struct_fields__)
 
 
 class Case(TemplateCase, frozen=True):
@@ -48,36 +52,63 @@ class Case(TemplateCase, frozen=True):
     def containers(self) -> list[str]:
         """The names of the containers, followed by the init containers."""
         spec = self.spec or {"containers": [{"name": "main"}]}
-        return [container["name"] for container in [*spec["containers"], *(spec.get("initContainers") or ())]]
+        return [container["name"] for container in list_containers(spec)]
 
     @property
     def allocated_mib(self) -> int:
         """The memory that the containers and sidecars of the running pod allocate."""
-        init_containers = (self.spec or {}).get("initContainers") or ()
-        finished = [container["name"] for container in init_containers if container.get("restartPolicy") != "Always"]
-        return sum(self.get_load(name).memory_mib for name in self.containers if name not in finished)
+        spec = self.spec or {}
+        finished = []
+        for container in spec.get("initContainers") or ():
+            if container.get("restartPolicy") != "Always":
+                finished.append(container["name"])
+        running = [name for name in self.containers if name not in finished]
+        return sum(self.get_load(name).memory_mib for name in running)
 
     def get_load(self, container: str) -> Load:
         """Return the load of a container."""
-        return self if container == self.containers[0] else (self.load or {}).get(container, Load())
+        if container == self.containers[0]:
+            return self
+        loads = self.load or {}
+        return loads.get(container, Load())
+
+    def list_loads(self) -> list[Load]:
+        """Return the load of every container."""
+        return [self.get_load(name) for name in self.containers]
+
+
+def list_containers(spec: Mapping[str, Any]) -> list[JSON]:
+    """Return the containers of a pod spec, followed by its init containers."""
+    init_containers = spec.get("initContainers") or ()
+    return [*spec["containers"], *init_containers]
 
 
 def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
     """Combine ``[cases.NAME]`` with the pod's manifest, if it has one."""
-    spec, metadata, origin = (manifest.spec, manifest.metadata, manifest.origin) if manifest else (None, {}, "")
+    manifest = manifest or Case()
     key = f"cases.{name}"
-    if spec and (misplaced := table.keys() & {*TemplateCase.__struct_fields__} - {*ManifestCase.__struct_fields__}):
+    misplaced = table.keys() & _TEMPLATE_KEYS
+    if manifest.spec and misplaced:
         raise UsageError(f"{key}.{min(misplaced)}: this pod has a manifest; set the value there")
-    fields = asdict(decode(table, ManifestCase if spec else TemplateCase, key))
-    case = replace(Case(**fields), name=table.get("name", name), spec=spec, metadata=metadata, origin=origin)
-    loads, first = case.load or {}, case.containers[0]
+    schema = ManifestCase if manifest.spec else TemplateCase
+    fields = asdict(decode(table, schema, key))
+    case = replace(
+        Case(**fields),
+        name=table.get("name", name),
+        spec=manifest.spec,
+        metadata=manifest.metadata,
+        origin=manifest.origin,
+    )
+    loads = case.load or {}
+    first = case.containers[0]
     if unknown := loads.keys() - case.containers:
-        raise UsageError(f"{key}.load.{min(unknown)}: unknown container; allowed keys: {', '.join(case.containers)}")
+        allowed = ", ".join(case.containers)
+        raise UsageError(f"{key}.load.{min(unknown)}: unknown container; allowed keys: {allowed}")
     if first in loads:
         if conflicts := table.keys() & Load.__struct_fields__:
             raise UsageError(f"{key}.{min(conflicts)}: conflicts with load.{first}; move it there")
         case = replace(case, **asdict(loads[first]))
-    if any(load.write_path != "/" and not load.write_mib for load in map(case.get_load, case.containers)):
+    if any(load.write_path != "/" and not load.write_mib for load in case.list_loads()):
         raise UsageError(f"{key}: write_path has no effect without write_mib; add it")
     return _fill_sparse_files(case)
 
@@ -85,8 +116,14 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
 def _fill_sparse_files(case: Case) -> Case:
     """Write the data of ``file_mib`` in a pod with an ephemeral-storage limit, which a sparse file would evade."""
     spec = case.spec or {"containers": [{"resources": {"limits": case.limits}}]}
-    resources = [get_mapping(item, "resources") for item in (*spec["containers"], *(spec.get("initContainers") or ()))]
-    if not any("ephemeral-storage" in get_mapping(item, "limits") for item in resources):
+    if not any(_has_storage_limit(container) for container in list_containers(spec)):
         return case
-    loads = {name: replace(load, write_mib=load.write_mib or load.file_mib) for name, load in (case.load or {}).items()}
+    loads = {}
+    for name, load in (case.load or {}).items():
+        loads[name] = replace(load, write_mib=load.write_mib or load.file_mib)
     return replace(case, write_mib=case.write_mib or case.file_mib, load=loads or None)
+
+
+def _has_storage_limit(container: JSON) -> bool:
+    resources = get_mapping(container, "resources")
+    return "ephemeral-storage" in get_mapping(resources, "limits")

@@ -39,24 +39,31 @@ def _split_union(schema: Any) -> list[Any]:
 
 def _iter_children(value: object, schema: Any, key: str) -> Iterator[tuple[object, Any, str]]:
     """Yield the value, schema and key of every entry. Lists are numbered from 1, like steps."""
-    origin, args, prefix = get_origin(schema), get_args(schema), f"{key}." if key else ""
+    origin = get_origin(schema)
+    prefix = f"{key}." if key else ""
     if isinstance(value, list) and origin is list:
-        yield from ((item, args[0], f"{key}[{number}]") for number, item in enumerate(value, start=1))
+        [item_schema] = get_args(schema)
+        for number, item in enumerate(value, start=1):
+            yield item, item_schema, f"{key}[{number}]"
     elif isinstance(value, dict) and origin is dict:
+        name_schema, item_schema = get_args(schema)
         for name, item in value.items():
-            yield from ((name, args[0], key), (item, args[1], prefix + name))
+            yield name, name_schema, key
+            yield item, item_schema, prefix + name
     elif isinstance(value, dict) and isinstance(schema, type) and issubclass(schema, Table):
         fields = {field.name: field for field in msgspec.structs.fields(schema)}
         for name, item in value.items():
             if name not in fields:
                 raise UsageError(f"{prefix}{name}: unknown key; allowed keys: {', '.join(fields)}")
             yield item, fields[name].type, prefix + name
-        if missing := [name for name, field in fields.items() if field.required and name not in value]:
-            raise UsageError(f"{prefix}{missing[0]}: required key is missing")
+        for name, field in fields.items():
+            if field.required and name not in value:
+                raise UsageError(f"{prefix}{name}: required key is missing")
 
 
 def _describe(schema: Any) -> str:
-    origin, args = get_origin(schema), get_args(schema)
+    origin = get_origin(schema)
+    args = get_args(schema)
     if origin in (Union, UnionType):
         return " or ".join(map(_describe, _split_union(schema)))
     if origin is Literal:

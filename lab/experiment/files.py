@@ -10,6 +10,7 @@ from typing import Any
 
 from lab.core.model import JSON, UsageError, sha256_json
 from lab.core.texts import read_text
+from lab.experiment.cases import list_containers
 from lab.experiment.mistakes import find_quantity_error, is_tolerated, list_pod_mistakes
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
@@ -22,6 +23,7 @@ from lab.rules.validation import find_validation_errors
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _CASES = re.compile(r"cases?\.(toml|tml)(\.\w+)?")
+_TEXT_SUFFIX = re.compile(r"\.(ya?ml|json)\.txt$")
 _MEASURED_TABLES = ("defaults", "images", "kubelet", "node", "stages", "steps")
 _IGNORED = (".bak", ".orig", ".old", ".swp", ".example")
 _SERVER_METADATA = (
@@ -43,24 +45,23 @@ class Manifests:
 
 def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> Manifests:
     """Read all manifests in a directory tree; ``build`` gives a workload's pod. Raise UsageError with all errors."""
-    manifests, files, errors = Manifests(), dict[tuple[str, str], str](), []
+    manifests = Manifests()
+    files: dict[tuple[str, str], str] = {}
+    errors = []
     objects: list[tuple[str, str, JSON]] = []
     for item in _read_items(folder, manifests.warnings.append):
         try:
             if isinstance(item, Problem):
                 raise UsageError(str(item))
             kind, name = _identify(item.file, item.value)
-            key = "pod" if _has_pod(kind, item.value) else kind, name
-            if key in files:
-                raise UsageError(f"{item.file}: duplicate {key[0]} {name}, first defined in {files[key]}: rename one")
-            files[key] = item.file
-            if _has_pod(kind, item.value):
-                manifests.pods[name], manifests.metadata[name] = _read_pod(item, kind, name, build)
-                manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
-                mistakes = list_pod_mistakes(manifests.pods[name])
-                manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
-                if count := _describe_count(item.value):
-                    manifests.warnings.append(f"{item.file}: {kind} {name} has {count}, but the lab runs one pod")
+            has_pod = _has_pod(kind, item.value)
+            category = "pod" if has_pod else kind
+            if (category, name) in files:
+                first = files[category, name]
+                raise UsageError(f"{item.file}: duplicate {category} {name}, first defined in {first}: rename one")
+            files[category, name] = item.file
+            if has_pod:
+                _add_pod(manifests, item, kind, name, build)
             else:
                 objects.append((kind, name, _prepare_object(item.file, item.value)))
         except UsageError as error:
@@ -68,20 +69,32 @@ def read_folder(folder: Path, build: Callable[[Workload], JSON] = build_pod) -> 
     if errors:
         raise UsageError("\n".join(errors))
     for kind, name, obj in objects:
-        manifests.objects.setdefault(f"{kind.lower()}/{name}" if name in manifests.pods else name, []).append(obj)
+        case = f"{kind.lower()}/{name}" if name in manifests.pods else name
+        manifests.objects.setdefault(case, []).append(obj)
     return manifests
+
+
+def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Callable[[Workload], JSON]) -> None:
+    spec, metadata = _read_pod(item, kind, name, build)
+    manifests.pods[name] = spec
+    manifests.metadata[name] = metadata
+    manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
+    mistakes = list_pod_mistakes(spec)
+    manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
+    if count := _describe_count(item.value):
+        manifests.warnings.append(f"{item.file}: {kind} {name} has {count}, but the lab runs one pod")
 
 
 def find_misnamed(folder: Path) -> Iterator[Path]:
     """Yield the files of an experiment that look like its settings or manifests, but are not read."""
     cases = folder / "manifests" / "cases.toml"
     for path in sorted([*folder.glob("*"), *cases.parent.rglob("*")]):
-        name, is_inside = path.name.lower(), cases.parent in path.parents
+        name = path.name.lower()
         if name.startswith(".") or name.endswith(_IGNORED) or not path.is_file():
             continue
-        if (_CASES.fullmatch(name) and not (cases.exists() and path.samefile(cases))) or (
-            is_inside and re.search(r"\.(ya?ml|json)\.txt$", name)
-        ):
+        is_other_cases_file = _CASES.fullmatch(name) and not (cases.exists() and path.samefile(cases))
+        is_manifest_as_text = cases.parent in path.parents and _TEXT_SUFFIX.search(name)
+        if is_other_cases_file or is_manifest_as_text:
             yield path
 
 
@@ -97,9 +110,8 @@ def read_cases(path: Path) -> JSON:
     except tomllib.TOMLDecodeError as error:
         line = re.search(r"at line (\d+)", str(error))
         number = int(line[1]) - 1 if line else text.count("\n")
-        raise UsageError(
-            str(describe_error(Text(text, strict=True), str(path), number, f"not TOML: {error}"))
-        ) from None
+        problem = describe_error(Text(text, strict=True), str(path), number, f"not TOML: {error}")
+        raise UsageError(str(problem)) from None
     except ValueError as error:
         # Python limits the digits of an integer.
         raise UsageError(f"{path}: not TOML: {error}") from None
@@ -138,8 +150,12 @@ def could_change_measurements(path: Path) -> bool:
 
 def hash_folder(folder: Path) -> str:
     """Return a hash of the names and contents of the files in a directory tree."""
-    files = [path for path in sorted(folder.rglob("*")) if path.is_file() and not path.name.startswith(".")]
-    return sha256_json({path.relative_to(folder).as_posix(): compute_checksum(path) for path in files})
+    checksums = {}
+    for path in sorted(folder.rglob("*")):
+        if path.is_file() and not path.name.startswith("."):
+            name = path.relative_to(folder).as_posix()
+            checksums[name] = compute_checksum(path)
+    return sha256_json(checksums)
 
 
 def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Problem]:
@@ -147,13 +163,15 @@ def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Pr
         if folder.is_dir():
             raise UsageError(f"{error.filename}: cannot be read: {error.strerror}")
 
-    for path in sorted(map(Path, find_files(str(folder), fail, MANIFEST_SUFFIXES))):
+    files = find_files(str(folder), fail, MANIFEST_SUFFIXES)
+    for path in sorted(map(Path, files)):
         if path.name.startswith("."):
             continue
         if not path.is_file():
             warn(f"{path} is not read: it is not a regular file")
             continue
-        for item in read(Text(read_text(path), strict=True), str(path)):
+        text = Text(read_text(path), strict=True)
+        for item in read(text, str(path)):
             if isinstance(item, Item) and item.kind:
                 yield replace(item, value={"kind": item.kind, **item.value})
             else:
@@ -161,10 +179,12 @@ def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Pr
 
 
 def _identify(file: str, obj: JSON) -> tuple[str, str]:
-    kind, name = obj.get("kind"), get_mapping(obj, "metadata").get("name")
+    kind = obj.get("kind")
+    name = get_mapping(obj, "metadata").get("name")
     if not isinstance(kind, str):
         raise UsageError(f"{file}: not a Kubernetes object: it has no kind")
-    if kind != "Pod" and unicodedata.normalize("NFKC", kind).strip(" .").lower() == "pod":
+    normalized_kind = unicodedata.normalize("NFKC", kind).strip(" .").lower()
+    if kind != "Pod" and normalized_kind == "pod":
         raise UsageError(f"{file}: unknown kind {kind!r}: write kind: Pod")
     if name is None:
         raise UsageError(f"{file}: a {kind} has no metadata.name; claims and steps refer to objects by name")
@@ -177,21 +197,31 @@ def _identify(file: str, obj: JSON) -> tuple[str, str]:
 
 def _has_pod(kind: str, obj: JSON) -> bool:
     spec = get_mapping(obj, "spec")
-    return kind == "Pod" or "jobTemplate" in spec or "containers" in get_mapping(get_mapping(spec, "template"), "spec")
+    if kind == "Pod" or "jobTemplate" in spec:
+        return True
+    template = get_mapping(spec, "template")
+    return "containers" in get_mapping(template, "spec")
 
 
 def _describe_count(obj: JSON) -> str:
     """Return the field that asks for another number of pods than one, if there is any."""
     spec = get_mapping(obj, "spec")
-    spec = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
-    return ", ".join(f"{key}: {spec[key]}" for key in ("replicas", "parallelism") if spec.get(key) not in (None, 1))
+    job = get_mapping(spec, "jobTemplate")
+    spec = get_mapping(job, "spec") or spec
+    counts = []
+    for key in ("replicas", "parallelism"):
+        if spec.get(key) not in (None, 1):
+            counts.append(f"{key}: {spec[key]}")
+    return ", ".join(counts)
 
 
 def _prepare_object(file: str, obj: JSON) -> JSON:
     if "kustomize" in str(obj.get("apiVersion")):
         raise UsageError(f"{file}: Kustomize files are not supported: use the output of `kubectl kustomize`")
     metadata = {key: value for key, value in obj["metadata"].items() if key not in _SERVER_METADATA}
-    return {**{key: value for key, value in obj.items() if key != "status"}, "metadata": metadata}
+    prepared = {key: value for key, value in obj.items() if key != "status"}
+    prepared["metadata"] = metadata
+    return prepared
 
 
 def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON]) -> tuple[JSON, JSON]:
@@ -199,7 +229,8 @@ def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON
     if kind == "Pod" and not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
     walker = Walker()
-    workload, *others = collect_workloads(walker, walker.split(replace(item, kind=kind)), item.file)
+    parts = walker.split(replace(item, kind=kind))
+    workload, *others = collect_workloads(walker, parts, item.file)
     if others:
         raise UsageError(f"{item.file}: {kind} {name} has several pod templates: write each as a Pod")
     if kind == "Pod":
@@ -207,15 +238,18 @@ def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON
     pod = build(workload)
     if kind in ("Job", "CronJob") and pod["spec"].get("restartPolicy") not in ("Never", "OnFailure"):
         raise UsageError(f"{item.file}: {kind} {name} needs restartPolicy: Never or OnFailure in its pod template")
-    return _check_spec(item, name, {"restartPolicy": "Always", **pod["spec"]}), select_metadata(pod)
+    spec = {"restartPolicy": "Always", **pod["spec"]}
+    return _check_spec(item, name, spec), select_metadata(pod)
 
 
 def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:
     errors = [error for error in find_validation_errors(spec) if not is_tolerated(error)]
-    for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
+    for owner in (spec, *list_containers(spec)):
         resources = owner.get("resources")
         if isinstance(resources, dict):
-            errors += filter(None, (find_quantity_error(resources.get(key)) for key in ("requests", "limits")))
+            for key in ("requests", "limits"):
+                if problem := find_quantity_error(resources.get(key)):
+                    errors.append(problem)
         elif resources is not None:
             errors.append(f"resources must be a mapping, not {resources!r}")
     if errors:

@@ -18,10 +18,12 @@ def list_sources(experiment: Experiment) -> dict[Reference, Path | None]:
         if experiment.images:
             raise UsageError("[images] has no effect without real_images = true in [node]: add that, or remove it")
         return {}
-    names = (name for pod in experiment.pods for name in _list_names(experiment.render_spec(pod)))
-    # The API server reports a container without an image.
-    references = (Reference.parse(name) for name in names if name and isinstance(name, str))
-    sources: dict[Reference, Path | None] = {reference: None for reference in references if reference != BUILT_IN}
+    sources: dict[Reference, Path | None] = {}
+    for pod in experiment.pods:
+        for name in _list_names(experiment.render_spec(pod)):
+            reference = Reference.parse(name)
+            if reference != BUILT_IN:
+                sources[reference] = None
     for name, archive in experiment.images.items():
         reference = Reference.parse(name)
         if reference not in sources:
@@ -33,6 +35,10 @@ def list_sources(experiment: Experiment) -> dict[Reference, Path | None]:
     return sources
 
 
-def _list_names(spec: JSON) -> Iterator[object]:
+def _list_names(spec: JSON) -> Iterator[str]:
     for key in ("initContainers", "containers"):
-        yield from (container.get("image") for container in spec.get(key) or ())
+        for container in spec.get(key) or ():
+            image = container.get("image")
+            # The API server reports a container without an image.
+            if image and isinstance(image, str):
+                yield image

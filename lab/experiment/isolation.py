@@ -47,33 +47,52 @@ def _find_problem(name: str, case: Case) -> str:
         return ""
     if not case.spec:
         return f"case {name} uses the template {case.template}, which cannot be isolated: replace it with a manifest"
-    if fields := ", ".join(dict.fromkeys([*find_node_access(case.spec), *["static = true"] * case.static])):
-        return f"{case.origin} would give a real image access to the node: remove {fields}"
+    settings = list(find_node_access(case.spec))
+    if case.static:
+        settings.append("static = true")
+    if settings:
+        names = ", ".join(dict.fromkeys(settings))
+        return f"{case.origin} would give a real image access to the node: remove {names}"
     return ""
 
 
 def find_node_access(spec: JSON) -> Iterator[str]:
     """Yield the settings that let a pod reach the node. Malformed fields are left to the API server."""
-    yield from (key for key in ("hostNetwork", "hostPID", "hostIPC") if spec.get(key))
+    for key in ("hostNetwork", "hostPID", "hostIPC"):
+        if spec.get(key):
+            yield key
     for volume in _get_list(spec, "volumes"):
         if isinstance(volume, dict) and volume.get("hostPath") is not None:
             yield f"hostPath volume {volume.get('name')}"
-    for container in (*_get_list(spec, "containers"), *_get_list(spec, "initContainers")):
-        context = get_mapping(container, "securityContext")
-        if context.get("privileged"):
-            yield "privileged"
-        if context.get("procMount") == "Unmasked":
-            yield "procMount"
-        for capability in _get_list(get_mapping(context, "capabilities"), "add"):
-            if str(capability).upper().removeprefix("CAP_") not in CAPABILITIES:
-                yield f"capability {capability}"
-        # The kubelet connects from the node, outside the pods' firewall.
-        handlers = {key: get_mapping(container, key) for key in ("startupProbe", "livenessProbe", "readinessProbe")}
-        handlers |= {key: get_mapping(get_mapping(container, "lifecycle"), key) for key in ("postStart", "preStop")}
-        for key, handler in handlers.items():
-            for action in ("httpGet", "tcpSocket"):
-                if get_mapping(handler, action).get("host"):
-                    yield f"{key}.{action}.host"
+    for container in _get_list(spec, "containers") + _get_list(spec, "initContainers"):
+        yield from _find_privileges(get_mapping(container, "securityContext"))
+        yield from _find_handler_hosts(container)
+
+
+def _find_privileges(context: Mapping[str, Any]) -> Iterator[str]:
+    if context.get("privileged"):
+        yield "privileged"
+    if context.get("procMount") == "Unmasked":
+        yield "procMount"
+    capabilities = get_mapping(context, "capabilities")
+    for capability in _get_list(capabilities, "add"):
+        name = str(capability).upper().removeprefix("CAP_")
+        if name not in CAPABILITIES:
+            yield f"capability {capability}"
+
+
+def _find_handler_hosts(container: JSON) -> Iterator[str]:
+    """The kubelet connects from the node, outside the pods' firewall."""
+    handlers = {}
+    for key in ("startupProbe", "livenessProbe", "readinessProbe"):
+        handlers[key] = get_mapping(container, key)
+    lifecycle = get_mapping(container, "lifecycle")
+    for key in ("postStart", "preStop"):
+        handlers[key] = get_mapping(lifecycle, key)
+    for key, handler in handlers.items():
+        for action in ("httpGet", "tcpSocket"):
+            if get_mapping(handler, action).get("host"):
+                yield f"{key}.{action}.host"
 
 
 def _get_list(owner: Mapping[str, Any], key: str) -> list[Any]:

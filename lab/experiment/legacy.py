@@ -38,9 +38,15 @@ def convert(data: JSON) -> tuple[JSON, dict[str, JSON]]:
         return data, {}
     variables = decode(data["defaults"], JSON, "defaults")
     defaults = {key: value for key, value in variables.items() if key in TemplateCase.__struct_fields__}
-    cases = {name: defaults | case for name, case in decode(data.get("cases", {}), dict[str, JSON], "cases").items()}
-    helpers = {name: cases.pop(name) for name in _HELPERS if name in cases}
-    stages: dict[str, JSON] = {"cpu": {"neighbour": "cpu-neighbour"}} if "cpu-neighbour" in cases else {}
+    tables = decode(data.get("cases", {}), dict[str, JSON], "cases")
+    cases = {name: defaults | table for name, table in tables.items()}
+    helpers = {}
+    for name in _HELPERS:
+        if name in cases:
+            helpers[name] = cases.pop(name)
+    stages: dict[str, JSON] = {}
+    if "cpu-neighbour" in cases:
+        stages["cpu"] = {"neighbour": "cpu-neighbour"}
     for stage, settings in _STAGES.items():
         for key, names in settings.items():
             if present := [name for name in names if name in cases]:
@@ -51,15 +57,29 @@ def convert(data: JSON) -> tuple[JSON, dict[str, JSON]]:
 
 def tolerate(data: JSON) -> tuple[JSON, list[str]]:
     """Return the data without what earlier releases ignored or coerced, and a warning for every ignored key."""
-    data, warnings = dict(data), []
+    data = dict(data)
+    warnings: list[str] = []
     if isinstance(data.get("steps"), list):
-        data["steps"] = list(map(convert_step, data["steps"]))
-    presets, known = data.get("presets"), Preset.__struct_fields__
+        data["steps"] = [convert_step(step) for step in data["steps"]]
+    presets = data.get("presets")
     if isinstance(presets, dict) and all(isinstance(preset, dict) for preset in presets.values()):
-        data["presets"] = {name: {key: table[key] for key in table if key in known} for name, table in presets.items()}
-        unknown = [f"presets.{name}.{key}" for name, table in presets.items() for key in table if key not in known]
-        warnings = [f"{key} has no effect; the keys of a preset are {', '.join(known)}" for key in unknown]
+        data["presets"], warnings = _drop_unknown_preset_keys(presets)
     return data, warnings
+
+
+def _drop_unknown_preset_keys(presets: Mapping[str, JSON]) -> tuple[dict[str, JSON], list[str]]:
+    known = Preset.__struct_fields__
+    hint = f"the keys of a preset are {', '.join(known)}"
+    kept: dict[str, JSON] = {}
+    warnings = []
+    for name, table in presets.items():
+        kept[name] = {}
+        for key, value in table.items():
+            if key in known:
+                kept[name][key] = value
+            else:
+                warnings.append(f"presets.{name}.{key} has no effect; {hint}")
+    return kept, warnings
 
 
 def convert_step(step: Any) -> Any:
@@ -77,7 +97,9 @@ def restore_sparse_files(case: Case) -> Case:
     def restore(load: Load) -> Any:
         return structs.replace(load, write_mib=0) if load.write_mib == load.file_mib else load
 
-    loads = case.load and {name: restore(load) for name, load in case.load.items()}
+    loads = None
+    if case.load is not None:
+        loads = {name: restore(load) for name, load in case.load.items()}
     result: Case = structs.replace(restore(case), load=loads)
     return result
 
@@ -98,40 +120,10 @@ def render(case: Case, command: list[str], objects: Container[str]) -> str:
     """
     if case.spec is None:
         return render_objects(case.objects, case.namespace, substitute=lambda obj: obj)
-    spec, documents = case.spec, []
-    claims = [
-        claim
-        for claim in spec.get("resourceClaims", ())
-        if claim.get("resourceClaimTemplateName", claim.get("resourceClaimName")) in objects
-    ]
-
-    def build_container(container: JSON) -> JSON:
-        load = case.get_load(container["name"])
-        runs_once = container not in spec["containers"] and container.get("restartPolicy") != "Always"
-        argv = build_init_command(load) if runs_once else build_command(load)
-        return {
-            "name": container["name"],
-            "image": "lab.local/busybox:1",
-            "imagePullPolicy": "Never",
-            "command": list(command) if container is spec["containers"][0] else argv,
-            **_pick(container, "restartPolicy"),
-            **_select_resources(container, claims),
-        }
-
-    exits = any(case.get_load(container["name"]).lives_s for container in spec["containers"])
-    keeps_policy = case.load is not None or case.lives_s or case.memory_mib
-    pod = {
-        **_pick(spec, "priorityClassName"),
-        **_select_resources(spec, claims),
-        **({"resourceClaims": claims} if claims else {}),
-        **({"nodeName": "node"} if case.bound else {}),
-        "restartPolicy": (keeps_policy and spec.get("restartPolicy")) or ("Always" if exits else "Never"),
-        "hostNetwork": True,
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "terminationGracePeriodSeconds": 0,
-        **{key: list(map(build_container, spec[key])) for key in ("containers", "initContainers") if spec.get(key)},
-    }
+    spec = case.spec
+    claims = [claim for claim in spec.get("resourceClaims", ()) if _get_claim_source(claim) in objects]
+    pod = _build_spec(case, spec, command, claims)
+    documents = []
     if not case.scheduled:
         pod["schedulerName"] = "nobody"
     elif overhead := spec.get("overhead"):
@@ -141,6 +133,53 @@ def render(case: Case, command: list[str], objects: Container[str]) -> str:
     metadata = {"name": case.name, "namespace": case.namespace, "labels": {"lab": "pod"}}
     documents.append({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": pod})
     return yaml.safe_dump_all(documents, sort_keys=False)
+
+
+def _get_claim_source(claim: JSON) -> Any:
+    return claim.get("resourceClaimTemplateName", claim.get("resourceClaimName"))
+
+
+def _build_spec(case: Case, spec: JSON, command: list[str], claims: list[JSON]) -> JSON:
+    def build_container(container: JSON) -> JSON:
+        load = case.get_load(container["name"])
+        runs_once = container not in spec["containers"] and container.get("restartPolicy") != "Always"
+        if container is spec["containers"][0]:
+            argv = list(command)
+        elif runs_once:
+            argv = build_init_command(load)
+        else:
+            argv = build_command(load)
+        return {
+            "name": container["name"],
+            "image": "lab.local/busybox:1",
+            "imagePullPolicy": "Never",
+            "command": argv,
+            **_pick(container, "restartPolicy"),
+            **_select_resources(container, claims),
+        }
+
+    pod = _pick(spec, "priorityClassName") | _select_resources(spec, claims)
+    if claims:
+        pod["resourceClaims"] = claims
+    if case.bound:
+        pod["nodeName"] = "node"
+    pod["restartPolicy"] = _choose_restart_policy(case, spec)
+    pod["hostNetwork"] = True
+    pod["automountServiceAccountToken"] = False
+    pod["enableServiceLinks"] = False
+    pod["terminationGracePeriodSeconds"] = 0
+    for key in ("containers", "initContainers"):
+        if spec.get(key):
+            pod[key] = [build_container(container) for container in spec[key]]
+    return pod
+
+
+def _choose_restart_policy(case: Case, spec: JSON) -> Any:
+    keeps_policy = case.load is not None or case.lives_s or case.memory_mib
+    if keeps_policy and spec.get("restartPolicy"):
+        return spec["restartPolicy"]
+    exits = any(case.get_load(container["name"]).lives_s for container in spec["containers"])
+    return "Always" if exits else "Never"
 
 
 def _pick(mapping: JSON, *keys: str) -> JSON:
@@ -153,6 +192,7 @@ def _select_resources(owner: JSON, claims: list[JSON]) -> JSON:
     lists = _pick(owner["resources"], "requests", "limits")
     resources: JSON = {key: _pick(quantities, "cpu", "memory") for key, quantities in lists.items()}
     names = [claim["name"] for claim in claims]
-    if used := [claim for claim in owner["resources"].get("claims", ()) if claim.get("name") in names]:
+    requested = owner["resources"].get("claims", ())
+    if used := [claim for claim in requested if claim.get("name") in names]:
         resources["claims"] = used
     return {"resources": resources}

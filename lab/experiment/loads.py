@@ -6,6 +6,7 @@ import posixpath
 from pathlib import PurePosixPath
 
 from lab.core.model import JSON
+from lab.experiment.cases import list_containers
 from lab.experiment.schema import Load
 
 FOREVER_S = 100000000
@@ -49,7 +50,8 @@ def build_command(load: Load) -> list[str]:
     script = SPIN * load.busy + last
     if load.write_mib:
         # READ_TWICE sets the size of /file, so the two loads can share it only if they agree.
-        file = posixpath.join(load.write_path, "file" if load.write_mib == load.file_mib else "written")
+        name = "file" if load.write_mib == load.file_mib else "written"
+        file = posixpath.join(load.write_path, name)
         script = WRITE.format(path=load.write_path, file=file, blocks=load.write_mib * 16) + script
     if load.busy or load.memory_mib or load.file_mib or load.write_mib:
         return ["sh", "-c", script]
@@ -58,14 +60,20 @@ def build_command(load: Load) -> list[str]:
 
 def build_init_command(load: Load, privileged: bool = False) -> list[str]:
     """Return the command of an init container, which first reports its cgroup settings."""
-    script = "" if load == Load() else " ".join(build_command(load)).removeprefix("sh -c ")
-    return ["sh", "-c", (ENTER_CGROUP_PRIVILEGED if privileged else ENTER_CGROUP) + REPORT_CGROUP + script]
+    script = ENTER_CGROUP_PRIVILEGED if privileged else ENTER_CGROUP
+    script += REPORT_CGROUP
+    if load != Load():
+        script += " ".join(build_command(load)).removeprefix("sh -c ")
+    return ["sh", "-c", script]
 
 
 def find_write_error(path: str, name: str, original: JSON, spec: JSON) -> str:
     """Return why a container cannot write to a directory, if that is known. ``spec`` is the substituted pod."""
     try:
-        return _find_write_error(_normalize(path), _find_container(original, name), _find_container(spec, name), spec)
+        folder = _normalize(path)
+        original_container = _find_container(original, name)
+        container = _find_container(spec, name)
+        return _find_write_error(folder, original_container, container, spec)
     except (AttributeError, KeyError, TypeError):
         # The API server's rejection names the malformed field.
         return ""
@@ -73,17 +81,19 @@ def find_write_error(path: str, name: str, original: JSON, spec: JSON) -> str:
 
 def _find_write_error(path: PurePosixPath, original: JSON, container: JSON, spec: JSON) -> str:
     if wanted := _find_mount(original, path):
-        mount, name = _find_mount(container, path), wanted["name"]
+        mount = _find_mount(container, path)
+        name = wanted["name"]
         if mount is None or mount["name"] != name:
             return f"the lab removes volume {name}; replace it with an emptyDir"
-        volume = {volume["name"]: volume for volume in spec["volumes"]}[name]
-        is_read_only = mount.get("readOnly") or volume.keys() - {"name", "emptyDir"}
-        return f"volume {name} is read-only; use a writable emptyDir" if is_read_only else ""
+        volume = _index_by_name(spec["volumes"])[name]
+        if mount.get("readOnly") or volume.keys() - {"name", "emptyDir"}:
+            return f"volume {name} is read-only; use a writable emptyDir"
+        return ""
     if path.is_relative_to("/dev/shm"):
         return ""
     advice = "use write_mib with an emptyDir's mountPath as write_path"
     context = spec.get("securityContext", {}) | container.get("securityContext", {})
-    if any(map(path.is_relative_to, ("/dev", "/proc", "/sys"))):
+    if any(path.is_relative_to(folder) for folder in ("/dev", "/proc", "/sys")):
         return f"it is a system directory; {advice}"
     if context.get("readOnlyRootFilesystem"):
         return f"the root filesystem is read-only; remove readOnlyRootFilesystem, or {advice}"
@@ -97,10 +107,17 @@ def _normalize(path: str) -> PurePosixPath:
 
 
 def _find_container(spec: JSON, name: str) -> JSON:
-    containers: list[JSON] = [*spec["containers"], *(spec.get("initContainers") or ())]
-    return {container["name"]: container for container in containers}[name]
+    return _index_by_name(list_containers(spec))[name]
+
+
+def _index_by_name(items: list[JSON]) -> dict[str, JSON]:
+    return {item["name"]: item for item in items}
 
 
 def _find_mount(container: JSON, path: PurePosixPath) -> JSON | None:
-    mounts = {_normalize(mount["mountPath"]): mount for mount in container.get("volumeMounts") or ()}
-    return next((mounts[folder] for folder in (path, *path.parents) if folder in mounts), None)
+    mounts = container.get("volumeMounts") or ()
+    by_folder: dict[PurePosixPath, JSON] = {_normalize(mount["mountPath"]): mount for mount in mounts}
+    for folder in (path, *path.parents):
+        if folder in by_folder:
+            return by_folder[folder]
+    return None

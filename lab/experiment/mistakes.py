@@ -35,7 +35,8 @@ def is_tolerated(error: str) -> bool:
 def list_pod_mistakes(spec: Mapping[str, Any]) -> list[str]:
     """List the misspelt fields and invalid quantities of a pod that has no other errors."""
     mistakes = list(find_validation_errors(spec))
-    for owner in (spec, *spec["containers"], *(spec.get("initContainers") or ())):
+    init_containers = spec.get("initContainers") or ()
+    for owner in (spec, *spec["containers"], *init_containers):
         mistakes += list_invalid_quantities(owner.get("resources"))
     return mistakes
 

@@ -47,5 +47,9 @@ class Program:
         """Return the SHA-256 of the file, or of all files of the module, because Go can embed any of them."""
         if not self.is_module:
             return compute_sha256(self.path)
-        files = sorted(path for path in self.path.rglob("*") if path.is_file())
-        return sha256_json({path.relative_to(self.path).as_posix(): compute_sha256(path) for path in files})
+        checksums = {}
+        for path in sorted(self.path.rglob("*")):
+            if path.is_file():
+                name = path.relative_to(self.path).as_posix()
+                checksums[name] = compute_sha256(path)
+        return sha256_json(checksums)

@@ -20,20 +20,23 @@ _CONTAINER_ORDER = ("name", "image", "imagePullPolicy", "command", "restartPolic
 
 def render_pod(substituted: Substituted) -> str:
     """Render a pod, preceded by the objects that it requires."""
-    metadata, spec = substituted.pod["metadata"], _sort(substituted.pod["spec"], _SPEC_ORDER)
+    spec = _sort(substituted.pod["spec"], _SPEC_ORDER)
     for key in spec.keys() & {"containers", "initContainers"}:
         spec[key] = [_sort(container, _CONTAINER_ORDER) for container in spec[key]]
-    metadata = metadata | {"labels": {"lab": "pod", **get_mapping(metadata, "labels")}}
-    pod = substituted.pod | {"metadata": metadata, "spec": spec}
+    metadata = substituted.pod["metadata"]
+    labels = {"lab": "pod", **get_mapping(metadata, "labels")}
+    pod = substituted.pod | {"metadata": metadata | {"labels": labels}, "spec": spec}
     text = yaml.safe_dump_all([*substituted.required, pod], sort_keys=False)
     if all(row.routine for row in substituted.changes):
         return text
     # A removed field can still decide the dry run, so it belongs in the stamp.
-    return f"# original: {sha256_text(canonical_json(substituted.original))}\n{text}"
+    digest = sha256_text(canonical_json(substituted.original))
+    return f"# original: {digest}\n{text}"
 
 
 def _sort(mapping: JSON, first: Sequence[str]) -> JSON:
-    return {key: mapping[key] for key in (*first, *sorted(mapping)) if key in mapping}
+    order = [*first, *sorted(mapping)]
+    return {key: mapping[key] for key in order if key in mapping}
 
 
 def render_objects(
@@ -43,7 +46,8 @@ def render_objects(
 
     def set_namespace(document: JSON) -> JSON:
         original = str(document["metadata"].get("namespace"))
-        metadata = document["metadata"] | {"namespace": original if original.startswith("kube-") else namespace}
+        chosen = original if original.startswith("kube-") else namespace
+        metadata = document["metadata"] | {"namespace": chosen}
         return substitute(document) | {"metadata": metadata}
 
     return yaml.safe_dump_all(map(set_namespace, documents), sort_keys=False)

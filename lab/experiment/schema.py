@@ -21,6 +21,8 @@ Count = Annotated[int, Meta(ge=0, description="an integer >= 0")]
 Positive = Annotated[int, Meta(ge=1, description="an integer >= 1")]
 _TARGET = f"{VERSION_PATTERN.pattern}|{GATE_PATTERN.pattern}"
 UpgradeTarget = Annotated[str, Meta(pattern=_TARGET, description="a version such as v1.37.1, or GATE=true|false")]
+ObjectName = Annotated[str, Meta(pattern=r"^\w[\w.-]*/[\w.:-]+\Z", description="KIND/NAME such as node/node")]
+Subresource = Annotated[str, Meta(pattern=r"^\w+\Z", description="a name such as resize or status")]
 
 
 def to_tuple(names: Names | None, default: tuple[str, ...] = ()) -> tuple[str, ...]:
@@ -124,10 +126,8 @@ class Patch(Table, frozen=True):
 
     body: Any
     pod: str | None = None
-    object: Annotated[str, Meta(pattern=r"^\w[\w.-]*/[\w.:-]+\Z", description="KIND/NAME such as node/node")] | None = (
-        None
-    )
-    subresource: Annotated[str, Meta(pattern=r"^\w+\Z", description="a name such as resize or status")] | None = None
+    object: ObjectName | None = None
+    subresource: Subresource | None = None
     type: Literal["strategic", "merge", "json"] = "strategic"
 
     def __post_init__(self) -> None:
@@ -147,7 +147,8 @@ class Patch(Table, frozen=True):
         try:
             return yaml.safe_load(self.body)
         except yaml.YAMLError as error:
-            raise ValueError(f"body: neither YAML nor JSON: {' '.join(str(error).split())}") from None
+            cause = " ".join(str(error).split())
+            raise ValueError(f"body: neither YAML nor JSON: {cause}") from None
 
 
 class Step(Table, frozen=True):
@@ -172,7 +173,8 @@ class Step(Table, frozen=True):
     deadline_s: Annotated[float, Meta(ge=0, description="a number of seconds >= 0")] = 120.0
 
     def __post_init__(self) -> None:
-        if sum(getattr(self, action) is not None for action in ACTIONS) != 1:
+        actions = [action for action in ACTIONS if getattr(self, action) is not None]
+        if len(actions) != 1:
             raise ValueError(f"expected exactly one of {', '.join(ACTIONS)}")
         if self.release is False:
             raise ValueError("release must be true")
@@ -239,5 +241,6 @@ class CasesFile(Table, frozen=True):
     def __post_init__(self) -> None:
         _check_json("kubelet", self.kubelet)
         names = [step.name for step in self.steps]
-        if duplicates := [name for name in names if names.count(name) > 1]:
-            raise ValueError(f"steps: duplicate name {duplicates[0]!r}; rename one of the steps")
+        for name in names:
+            if names.count(name) > 1:
+                raise ValueError(f"steps: duplicate name {name!r}; rename one of the steps")

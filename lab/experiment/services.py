@@ -19,7 +19,8 @@ def list_reachable_hosts(cases: Iterable[Case], namespace: str) -> set[str]:
         pods = [pod for pod in cases if pod.spec and pod.namespace == case.namespace]
         for name in _list_names(case, pods):
             qualified = f"{name}.{case.namespace}"
-            hosts |= {qualified, f"{qualified}.svc", f"{qualified}.svc.{DOMAIN}", f"{qualified}.svc.{DOMAIN}."}
+            for suffix in ("", ".svc", f".svc.{DOMAIN}", f".svc.{DOMAIN}."):
+                hosts.add(qualified + suffix)
             if case.namespace == namespace:
                 hosts.add(name)
     return hosts
@@ -41,6 +42,9 @@ def _list_names(case: Case, pods: list[Case]) -> Iterator[str]:
 
 
 def _selects(service: JSON, pod: Case) -> bool:
-    selector = get_mapping(get_mapping(service, "spec"), "selector")
+    spec = get_mapping(service, "spec")
+    selector = get_mapping(spec, "selector")
+    if not selector:
+        return False
     labels = get_mapping(pod.metadata, "labels")
-    return bool(selector) and all(labels.get(key) == value for key, value in selector.items())
+    return all(labels.get(key) == value for key, value in selector.items())

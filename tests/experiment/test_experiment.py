@@ -45,7 +45,8 @@ spec:
 
 @pytest.mark.parametrize(("control", "empty"), PAIRS)
 def test_an_empty_block_is_the_only_difference(control, empty):
-    control_lines, empty_lines = EXPERIMENT.render(control).splitlines(), EXPERIMENT.render(empty).splitlines()
+    control_lines = EXPERIMENT.render(control).splitlines()
+    empty_lines = EXPERIMENT.render(empty).splitlines()
 
     assert [line for line in empty_lines if line not in control_lines] == [f"  name: {empty}", "  resources: {}"]
     assert [line for line in control_lines if line not in empty_lines] == [f"  name: {control}"]
@@ -58,7 +59,8 @@ def test_stamps_are_those_of_the_stored_results(stage, quick):
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
     without_settings = identify_plan(stamp, {}).stamp
 
-    assert without_settings.difference(Stamp(inputs=STAMPS[f"{stage.name} quick" if quick else stage.name])) == []
+    name = f"{stage.name} quick" if quick else stage.name
+    assert without_settings.difference(Stamp(inputs=STAMPS[name])) == []
 
 
 # --- other experiments ------------------------------------------------------------------------------------------------
@@ -76,9 +78,13 @@ def test_a_plain_manifest_is_enough(folder):
     pod = yaml.safe_load(experiment.render("web"))["spec"]
 
     assert {stage.name: stage.pods(experiment) for stage in STAGES if stage.name in STAMPS} == {
-        "class": ("web",), "kernel": ("web",), "quota": ("web",), "cpu": ("web",),
-        "eviction": ("web",), "eviction-priority": (),
-    }  # fmt: skip
+        "class": ("web",),
+        "kernel": ("web",),
+        "quota": ("web",),
+        "cpu": ("web",),
+        "eviction": ("web",),
+        "eviction-priority": (),
+    }
     assert pod["resources"] == {}
     assert [container["resources"] for container in pod["containers"]] == [{"limits": {"memory": "1Gi"}}]
     assert [container.get("restartPolicy") for container in pod["initContainers"]] == [None, "Always"]
@@ -301,11 +307,17 @@ def test_stored_results_have_the_current_stamps(folder):
     newest = {path.parents[1]: path for path in STORED if path.parents[4] == folder}
     for path in newest.values():
         stored = json.loads(path.read_text())
-        options = json.loads(next((folder / "results" / "_runs" / stored["run"]).glob("*.json")).read_text())["options"]
+        run_folder = folder / "results" / "_runs" / stored["run"]
+        run_file = next(run_folder.glob("*.json"))
+        options = json.loads(run_file.read_text())["options"]
         effective = experiment
         if stored["stage"] == "steps" and not experiment.steps:
             steps = json.loads((path.parent / "raw" / "plan.json").read_text())["steps"]
-            changes = [change for step in steps for change in step.get("upgrade", {}).values()][::2]
+            targets = []
+            for step in steps:
+                targets.extend(step.get("upgrade", {}).values())
+            # The API server and the kubelet each have a step for every change.
+            changes = targets[::2]
             effective = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
         stamp = by_name[stored["stage"]].stamp(effective, SCRIPTS, Options(**options))
 

@@ -33,15 +33,15 @@ def build_masker(**fields):
 
 def test_the_command_is_kept_and_its_dependencies_are_reported(tmp_path):
     result = build(tmp_path, MANIFEST.read_text()).substitute("web-1")
-    spec, expected = result.pod["spec"], result.original["spec"]["containers"][0]
+    spec = result.pod["spec"]
+    expected = result.original["spec"]["containers"][0]
     expected["envFrom"][2]["configMapRef"]["optional"] = True
 
     assert spec["containers"] == [expected | {"imagePullPolicy": "Never"}]
     assert spec["volumes"] == [{"name": "data", "emptyDir": {}}]
     assert "hostNetwork" not in spec
-    assert [names for row, names in result.changes.items() if not row.routine] == [
-        ["data"], ["ConfigMap absent"], ["postgres"]
-    ]  # fmt: skip
+    reported = [names for row, names in result.changes.items() if not row.routine]
+    assert reported == [["data"], ["ConfigMap absent"], ["postgres"]]
 
 
 def test_secrets_belong_to_their_namespace(tmp_path):

@@ -55,14 +55,20 @@ FILES = [*ROOT.glob("experiments/*/manifests/cases.toml"), *ROOT.glob("tests/rel
 
 
 def iter_paths(value):
-    if isinstance(value, dict | list):
-        for key in value if isinstance(value, dict) else range(len(value)):
-            yield from ((key, *rest) for rest in [(), *iter_paths(value[key])])
+    if not isinstance(value, dict | list):
+        return
+    keys = value if isinstance(value, dict) else range(len(value))
+    for key in keys:
+        yield (key,)
+        for rest in iter_paths(value[key]):
+            yield (key, *rest)
 
 
 @pytest.mark.parametrize("file", sorted(FILES), ids=lambda file: file.parents[1].name)
 def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
-    original, rng, errors = tomllib.loads(file.read_text()), random.Random(file.parents[1].name), []
+    original = tomllib.loads(file.read_text())
+    rng = random.Random(file.parents[1].name)
+    errors = []
     for *parents, key in rng.choices(list(iter_paths(original)), k=25):
         data = copy.deepcopy(original)
         reduce(getitem, parents, data)[key] = rng.choice(VALUES)

@@ -67,7 +67,8 @@ def test_a_workload_is_one_pod_with_the_restart_policy_of_its_controller(write, 
 def test_a_replica_count_other_than_one_is_reported(write, kind, key, count):
     text = build(kind, restartPolicy="Never").replace('"template"', f'"{key}": {count}, "template"')
     warnings = Experiment.load(write({"a.yaml": text})).warnings
-    assert [f"has {key}: {count}, but" in warning for warning in warnings] == [True] * (count != 1)
+    expected = [] if count == 1 else [True]
+    assert [f"has {key}: {count}, but" in warning for warning in warnings] == expected
 
 
 def test_a_pod_may_share_its_name_with_its_service_account(write):

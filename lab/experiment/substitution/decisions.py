@@ -57,11 +57,13 @@ def _affect_programs(
     action: str, remedy: str, applies: Callable[[EditedPod], bool] = lambda pod: True
 ) -> tuple[Decision, ...]:
     """Declare a change that ``exec`` sees, and that the pod's own program may fail on, but the lab's does not."""
+
+    def applies_to_own_program(pod: EditedPod) -> bool:
+        return _runs_own_program(pod) and applies(pod)
+
     return (
         Decision(values=COMMAND, action=action, remedy=remedy, applies=applies),
-        Decision(
-            values=OUTCOME, action=action, remedy=remedy, applies=lambda pod: _runs_own_program(pod) and applies(pod)
-        ),
+        Decision(values=OUTCOME, action=action, remedy=remedy, applies=applies_to_own_program),
     )
 
 
@@ -75,8 +77,11 @@ def _remove_from_containers(what: str, path: tuple[str, ...], values: frozenset[
 
 
 def _has_host_port(pod: EditedPod) -> bool:
-    ports = [port for container in pod.containers for port in list_mappings(container, "ports")]
-    return any(port.get("hostPort") or pod.original.get("hostNetwork") for port in ports)
+    for container in pod.containers:
+        for port in list_mappings(container, "ports"):
+            if port.get("hostPort") or pod.original.get("hostNetwork"):
+                return True
+    return False
 
 
 def _has_lost_grace_period(pod: EditedPod) -> bool:
@@ -85,7 +90,9 @@ def _has_lost_grace_period(pod: EditedPod) -> bool:
 
 
 def _has_lost_hostname(pod: EditedPod) -> bool:
-    return bool(pod.original.get("hostname") and pod.substituted.get("hostNetwork") != pod.original.get("hostNetwork"))
+    if not pod.original.get("hostname"):
+        return False
+    return bool(pod.substituted.get("hostNetwork") != pod.original.get("hostNetwork"))
 
 
 def _has_lost_restarts(pod: EditedPod) -> bool:
@@ -95,7 +102,14 @@ def _has_lost_restarts(pod: EditedPod) -> bool:
 
 
 def _has_own_account(pod: EditedPod) -> bool:
-    return pod.original.get("serviceAccountName", "default") != "default" or "ServiceAccount" in pod.rows
+    account = pod.original.get("serviceAccountName", "default")
+    return account != "default" or "ServiceAccount" in pod.rows
+
+
+def _has_own_runtime(pod: EditedPod) -> bool:
+    """A bare spec.overhead gets a RuntimeClass of the lab, which stands for no other runtime."""
+    name = str(pod.original.get("runtimeClassName"))
+    return not name.startswith("lab-")
 
 
 def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda pod: True) -> tuple[Decision, ...]:
@@ -129,10 +143,7 @@ RUNTIME = (
         remedy="add the RuntimeClass to manifests/",
         applies=lambda pod: "runtimeClassName" in pod.rows["RuntimeClass"],
     ),
-    # A bare spec.overhead gets a RuntimeClass of the lab, which stands for no other runtime.
-    *_decide_runtime(
-        "runs {pods} on runc", lambda pod: not str(pod.original.get("runtimeClassName")).startswith("lab-")
-    ),
+    *_decide_runtime("runs {pods} on runc", _has_own_runtime),
 )
 HANDLER = _decide_runtime("runs {pods} on runc", lambda pod: pod.rows["runtime handler"] != ("runc",))
 PROGRAM = (

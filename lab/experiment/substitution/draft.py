@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.experiment.cases import Case
 from lab.experiment.substitution.decisions import Decision
-from lab.experiment.substitution.needs import REFERENCES
+from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
 from lab.manifest.workloads import get_mapping
 
 BUILT_IN = (
@@ -49,28 +49,44 @@ class Draft:
 
     def has_quota(self, resource: str) -> bool:
         """Return whether a ResourceQuota limits the requests for a resource."""
-        quotas = (get_mapping(obj, "spec") for (kind, _), obj in self.objects.items() if kind == "ResourceQuota")
-        return any(f"requests.{resource}" in get_mapping(quota, "hard") for quota in quotas)
+        for (kind, _), obj in self.objects.items():
+            if kind != "ResourceQuota":
+                continue
+            spec = get_mapping(obj, "spec")
+            if f"requests.{resource}" in get_mapping(spec, "hard"):
+                return True
+        return False
 
     def resolves(self, source: JSON) -> bool:
         """Return whether the ConfigMaps and Secrets of a variable or volume exist or are optional."""
-        return all(
-            reference.get("optional") or self.exists(kind, reference.get("name", reference.get("secretName")))
-            for key, kind in REFERENCES.items()
-            if (reference := source.get(key))
-        )
+        for key, kind in REFERENCES.items():
+            reference = source.get(key)
+            if not reference or reference.get("optional"):
+                continue
+            if not self.exists(kind, get_referenced_name(reference)):
+                return False
+        return True
 
     def find_owners(self, path: str) -> list[JSON]:
         """Return the mappings that can hold a field such as ``container.ports``."""
-        return {"metadata": [self.metadata], "spec": [self.spec], "container": self.containers}[path.partition(".")[0]]
+        owners = {"metadata": [self.metadata], "spec": [self.spec], "container": self.containers}
+        kind, _, _ = path.partition(".")
+        return owners[kind]
 
     def read(self, path: str) -> list[Any]:
         """Return a copy of the values of a field."""
-        return [deepcopy(owner.get(path.partition(".")[2])) for owner in self.find_owners(path)]
+        key = _get_key(path)
+        return [deepcopy(owner.get(key)) for owner in self.find_owners(path)]
 
     def to_pod(self) -> JSON:
         """Return a copy of the Pod in its current state."""
         return deepcopy({"apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec})
+
+
+def _get_key(path: str) -> str:
+    """Return the ``ports`` of ``container.ports``."""
+    _, _, key = path.partition(".")
+    return key
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -103,24 +119,31 @@ class Substituted:
 
     def describe(self) -> list[str]:
         """Return a line for every substitution that was made."""
-        return [
-            f"{row.name}{f' ({names})' if (names := ', '.join(fields)) and not row.routine else ''}: {row.reason}"
-            for row, fields in self.changes.items()
-        ]
+        lines = []
+        for row, fields in self.changes.items():
+            names = ", ".join(fields)
+            if names and not row.routine:
+                lines.append(f"{row.name} ({names}): {row.reason}")
+            else:
+                lines.append(f"{row.name}: {row.reason}")
+        return lines
 
 
 def apply_rows(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
     """Edit the draft. Yield the rows that had an effect, with the names to report."""
-    for row in (row for row in rows if row.real_images in (None, draft.real_images)):
-        before, count = {path: draft.read(path) for path in (*row.removes, *row.edits)}, len(draft.required)
+    for row in rows:
+        if row.real_images not in (None, draft.real_images):
+            continue
+        before = {path: draft.read(path) for path in row.removes + row.edits}
+        required_before = len(draft.required)
         for path in row.removes:
             for owner in draft.find_owners(path):
-                owner.pop(path.partition(".")[2], None)
+                owner.pop(_get_key(path), None)
         names = None
         try:
             names = row.edit(draft)
         except (AttributeError, KeyError, TypeError) as error:
             draft.errors.append(f"{row.name}: {error!r}")
-        changed = [path.partition(".")[2] for path, values in before.items() if draft.read(path) != values]
-        if names or changed or len(draft.required) > count:
+        changed = [_get_key(path) for path in before if draft.read(path) != before[path]]
+        if names or changed or len(draft.required) > required_before:
             yield row, list(dict.fromkeys(names or changed))

@@ -35,7 +35,8 @@ class EditedPod:
         rows = {}
         for line in lines:
             if match := _LINE.match(line):
-                rows[match["row"]] = tuple(match["names"].split(", ")) if match["names"] else ()
+                names = match["names"].split(", ") if match["names"] else []
+                rows[match["row"]] = tuple(names)
         return cls(original=original, substituted=substituted, rows=rows)
 
     @property
@@ -46,13 +47,16 @@ class EditedPod:
     @property
     def has_load(self) -> bool:
         """Whether the experiment gives any container a load."""
+        idle = build_command(Load())
         for container in list_mappings(self.substituted, "containers"):
-            if container.get("command") != build_command(Load()):
+            if container.get("command") != idle:
                 return True
         for container in list_mappings(self.substituted, "initContainers"):
             command = container.get("command", ())
+            if command == idle:
+                continue
             # An init container that is not a sidecar exits at once, unless its load has lives_s.
-            if command != build_command(Load()) and (container.get("restartPolicy") or "sleep " in " ".join(command)):
+            if container.get("restartPolicy") or "sleep " in " ".join(command):
                 return True
         return False
 

@@ -37,9 +37,14 @@ def _edit_missing_objects(draft: Draft) -> list[str]:
 
 
 def _list_hosts(draft: Draft) -> list[str]:
-    used = [draft.objects.get((kind, name), {}) for kind, name, _ in find_references(draft.spec) if kind == "ConfigMap"]
-    aliases = [name for alias in draft.spec.get("hostAliases", ()) for name in alias.get("hostnames", ())]
-    return [host for host in find_hosts(draft.containers, used) if host not in (*aliases, *draft.hosts)]
+    config_maps = []
+    for kind, name, _ in find_references(draft.spec):
+        if kind == "ConfigMap":
+            config_maps.append(draft.objects.get((kind, name), {}))
+    provided = list(draft.hosts)
+    for alias in draft.spec.get("hostAliases", ()):
+        provided += alias.get("hostnames", ())
+    return [host for host in find_hosts(draft.containers, config_maps) if host not in provided]
 
 
 NEEDS = (

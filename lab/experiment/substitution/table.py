@@ -49,24 +49,28 @@ def _edit_account(draft: Draft) -> None:
 
 
 def _edit_priority(draft: Draft) -> None:
-    spec, name = draft.spec, draft.spec.get("priorityClassName")
+    spec = draft.spec
+    name = spec.get("priorityClassName")
     if not name or draft.exists("PriorityClass", name):
         return
     if "priority" in spec:
         values = {"value": spec["priority"], "preemptionPolicy": spec.get("preemptionPolicy")}
-        draft.required.append(_build_object("scheduling.k8s.io/v1", "PriorityClass", name) | drop_nulls(values))
+        priority_class = _build_object("scheduling.k8s.io/v1", "PriorityClass", name)
+        draft.required.append(priority_class | drop_nulls(values))
     else:
         del spec["priorityClassName"]
         spec.pop("preemptionPolicy", None)
 
 
 def _edit_runtime(draft: Draft) -> None:
-    spec, name = draft.spec, draft.spec.get("runtimeClassName")
+    spec = draft.spec
+    name = spec.get("runtimeClassName")
     if not name or draft.exists("RuntimeClass", name):
         return
     if "overhead" in spec:
         values = {"handler": "runc", "overhead": {"podFixed": spec["overhead"]}}
-        draft.required.append(_build_object("node.k8s.io/v1", "RuntimeClass", name) | values)
+        runtime_class = _build_object("node.k8s.io/v1", "RuntimeClass", name)
+        draft.required.append(runtime_class | values)
     else:
         del spec["runtimeClassName"]
 
@@ -79,25 +83,29 @@ def _edit_program(draft: Draft) -> None:
     case = draft.case
     for index, container in enumerate(draft.containers):
         load = case.get_load(container["name"])
-        command = build_command(load) if index else draft.command
-        if index >= len(draft.spec["containers"]) and container.get("restartPolicy") != "Always":
+        command = draft.command if index == 0 else build_command(load)
+        is_init_container = index >= len(draft.spec["containers"])
+        if is_init_container and container.get("restartPolicy") != "Always":
             if load != Load() and not load.lives_s:
                 key = f"cases.{case.name}.load.{container['name']}"
                 raise UsageError(f"{key}: an init container must exit; add lives_s")
-            command = build_init_command(load, bool(container.get("securityContext", {}).get("privileged")))
+            context = container.get("securityContext", {})
+            command = build_init_command(load, privileged=bool(context.get("privileged")))
         container.update(image=IMAGE, imagePullPolicy="Never", command=list(command))
 
 
 def _edit_defaults(draft: Draft) -> None:
     draft.spec.update(DEFAULTS | draft.spec)
-    if not any(sysctl["name"].startswith("net") for sysctl in draft.spec.get("securityContext", {}).get("sysctls", ())):
+    sysctls = draft.spec.get("securityContext", {}).get("sysctls", ())
+    if not any(sysctl["name"].startswith("net") for sysctl in sysctls):
         draft.spec["hostNetwork"] = True
 
 
 def _edit_restart_policy(draft: Draft) -> None:
     loads = [draft.case.get_load(container["name"]) for container in draft.containers]
     if any(build_command(load) != build_command(Load()) for load in loads):
-        exits = any(load.lives_s for load in loads[: len(draft.spec["containers"])])
+        regular_loads = loads[: len(draft.spec["containers"])]
+        exits = any(load.lives_s for load in regular_loads)
         draft.spec.setdefault("restartPolicy", "Always" if exits else "Never")
 
 
@@ -169,6 +177,9 @@ def _edit_devices(draft: Draft) -> None:
         keys = {"ResourceClaim": "resourceClaimName", "ResourceClaimTemplate": "resourceClaimTemplateName"}
         return any(draft.exists(kind, claim.get(key, "")) for kind, key in keys.items())
 
+    def is_available(resource: str) -> bool:
+        return draft.has_driver or "/" not in resource or draft.has_quota(resource)
+
     _retain(draft.spec, "resourceClaims", is_defined)
     names = {claim.get("name") for claim in draft.spec.get("resourceClaims", ())}
     for container in draft.containers:
@@ -178,14 +189,18 @@ def _edit_devices(draft: Draft) -> None:
             # Stored stamps have this key last.
             resources["claims"] = resources.pop("claims")
         for key in ("requests", "limits"):
-            _retain(resources, key, lambda name: draft.has_driver or "/" not in name or draft.has_quota(name))
+            _retain(resources, key, is_available)
 
 
 def _edit_device_quota(draft: Draft) -> None:
     """Unlike the scheduler, the kubelet ignores extended resources that the node does not have."""
-    limits = (name for container in draft.containers for name in container.get("resources", {}).get("limits", ()))
-    if draft.case.scheduled and not draft.has_driver and any("/" in name for name in limits):
-        draft.spec["nodeName"] = NODE
+    if not draft.case.scheduled or draft.has_driver:
+        return
+    for container in draft.containers:
+        limits = container.get("resources", {}).get("limits", ())
+        if any("/" in name for name in limits):
+            draft.spec["nodeName"] = NODE
+            return
 
 
 def _fields(owner: str, names: str) -> tuple[str, ...]:
@@ -357,7 +372,8 @@ def substitute_object(obj: JSON) -> JSON:
     """Apply HANDLER to a RuntimeClass. Other objects are unchanged."""
     if obj.get("kind") != "RuntimeClass":
         return obj
-    return {key: value for key, value in obj.items() if key != "scheduling"} | {"handler": "runc"}
+    kept = {key: value for key, value in obj.items() if key != "scheduling"}
+    return kept | {"handler": "runc"}
 
 
 def substitute(
@@ -370,7 +386,8 @@ def substitute(
 ) -> Substituted:
     """Apply the table to the manifest of a case. ``has_driver`` keeps devices, which a node program may provide."""
     # The round trip separates values that share a YAML anchor, and turns dates back into strings.
-    metadata, spec = drop_nulls(json.loads(json.dumps([case.metadata, case.spec], default=str)))
+    text = json.dumps([case.metadata, case.spec], default=str)
+    metadata, spec = drop_nulls(json.loads(text))
     metadata = {"name": case.name, "namespace": case.namespace, **metadata}
     draft = Draft(
         case=case,
@@ -388,7 +405,14 @@ def substitute(
     runtime = objects.get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
     if substitute_object(runtime) != runtime:
         changes[HANDLER] = [str(runtime.get("handler"))]
-    spec |= ({"nodeName": NODE} if case.bound else {}) | ({} if case.scheduled else {"schedulerName": NO_SCHEDULER})
+    if case.bound:
+        spec["nodeName"] = NODE
+    if not case.scheduled:
+        spec["schedulerName"] = NO_SCHEDULER
     return Substituted(
-        original=original, pod=draft.to_pod(), required=draft.required, changes=changes, errors=draft.errors
+        original=original,
+        pod=draft.to_pod(),
+        required=draft.required,
+        changes=changes,
+        errors=draft.errors,
     )
