@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from filelock import FileLock
 
@@ -33,25 +34,30 @@ class Image:
 
     def read_descriptor(self) -> JSON:
         """Return the OCI descriptor of the cached manifest."""
-        return dict(json.loads((self.layout / "index.json").read_bytes())["manifests"][0])
+        index = _read_json(self.layout / "index.json")
+        return dict(index["manifests"][0])
 
     def read_layer_sizes(self) -> dict[str, int]:
         """Return the bytes that each layer takes on a node. A key identifies the layer and those below it."""
-        return dict(json.loads((self.layout / "sizes.json").read_bytes()))
+        return dict(_read_json(self.layout / "sizes.json"))
 
 
 class ImageCache:
     """Resolves each reference once, so that all cells of a run get the same image even if its tag moves."""
 
     def __init__(self, cache: Path, progress: Callable[[str], None]) -> None:
-        self._folder, self._progress = cache / "container-images", progress
+        self._folder = cache / "container-images"
+        self._progress = progress
         self._resolved: dict[tuple[Reference, Path | None], Image] = {}
 
     def fetch(self, sources: Mapping[Reference, Path | None]) -> list[Image]:
         """Return the images, each from its archive or else its registry. Raise UsageError if they cannot run."""
         images = [self._resolve(reference, archive) for reference, archive in sources.items()]
-        layers = {layer: size for image in images for layer, size in image.read_layer_sizes().items()}
-        _check_size(sum(layers.values()), f"the images {', '.join(map(str, sources))} together are")
+        layer_sizes: dict[str, int] = {}
+        for image in images:
+            layer_sizes.update(image.read_layer_sizes())
+        names = ", ".join(str(reference) for reference in sources)
+        _check_size(sum(layer_sizes.values()), f"the images {names} together are")
         return images
 
     def _resolve(self, reference: Reference, archive: Path | None) -> Image:
@@ -62,7 +68,10 @@ class ImageCache:
                 with tempfile.TemporaryDirectory(dir=self._folder) as scratch:
                     self._resolved[reference, archive] = self._ensure(reference, archive, Path(scratch))
             except skopeo.SkopeoError as error:
-                fix = f"Create {archive} again" if archive else f"Check the name, run `skopeo login`, or {USE_ARCHIVE}"
+                if archive:
+                    fix = f"Create {archive} again"
+                else:
+                    fix = f"Check the name, run `skopeo login`, or {USE_ARCHIVE}"
                 raise UsageError(f"image {reference}: {error}. {fix}") from None
             except UsageError as error:
                 raise UsageError(f"image {reference}: {error}") from None
@@ -86,13 +95,19 @@ class ImageCache:
         return Image(reference=reference, digest=digest, layout=layout)
 
 
+def _read_json(path: Path) -> Any:
+    return json.loads(path.read_bytes())
+
+
 def _read_digest(source: str, scratch: Path) -> str:
-    return f"sha256:{hashlib.sha256(skopeo.run(scratch, 'inspect', '--raw', source)).hexdigest()}"
+    manifest = skopeo.run(scratch, "inspect", "--raw", source)
+    return f"sha256:{hashlib.sha256(manifest).hexdigest()}"
 
 
 def _inspect(source: str, scratch: Path, flag: str) -> JSON:
     try:
-        return dict(json.loads(skopeo.run(scratch, "inspect", flag, source)))
+        output = skopeo.run(scratch, "inspect", flag, source)
+        return dict(json.loads(output))
     except (ValueError, TypeError):
         raise skopeo.SkopeoError("the manifest is not a JSON object") from None
 
@@ -100,10 +115,14 @@ def _inspect(source: str, scratch: Path, flag: str) -> JSON:
 def _check_source(source: str, scratch: Path) -> None:
     """Check what is known before any layer is downloaded."""
     manifest = _inspect(source, scratch, "--raw")
-    if platforms := [entry["platform"] for entry in manifest.get("manifests", ()) if "platform" in entry]:
+    entries = manifest.get("manifests", ())
+    platforms = [entry["platform"] for entry in entries if "platform" in entry]
+    if platforms:
         _check_platform(platforms)
-    _check_platform([_inspect(source, scratch, "--config")])
-    _check_size(sum(layer.get("size", 0) for layer in manifest.get("layers") or ()))
+    config = _inspect(source, scratch, "--config")
+    _check_platform([config])
+    layers = manifest.get("layers") or ()
+    _check_size(sum(layer.get("size", 0) for layer in layers))
 
 
 def _check_platform(platforms: Sequence[JSON]) -> None:
@@ -131,12 +150,15 @@ def _copy(source: str, scratch: Path) -> Path:
     def locate(descriptor: JSON) -> Path:
         return layout.joinpath("blobs", *descriptor["digest"].split(":"))
 
-    (descriptor,) = json.loads((layout / "index.json").read_bytes())["manifests"]
+    (descriptor,) = _read_json(layout / "index.json")["manifests"]
+    manifest = _read_json(locate(descriptor))
+    layers = manifest["layers"] or ()
     sizes: dict[str, int] = {}
     chain = hashlib.sha256()
-    for layer in json.loads(locate(descriptor).read_bytes())["layers"] or ():
+    for layer in layers:
         chain.update(layer["digest"].encode())
-        sizes[chain.hexdigest()] = _measure_layer(locate(layer), sum(sizes.values()))
+        used_bytes = sum(sizes.values())
+        sizes[chain.hexdigest()] = _measure_layer(locate(layer), used_bytes)
     (layout / "sizes.json").write_text(json.dumps(sizes))
     return layout
 
@@ -147,8 +169,16 @@ def _measure_layer(blob: Path, used_bytes: int) -> int:
         size = blob.stat().st_size
         with tarfile.open(blob) as tar:
             for member in tar:
-                size += BLOCK_BYTES if member.isdir() else member.size + -member.size % BLOCK_BYTES
+                size += _measure_member(member)
                 _check_size(used_bytes + size)
     except skopeo.TAR_ERRORS:
         raise UsageError(f"layer {blob.name[:12]} is not a readable tar archive; build the image again") from None
     return size
+
+
+def _measure_member(member: tarfile.TarInfo) -> int:
+    """Return the size of an unpacked file or directory, rounded up to whole blocks."""
+    if member.isdir():
+        return BLOCK_BYTES
+    blocks = (member.size + BLOCK_BYTES - 1) // BLOCK_BYTES
+    return blocks * BLOCK_BYTES

@@ -20,18 +20,18 @@ tar --create --blocking-factor=2048 --remove-files * | GOMAXPROCS=1 ctr -n k8s.i
 
 def list_files(images: Sequence[Image]) -> dict[str, Path]:
     """Return the blobs by their path on the node. A layer of several images is listed once."""
-    return {
-        f"{LAYOUT}/{blob.relative_to(image.layout)}": blob
-        for image in images
-        for blob in image.layout.glob("blobs/*/*")
-    }
+    files = {}
+    for image in images:
+        for blob in image.layout.glob("blobs/*/*"):
+            files[f"{LAYOUT}/{blob.relative_to(image.layout)}"] = blob
+    return files
 
 
 def import_images(host: Host, images: Sequence[Image]) -> None:
     """Unpack the images under the references that the pods use, and pin them against garbage collection."""
-    manifests = [
-        image.read_descriptor() | {"annotations": {"io.containerd.image.name": str(image.reference)}}
-        for image in images
-    ]
+    manifests = []
+    for image in images:
+        annotations = {"io.containerd.image.name": str(image.reference)}
+        manifests.append(image.read_descriptor() | {"annotations": annotations})
     index = json.dumps({"schemaVersion": 2, "manifests": manifests})
     host.run(Command(argv=("sh", "-c", IMPORT), stdin=index.encode(), timeout_s=IMPORT_S))

@@ -26,16 +26,30 @@ class Reference:
     @classmethod
     def parse(cls, text: str) -> Reference:
         """Parse the ``image`` field of a container, or raise UsageError. A digest overrides a tag."""
-        registry, slash, image = text.partition("/")
-        if not slash or not (registry == "localhost" or re.search("[.:A-Z]", registry)):
-            registry, image = DEFAULT_REGISTRY, text
+        registry, image = _split_registry(text)
         match = _IMAGE.fullmatch(image)
         if not match or not _REGISTRY.fullmatch(registry):
             raise UsageError(f"invalid image reference {text!r}: expected [REGISTRY/]name[:TAG][@sha256:DIGEST]")
         path, tag, digest = match.groups("")
         if registry in (DEFAULT_REGISTRY, f"index.{DEFAULT_REGISTRY}"):
-            registry, path = DEFAULT_REGISTRY, path if "/" in path else f"library/{path}"
-        return cls(f"{registry}/{path}", "" if digest else tag or "latest", digest)
+            registry = DEFAULT_REGISTRY
+            if "/" not in path:
+                path = f"library/{path}"
+        repository = f"{registry}/{path}"
+        if digest:
+            return cls(repository, digest=digest)
+        return cls(repository, tag=tag or "latest")
 
     def __str__(self) -> str:
-        return f"{self.repository}@{self.digest}" if self.digest else f"{self.repository}:{self.tag}"
+        if self.digest:
+            return f"{self.repository}@{self.digest}"
+        return f"{self.repository}:{self.tag}"
+
+
+def _split_registry(text: str) -> tuple[str, str]:
+    """Return the registry of a reference, and the rest."""
+    first, slash, rest = text.partition("/")
+    is_host = first == "localhost" or re.search("[.:A-Z]", first)
+    if slash and is_host:
+        return first, rest
+    return DEFAULT_REGISTRY, text

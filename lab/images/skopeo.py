@@ -10,8 +10,10 @@ import shutil
 import subprocess
 import tarfile
 import zlib
+from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
+from typing import IO
 
 from lab.core.model import UsageError
 from lab.images.reference import Reference
@@ -44,7 +46,8 @@ def run(scratch: Path, *args: str, timeout_s: float = INSPECT_S) -> bytes:
 
 def extract_error(log: str) -> str:
     """Return the last message of a log, without the parts of URLs that can hold credentials."""
-    message = log.strip().rpartition("\n")[2].rpartition(' msg="')[2].removesuffix('"')
+    last_line = log.strip().rpartition("\n")[2]
+    message = last_line.rpartition(' msg="')[2].removesuffix('"')
     message = message.replace('\\"', '"').replace("\\n", " ")
     return re.sub(r'(https?://)(?:[^/\s"]*@)?([^?\s"]*)[^\s"]*', r"\1\2", message).strip()
 
@@ -54,7 +57,8 @@ def locate_in_archive(archive: Path, reference: Reference, scratch: Path) -> str
     if not archive.is_file():
         raise UsageError(f"the archive {archive} does not exist; build it or correct the path")
     try:
-        images = _list_images(_stage(archive, scratch / "archive"), scratch / "unpacked")
+        staged = _stage(archive, scratch / "archive")
+        images = _list_images(staged, scratch / "unpacked")
     except (*TAR_ERRORS, ValueError, LookupError, TypeError, AttributeError) as error:
         if isinstance(error, OSError) and error.errno in (errno.EACCES, errno.ENOSPC):
             fix = "make it readable" if error.errno == errno.EACCES else "free disk space, or set LAB_CACHE"
@@ -87,14 +91,42 @@ def _list_images(archive: Path, layout: Path) -> dict[str, list[str]]:
     An OCI archive is unpacked to ``layout``: without root, skopeo fails on one that has no directory entries.
     """
     with tarfile.open(archive) as tar:
-        files = {member.name.removeprefix("./"): file for member in tar if (file := tar.extractfile(member))}
+        files = _open_files(tar)
         if "manifest.json" in files:
-            entries = enumerate(json.load(files["manifest.json"]))
-            return {f"docker-archive:{archive}:@{index}": entry.get("RepoTags") or [] for index, entry in entries}
-        for name in filter(_OCI_FILE.fullmatch, files):
-            (layout / name).parent.mkdir(parents=True, exist_ok=True)
-            with (layout / name).open("wb") as out:
-                shutil.copyfileobj(files[name], out)
-    manifests = json.loads((layout / "index.json").read_bytes())["manifests"]
-    names = [entry.get("annotations", {}).get(_OCI_NAME, "") for entry in manifests]
-    return {f"oci:{layout}:{name}": [name] for name in names}
+            return _list_docker_images(archive, files["manifest.json"])
+        _unpack_layout(files, layout)
+    return _list_oci_images(layout)
+
+
+def _open_files(tar: tarfile.TarFile) -> dict[str, IO[bytes]]:
+    files = {}
+    for member in tar:
+        if file := tar.extractfile(member):
+            files[member.name.removeprefix("./")] = file
+    return files
+
+
+def _unpack_layout(files: Mapping[str, IO[bytes]], layout: Path) -> None:
+    for name, file in files.items():
+        if not _OCI_FILE.fullmatch(name):
+            continue
+        target = layout / name
+        target.parent.mkdir(parents=True, exist_ok=True)
+        with target.open("wb") as out:
+            shutil.copyfileobj(file, out)
+
+
+def _list_docker_images(archive: Path, manifest: IO[bytes]) -> dict[str, list[str]]:
+    images = {}
+    for index, entry in enumerate(json.load(manifest)):
+        images[f"docker-archive:{archive}:@{index}"] = entry.get("RepoTags") or []
+    return images
+
+
+def _list_oci_images(layout: Path) -> dict[str, list[str]]:
+    index = json.loads((layout / "index.json").read_bytes())
+    images = {}
+    for entry in index["manifests"]:
+        name = entry.get("annotations", {}).get(_OCI_NAME, "")
+        images[f"oci:{layout}:{name}"] = [name]
+    return images

@@ -19,11 +19,13 @@ class Registry:
     password = "correct-horse-battery"
 
     def __init__(self, address, log):
-        self.address, self.log = address, log
+        self.address = address
+        self.log = log
 
     def push(self, archive, name, *flags):
         """Return the reference and the digest."""
-        reference, digest = f"{self.address}/{name}", archive.with_suffix(".digest")
+        reference = f"{self.address}/{name}"
+        digest = archive.with_suffix(".digest")
         flags = ["--all", f"--dest-creds=user:{self.password}", f"--digestfile={digest}", *flags]
         subprocess.run(["skopeo", "copy", "-q", *flags, f"oci-archive:{archive}", f"docker://{reference}"], check=True)
         return reference, digest.read_text()
@@ -48,7 +50,8 @@ def registries_conf(tmp_path, monkeypatch):
 @contextmanager
 def serve(folder, registries_conf, **settings):
     program = shutil.which("docker-registry", path=Path(sys.executable).parent) or require_program("docker-registry")
-    config, log = folder / "config.json", folder / "log"
+    config = folder / "config.json"
+    log = folder / "log"
     storage = {"filesystem": {"rootdirectory": str(folder)}}
     config.write_text(json.dumps({"version": "0.1", "storage": storage, "http": {"addr": "127.0.0.1:0"}, **settings}))
 

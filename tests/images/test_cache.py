@@ -29,8 +29,13 @@ def archive(tmp_path):
 
 
 def read_blobs(image):
-    blobs = [path.read_bytes() for path in list_files([image]).values()]
-    return b"".join(gzip.decompress(blob) if blob.startswith(b"\x1f\x8b") else blob for blob in blobs)
+    content = b""
+    for path in list_files([image]).values():
+        blob = path.read_bytes()
+        if blob.startswith(b"\x1f\x8b"):
+            blob = gzip.decompress(blob)
+        content += blob
+    return content
 
 
 @pytest.mark.parametrize("flag", ["--format=oci", "--format=v2s2", "--dest-compress-format=zstd"])
@@ -47,7 +52,8 @@ def test_downloads_once_and_needs_no_skopeo_for_a_cached_digest(registry, archiv
 
 def test_a_moved_tag_takes_effect_in_the_next_run(registry, archive, fetch, tmp_path):
     name, first = registry.push(archive, "app")
-    run, sources = cache.ImageCache(tmp_path, print), {Reference.parse(name): None}
+    run = cache.ImageCache(tmp_path, print)
+    sources = {Reference.parse(name): None}
     run.fetch(sources)
     _, second = registry.push(build_image(archive, {"file": b"second content"}), "app")
     assert run.fetch(sources)[0].digest == first != second == fetch(name).digest
@@ -97,7 +103,8 @@ def test_errors_omit_credentials_in_urls():
 def test_size_is_unpacked_and_counts_a_shared_layer_once(tmp_path, fetch, monkeypatch):
     monkeypatch.setattr(cache, "MAX_BYTES", 3 << 20)
     a, b = (build_image(tmp_path / name, {name: bytes(2 << 20)}) for name in "ab")
-    images, names = cache.ImageCache(tmp_path, print), [Reference("lab.local/app", tag) for tag in "12"]
+    images = cache.ImageCache(tmp_path, print)
+    names = [Reference("lab.local/app", tag) for tag in "12"]
     assert len(images.fetch(dict.fromkeys(names, a))) == 2
     with pytest.raises(UsageError, match=r"together .*too large.* 4 MiB"):
         images.fetch({names[0]: a, names[1]: b})
@@ -109,9 +116,11 @@ def test_size_is_unpacked_and_counts_a_shared_layer_once(tmp_path, fetch, monkey
 
 
 def test_selects_an_image_of_a_compressed_docker_archive(tmp_path, fetch):
-    files, manifest = {}, []
+    files = {}
+    manifest = []
     for tag in "12":
-        oci, saved = build_image(tmp_path / "oci", {"file": f"content {tag}".encode()}), tmp_path / tag
+        oci = build_image(tmp_path / "oci", {"file": f"content {tag}".encode()})
+        saved = tmp_path / tag
         subprocess.run(
             ["skopeo", "copy", f"oci-archive:{oci}", f"docker-archive:{saved}:lab.local/app:{tag}"], check=True
         )
