@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from lab.experiment.program import Program
     from lab.kubernetes.addons import Addons
     from lab.kubernetes.contract import Cluster, Distro
+    from lab.kubernetes.releases import Product
     from lab.nodes.contract import Node
 
 DISTROS = ("upstream", "k3s")
@@ -44,10 +45,14 @@ class Kubernetes:
         from lab.images.cache import ImageCache
         from lab.kubernetes.releases import Releases
 
-        self._cache, self._progress = cache.absolute(), progress
+        self._cache = cache.absolute()
+        self._progress = progress
         self.releases = Releases(cache=cache, artifacts=artifacts, progress=progress)
         self.images = ImageCache(self._cache, progress)
-        self._distros = {name: distro(name)(self.releases, node_scripts, architecture) for name in DISTROS}
+        self._distros: dict[str, Distro] = {}
+        for name in DISTROS:
+            distro_class = distro(name)
+            self._distros[name] = distro_class(self.releases, node_scripts, architecture)
         self._addons: dict[str, Addons] = {}
 
     def prepare(self, cell: Cell, provider: str) -> Mapping[str, Path]:
@@ -60,14 +65,15 @@ class Kubernetes:
     def builds(self, cell: Cell) -> list[tuple[str, float]]:
         """Return the builds that a cell requires, as (description, CPU seconds)."""
         products = self._distros[cell.distro].products(cell)
-        return [build for product in products if (build := self.releases.plan_build(*product))]
+        return self._plan_builds(products)
 
     def prepare_addons(self, cell: Cell) -> Addons:
         """Fetch kube-proxy and CoreDNS for a cell. A failure is reported as a warning, and not tried again."""
         from lab.kubernetes import addons
 
         if cell.version not in self._addons:
-            self._addons[cell.version], errors = addons.obtain(self.releases, cell)
+            obtained, errors = addons.obtain(self.releases, cell)
+            self._addons[cell.version] = obtained
             if errors:
                 self._progress(f"warning: the cluster will have no Services or DNS: {errors}")
         return self._addons[cell.version]
@@ -76,7 +82,14 @@ class Kubernetes:
         """Return the builds that :meth:`prepare_addons` requires, as (description, CPU seconds)."""
         from lab.kubernetes import addons
 
-        return [build for product in addons.list_products(cell) if (build := self.releases.plan_build(*product))]
+        return self._plan_builds(addons.list_products(cell))
+
+    def _plan_builds(self, products: list[tuple[Product, str]]) -> list[tuple[str, float]]:
+        builds = []
+        for product, version in products:
+            if build := self.releases.plan_build(product, version):
+                builds.append(build)
+        return builds
 
     def install(
         self,

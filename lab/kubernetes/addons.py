@@ -39,6 +39,7 @@ def obtain(releases: Releases, cell: Cell) -> tuple[Addons, str]:
         except ChecksumError:
             raise
         except NodeError as error:
-            return Addons(problem=f"{product.name} {version} could not be downloaded or built"), str(error)
+            problem = f"{product.name} {version} could not be downloaded or built"
+            return Addons(problem=problem), str(error)
         files[f"{FOLDER}/{product.binary}"] = binaries[product.binary].resolve()
     return Addons(files=files), ""

@@ -18,7 +18,8 @@ API_VERSION = "admissionregistration.k8s.io/v1"
 REASON = "would give a real image access to the node; remove it, or keep a cluster without --real-images"
 ENFORCED_S = 60.0
 
-_ALLOWED = json.dumps(sorted([*CAPABILITIES, *(f"CAP_{name}" for name in CAPABILITIES)]))
+_PREFIXED_CAPABILITIES = [f"CAP_{name}" for name in CAPABILITIES]
+_ALLOWED = json.dumps(sorted([*CAPABILITIES, *_PREFIXED_CAPABILITIES]))
 _HANDLERS = ("startupProbe", "livenessProbe", "readinessProbe", "lifecycle.?postStart", "lifecycle.?preStop")
 _CONTAINER_LISTS = ("containers", "initContainers", "ephemeralContainers")
 
@@ -65,17 +66,27 @@ def enforce(kubectl: Kubectl) -> None:
 
     def probe() -> tuple[bool, str]:
         result = kubectl.create(json.dumps(pod), dry_run=True, check=False)
-        return REASON in result.stderr, result.stderr or "a pod with hostNetwork is accepted"
+        is_enforced = REASON in result.stderr
+        return is_enforced, result.stderr or "a pod with hostNetwork is accepted"
 
     wait_until("the admission policy to take effect", probe, Deadline.after(ENFORCED_S), interval_s=0.3)
 
 
 def _build_policy(name: str, resources: list[str], rules: dict[str, str]) -> list[JSON]:
-    match = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE", "UPDATE"], "resources": resources}
+    match = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE", "UPDATE"],
+        "resources": resources,
+    }
     validations = []
     for subject, expression in rules.items():
         validations.append({"expression": expression, "message": f"{subject} {REASON}", "reason": "Forbidden"})
-    policy = {"failurePolicy": "Fail", "matchConstraints": {"resourceRules": [match]}, "validations": validations}
+    policy = {
+        "failurePolicy": "Fail",
+        "matchConstraints": {"resourceRules": [match]},
+        "validations": validations,
+    }
     binding = {"policyName": name, "validationActions": ["Deny"]}
     header = {"apiVersion": API_VERSION, "metadata": {"name": name}}
     return [

@@ -21,7 +21,8 @@ _PATHS = {
     "RuntimeClass": "apis/node.k8s.io/v1/runtimeclasses",
 }
 """API paths by kind. Other kinds are left to kubectl."""
-_RESOURCES = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
+_KINDS = {"node": "Node", "nodes": "Node", "pod": "Pod", "pods": "Pod", "serviceaccounts": "ServiceAccount"}
+_APPLY_QUERY = "fieldManager=kubectl&force=true&fieldValidation=Strict"
 _TIMEOUT_S = 60.0
 
 
@@ -36,7 +37,8 @@ class Api:
         self._session.verify = f"{folder}/ca.crt"
         self._session.cert = (f"{folder}/admin.crt", f"{folder}/admin.key")
         # A server restart closes the connection. These requests are idempotent, so they can be retried.
-        self._session.mount("https://", HTTPAdapter(max_retries=Retry(2, allowed_methods={"GET", "PATCH"})))
+        retry = Retry(2, allowed_methods={"GET", "PATCH"})
+        self._session.mount("https://", HTTPAdapter(max_retries=retry))
 
     def __enter__(self) -> Self:
         return self
@@ -50,17 +52,26 @@ class Api:
 
     def list_objects(self, *args: str) -> dict[str, Any] | None:
         """Emulate ``kubectl get KINDS`` with -A or -n NAMESPACE. Return None for unsupported arguments."""
-        kinds, scope = args[0].split(","), args[1:]
-        is_list = scope == ("-A",) or (len(scope) == 2 and scope[0] == "-n")
-        if not is_list or any(kind not in _RESOURCES for kind in kinds):
+        resources = args[0].split(",")
+        match args[1:]:
+            case ("-A",):
+                prefix = ""
+            case ("-n", namespace):
+                prefix = f"namespaces/{namespace}/"
+            case _:
+                return None
+        if any(resource not in _KINDS for resource in resources):
             return None
         items = []
-        for kind in kinds:
-            prefix = f"namespaces/{scope[1]}/" if scope[0] == "-n" else ""
-            resource = f"{_RESOURCES[kind].lower()}s"
-            objects = json.loads(self.get(f"api/v1/{'' if resource == 'nodes' else prefix}{resource}"))["items"]
-            items += [{"apiVersion": "v1", "kind": _RESOURCES[kind], **item} for item in objects]
+        for resource in resources:
+            items += self._list_kind(_KINDS[resource], prefix)
         return {"items": items}
+
+    def _list_kind(self, kind: str, namespace_prefix: str) -> list[dict[str, Any]]:
+        prefix = "" if kind == "Node" else namespace_prefix
+        response = self.get(f"api/v1/{prefix}{kind.lower()}s")
+        objects = json.loads(response)["items"]
+        return [{"apiVersion": "v1", "kind": kind, **obj} for obj in objects]
 
     def apply(self, manifest: str) -> bool:
         """Apply all objects server-side. If any kind is unsupported, apply nothing and return False."""
@@ -69,16 +80,18 @@ class Api:
             return False
         for document in documents:
             metadata = document["metadata"]
-            prefix = _PATHS[document["kind"]].format(namespace=metadata.get("namespace", "default"))
-            self._request(
-                "PATCH", f"{prefix}/{metadata['name']}?fieldManager=kubectl&force=true&fieldValidation=Strict", document
-            )
+            namespace = metadata.get("namespace", "default")
+            collection = _PATHS[document["kind"]].format(namespace=namespace)
+            self._request("PATCH", f"{collection}/{metadata['name']}?{_APPLY_QUERY}", document)
         return True
 
     def _request(self, method: str, path: str, body: Any = None, timeout_s: float = _TIMEOUT_S) -> str:
         url = f"{self._url}/{path.lstrip('/')}"
-        headers = {"Content-Type": "application/apply-patch+yaml"} if body is not None else {}
-        data = None if body is None else json.dumps(body)
+        headers = {}
+        data = None
+        if body is not None:
+            headers["Content-Type"] = "application/apply-patch+yaml"
+            data = json.dumps(body)
         try:
             response = self._session.request(method, url, data=data, headers=headers, timeout=timeout_s)
         except requests.RequestException as error:

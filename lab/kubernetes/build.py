@@ -16,6 +16,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
+from typing import IO
 
 from lab.core.model import NodeError
 from lab.nodes.local import debian
@@ -23,8 +24,10 @@ from lab.nodes.local import debian
 Progress = Callable[[str], None]
 
 TICK_S = 20.0
-CPU_S, PACKAGES = 850.0, 2750
-"""The typical CPU time of a build, and the number of packages that `go build -v` prints."""
+CPU_S = 850.0
+"""The typical CPU time of a build."""
+PACKAGES = 2750
+"""The number of packages that `go build -v` prints."""
 
 ADDON_CPU_S = 200.0
 """The CPU time of a build of kube-proxy or CoreDNS, unless Go has cached their packages."""
@@ -37,6 +40,8 @@ NOT_OPTIMISED = "-gcflags=all=-N -l -dwarf=false -c=1"
 
 LAZY_GC = {"GOGC": "off", "GOMEMLIMIT": "768MiB"}
 """Most compiler processes exit below this limit, so they never collect garbage. The output is the same."""
+
+GO_ENV = {"CGO_ENABLED": "0", "GOARCH": "amd64", "GOFLAGS": "-mod=mod", "GOOS": "linux", "GOWORK": "off"}
 
 HYPERKUBE = """\
 package main
@@ -99,13 +104,17 @@ func main() {
 
 def build_kubernetes(version: str, target: Path, cache: Path, progress: Progress) -> None:
     """Build the multi-call binary of a version at ``target``."""
+    label = f"building Kubernetes {version}"
+
+    def describe(stderr: str) -> str:
+        return f"{label}: {estimate_percent(stderr)} %"
+
     go = find_go(cache, progress)
     with _make_kubernetes_module(go, version, progress) as folder:
         (folder / "main.go").write_text(HYPERKUBE)
         build = [go, "build", "-v", "-trimpath", NOT_OPTIMISED]
-        label = f"building Kubernetes {version}"
         packages = re.findall(r'"(k8s\.io/.+)"', HYPERKUBE)
-        run([*build, *packages], folder, progress, lambda stderr: f"{label}: {estimate_percent(stderr)} %", env=LAZY_GC)
+        run([*build, *packages], folder, progress, describe, env=LAZY_GC)
         # Link separately: the linker needs more memory than the limit of LAZY_GC.
         args = ["-ldflags", format_ldflags(version), "-o", str(target), "."]
         run([*build, *args], folder, progress, lambda _: f"{label}: linking")
@@ -126,10 +135,11 @@ def build_coredns(version: str, target: Path, cache: Path, progress: Progress) -
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         source = _download_module(go, f"{module}@{version}", folder, progress)
-        (folder / "go.mod").write_text(_wrap_module((source / "go.mod").read_text(), module, version))
-        (folder / "go.sum").write_text((source / "go.sum").read_text())
+        go_mod = (source / "go.mod").read_text()
+        _write_module(folder, _wrap_module(go_mod, module, version), source)
         (folder / "main.go").write_text(COREDNS)
-        _build_addon(go, ["-ldflags", "-s -w", "-o", str(target), "."], folder, f"CoreDNS {version}", progress)
+        args = ["-ldflags", "-s -w", "-o", str(target), "."]
+        _build_addon(go, args, folder, f"CoreDNS {version}", progress)
 
 
 def _build_addon(go: str, args: list[str], folder: Path, title: str, progress: Progress) -> None:
@@ -145,14 +155,22 @@ def _make_kubernetes_module(go: str, version: str, progress: Progress) -> Iterat
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         source = _download_module(go, f"k8s.io/kubernetes@{version}", folder, progress)
-        (folder / "go.mod").write_text(render_go_mod((source / "go.mod").read_text(), version))
-        (folder / "go.sum").write_text((source / "go.sum").read_text())
+        go_mod = (source / "go.mod").read_text()
+        _write_module(folder, render_go_mod(go_mod, version), source)
         yield folder
+
+
+def _write_module(folder: Path, go_mod: str, source: Path) -> None:
+    """Write a go.mod, and the checksums of the module at ``source``."""
+    (folder / "go.mod").write_text(go_mod)
+    go_sum = (source / "go.sum").read_text()
+    (folder / "go.sum").write_text(go_sum)
 
 
 def _download_module(go: str, module: str, folder: Path, progress: Progress) -> Path:
     progress(f"downloading the Go module {module}")
-    return Path(json.loads(run([go, "mod", "download", "-json", module], folder, progress))["Dir"])
+    output = run([go, "mod", "download", "-json", module], folder, progress)
+    return Path(json.loads(output)["Dir"])
 
 
 def count_packages(stderr: str) -> int:
@@ -194,9 +212,13 @@ def _wrap_module(text: str, module: str, version: str) -> str:
 
 def format_ldflags(version: str) -> str:
     """Return linker flags that strip symbols and set the reported version."""
-    values = {"gitVersion": version, "gitMajor": "1", "gitMinor": version.split(".")[1], "gitTreeState": "clean"}
-    packages = ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version")
-    return "-s -w " + " ".join(f"-X {package}.{key}={value}" for package in packages for key, value in values.items())
+    minor = version.split(".")[1]
+    values = {"gitVersion": version, "gitMajor": "1", "gitMinor": minor, "gitTreeState": "clean"}
+    flags = ["-s", "-w"]
+    for package in ("k8s.io/component-base/version", "k8s.io/client-go/pkg/version"):
+        for name, value in values.items():
+            flags.append(f"-X {package}.{name}={value}")
+    return " ".join(flags)
 
 
 def find_go(cache: Path, progress: Progress) -> str:
@@ -221,23 +243,33 @@ def run(
     env: Mapping[str, str] = {},
 ) -> str:
     """Run a command and return its stdout, or raise NodeError. ``describe`` turns stderr into a progress message."""
-    go_env = {"CGO_ENABLED": "0", "GOARCH": "amd64", "GOFLAGS": "-mod=mod", "GOOS": "linux", "GOWORK": "off"}
+    variables = {**os.environ, **GO_ENV, **env}
     with tempfile.TemporaryFile("w+") as out, tempfile.TemporaryFile("w+") as errors:
-        with subprocess.Popen(argv, cwd=cwd, env={**os.environ, **go_env, **env}, stdout=out, stderr=errors) as child:
+        with subprocess.Popen(argv, cwd=cwd, env=variables, stdout=out, stderr=errors) as child:
             try:
-                while True:
-                    try:
-                        child.wait(TICK_S)
-                        break
-                    except subprocess.TimeoutExpired:
-                        # pread does not move the file offset, which the child shares.
-                        stderr = os.pread(errors.fileno(), os.fstat(errors.fileno()).st_size, 0)
-                        progress(describe(stderr.decode(errors="replace")))
+                while not _wait_one_tick(child):
+                    progress(describe(_read_so_far(errors)))
             except BaseException:
                 child.terminate()
                 raise
         out.seek(0)
         errors.seek(0)
         if child.returncode:
-            raise NodeError(f"{' '.join(argv)} exited with status {child.returncode}:\n{errors.read()[-2000:]}")
+            tail = errors.read()[-2000:]
+            raise NodeError(f"{' '.join(argv)} exited with status {child.returncode}:\n{tail}")
         return out.read()
+
+
+def _wait_one_tick(child: subprocess.Popen[bytes]) -> bool:
+    """Return whether the child has exited."""
+    try:
+        child.wait(TICK_S)
+    except subprocess.TimeoutExpired:
+        return False
+    return True
+
+
+def _read_so_far(file: IO[str]) -> str:
+    size = os.fstat(file.fileno()).st_size
+    # pread does not move the file offset, which the child shares.
+    return os.pread(file.fileno(), size, 0).decode(errors="replace")

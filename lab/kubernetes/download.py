@@ -25,17 +25,24 @@ def download_verified(url: str, checksums_url: str, target: Path, progress: Call
     """Download a file. ``checksums_url`` has either its SHA-256 alone or the output of sha256sum."""
     name = url.rpartition("/")[2]
     _download(checksums_url, target, progress)
-    entry = re.search(rf"^([0-9a-f]{{64}})(?: [ *]?{re.escape(name)})?\s*$", target.read_text("latin-1"), re.MULTILINE)
-    if entry is None:
+    expected = _find_checksum(target.read_text("latin-1"), name)
+    if expected is None:
         raise NodeError(f"{checksums_url} has no checksum for {name}")
     progress(f"downloading {url}")
     _download(url, target, progress)
-    if (actual := compute_sha256(target)) != entry[1]:
+    actual = compute_sha256(target)
+    if actual != expected:
         target.unlink()
         raise ChecksumError(
-            f"wrong checksum: {url} has SHA-256 {actual}, but {checksums_url} lists {entry[1]}. "
+            f"wrong checksum: {url} has SHA-256 {actual}, but {checksums_url} lists {expected}. "
             "The file was deleted; check your mirror or proxy, then try again"
         )
+
+
+def _find_checksum(checksums: str, name: str) -> str | None:
+    pattern = rf"^([0-9a-f]{{64}})(?: [ *]?{re.escape(name)})?\s*$"
+    match = re.search(pattern, checksums, re.MULTILINE)
+    return match[1] if match else None
 
 
 def _download(url: str, target: Path, progress: Callable[[str], None]) -> None:
@@ -57,7 +64,8 @@ def _download(url: str, target: Path, progress: Callable[[str], None]) -> None:
 def _classify(error: requests.RequestException) -> tuple[str, bool]:
     """Return the reason for a failure, and whether a retry may help."""
     if error.response is not None:
-        return f"returned {error.response.status_code}", error.response.status_code in TRANSIENT_STATUSES
+        status = error.response.status_code
+        return f"returned {status}", status in TRANSIENT_STATUSES
     # No connection was established: the URL is invalid, or the network blocks the server.
     if isinstance(error, ValueError) or any(isinstance(cause, MaxRetryError) for cause in error.args):
         return f"cannot be reached ({type(error).__name__})", False

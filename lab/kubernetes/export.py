@@ -17,7 +17,9 @@ def export_binaries(releases: Releases, cells: Sequence[Cell], folder: Path, wit
     """Add the binaries that the cells need to an artifacts folder, and the add-ons of some of them."""
     products = set()
     for cell in cells:
-        products.update(distro(cell.distro)(releases, {}, lambda: "amd64").products(cell))
+        distro_class = distro(cell.distro)
+        installer = distro_class(releases, scripts={}, architecture=lambda: "amd64")
+        products.update(installer.products(cell))
     for cell in with_addons:
         products.update(addons.list_products(cell))
     for product, version in products:

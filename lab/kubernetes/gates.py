@@ -43,7 +43,8 @@ def resolve_gates(cell: Cell, component: str) -> dict[str, bool]:
 
 def read_known_gates(binary: Path) -> frozenset[str]:
     """Return the feature gates that a component lists in its help."""
-    help_text = LocalHost().run(Command(argv=(str(binary), "--help"))).stdout
+    command = Command(argv=(str(binary), "--help"))
+    help_text = LocalHost().run(command).stdout
     # The stage in parentheses tells a gate from a key of --runtime-config.
     return frozenset(re.findall(r"([A-Za-z0-9]+)=true\|false \(", help_text))
 
@@ -60,7 +61,9 @@ def check_gates_exist(cell: Cell, list_known: ListKnown) -> None:
         components = [gate.component] if gate.component else GATED_COMPONENTS
         if any(gate.name in list_known(component) for component in components):
             continue
-        known = {name for component in components for name in list_known(component)}
+        known: set[str] = set()
+        for component in components:
+            known.update(list_known(component))
         matches = difflib.get_close_matches(gate.name, known, n=1)
         advice = f"; did you mean {matches[0]}?" if matches else ""
         if gate.component:
@@ -90,7 +93,9 @@ def check_gates_applied(gates: Mapping[str, bool], component: str, metrics: str)
 
 def filter_gate_metrics(metrics: str, cell: Cell) -> str:
     """Return the metric lines of feature gates that affect resources or that the user set."""
-    explicit = {name for component in GATED_COMPONENTS for name in resolve_gates(cell, component)}
+    explicit: set[str] = set()
+    for component in GATED_COMPONENTS:
+        explicit.update(resolve_gates(cell, component))
     lines = []
     for line in metrics.splitlines():
         match = re.match(r'kubernetes_feature_enabled\{name="([^"]+)"', line)

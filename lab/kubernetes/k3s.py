@@ -11,7 +11,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
-from lab.core.model import GATED_COMPONENTS, Cell, CommandError, NodeError, NodeFault, UsageError
+from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, UsageError
 from lab.experiment import NODE
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates
@@ -75,7 +75,8 @@ class K3s(Distro):
 
     @property
     def _release(self) -> Product:
-        if (arch := self._architecture()) == "amd64":
+        arch = self._architecture()
+        if arch == "amd64":
             return RELEASE
         return replace(RELEASE, arch=arch, binary=f"k3s-{arch}", file=f"k3s-{arch}", hashes=f"sha256sum-{arch}.txt")
 
@@ -86,7 +87,8 @@ class K3s(Distro):
     def prepare(self, cell: Cell) -> Mapping[str, Path]:
         """Fetch k3s. It does not list its feature gates, so an unknown gate only fails at startup."""
         self.check_gates(cell)
-        return {f"{BIN}/k3s": self._releases.get(self._release, cell.version)[self._release.binary]}
+        binaries = self._releases.get(self._release, cell.version)
+        return {f"{BIN}/k3s": binaries[self._release.binary]}
 
     def install(
         self, node: Node, cell: Cell, kubelet: Mapping[str, Any], *, user_access: bool = False, isolated: bool = False
@@ -98,12 +100,7 @@ class K3s(Distro):
         host = node.host
         gates = {component: resolve_gates(cell, component) for component in GATED_COMPONENTS}
         config = build_kubelet_config(gates["kubelet"], {"address": "127.0.0.1"}, kubelet)
-        # k3s chooses the cgroup driver of containerd and the kubelet together; it is only verified.
-        drop_in = {name: value for name, value in config.items() if name != "cgroupDriver"}
-        texts = place_scripts(self._scripts)
-        texts["/etc/rancher/k3s/config.yaml"] = (json.dumps({**CONFIG, **_build_gate_arguments(gates)}), 0o600)
-        texts[f"{DATA}/agent/etc/kubelet.conf.d/50-lab.conf"] = (json.dumps(drop_in), 0o600)
-        put_texts(host, texts)
+        put_texts(host, place_scripts(self._scripts) | _render_config_files(gates, config))
         journal.restart_if_unreadable(host)
         # What the first boot left in the cache can keep a 4 GB node under memory pressure, so that it never gets ready.
         page_cache.drop(host)
@@ -113,14 +110,8 @@ class K3s(Distro):
             kubeconfig="/etc/rancher/k3s/k3s.yaml",
         )
         check = NodeCheck(host, kubectl, (UNIT,))
-        try:
-            _start(host, check)
-        except (CommandError, NodeFault):
-            # Some releases can exit during their first start (k3s-io/k3s#7328), which the installer's unit hides.
-            _start(host, check)
-        host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_busybox.sh", f"{BIN}/busybox"), timeout_s=START_S))
-        ctr = (f"{BIN}/ctr", "--address", SOCKET)
-        host.run(Command(argv=("python3", "-B", f"{SCRIPTS}/oci_image.py", f"{BIN}/busybox", *ctr), timeout_s=120))
+        _start_with_retry(host, check)
+        _import_lab_images(host)
         environment, raw_output = read_back(
             node,
             kubectl,
@@ -135,17 +126,15 @@ class K3s(Distro):
             binaries=self._releases.get(self._release, cell.version),
         )
         if cell.minor > LAST_LISTED:
-            _check_fields(cell, kubelet, parse_object(raw_output["configz.json"])["kubeletconfig"])
-        if self._architecture() == "arm64":
-            environment = replace(environment, must_agree={**environment.must_agree, "architecture": "arm64"})
-        version = split_sections(raw_output["node-facts.txt"])["k3s"].partition("\n")[0].removeprefix("k3s version ")
+            reported = parse_object(raw_output["configz.json"])["kubeletconfig"]
+            _check_fields(cell, kubelet, reported)
         return Cluster(
             node=node,
             cell=cell,
             kubectl=kubectl,
             kubelet_unit=UNIT,
             credentials_folder=CREDENTIALS,
-            environment=replace(environment, shown={**environment.shown, "k3s": version}),
+            environment=self._complete_environment(environment, raw_output["node-facts.txt"]),
             texts=raw_output,
             swap=_reject_swap,
             read_clock_s=check.read_clock_s,
@@ -154,11 +143,34 @@ class K3s(Distro):
             check_processes=check.check_processes,
         )
 
+    def _complete_environment(self, environment: Environment, node_facts: str) -> Environment:
+        """Add the version of k3s, and the architecture if it is not the usual one."""
+        must_agree = dict(environment.must_agree)
+        if self._architecture() == "arm64":
+            must_agree["architecture"] = "arm64"
+        version_output = split_sections(node_facts)["k3s"]
+        first_line = version_output.partition("\n")[0]
+        shown = {**environment.shown, "k3s": first_line.removeprefix("k3s version ")}
+        return replace(environment, must_agree=must_agree, shown=shown)
+
 
 def _check_fields(cell: Cell, settings: Mapping[str, Any], reported: Mapping[str, Any]) -> None:
     """Raise NodeError for unknown fields. The kubelet does not log those of a drop-in."""
     if fields := find_unlisted_fields(settings, cell.minor, reported):
         raise NodeError(explain_unknown_fields(fields, cell.version, cell.minor))
+
+
+def _render_config_files(
+    gates: Mapping[str, Mapping[str, bool]], kubelet_config: Mapping[str, Any]
+) -> dict[str, tuple[str, int]]:
+    """Return the configuration of k3s and of its kubelet, as (content, mode) by path."""
+    k3s_config = {**CONFIG, **_build_gate_arguments(gates)}
+    # k3s chooses the cgroup driver of containerd and the kubelet together; it is only verified.
+    drop_in = {name: value for name, value in kubelet_config.items() if name != "cgroupDriver"}
+    return {
+        "/etc/rancher/k3s/config.yaml": (json.dumps(k3s_config), 0o600),
+        f"{DATA}/agent/etc/kubelet.conf.d/50-lab.conf": (json.dumps(drop_in), 0o600),
+    }
 
 
 def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, list[str]]:
@@ -170,9 +182,26 @@ def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, 
     return arguments
 
 
+def _start_with_retry(host: Host, check: NodeCheck) -> None:
+    try:
+        _start(host, check)
+    except (CommandError, NodeFault):
+        # Some releases can exit during their first start (k3s-io/k3s#7328), which the installer's unit hides.
+        _start(host, check)
+
+
 def _start(host: Host, check: NodeCheck) -> None:
-    start_units(host, Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S), (UNIT,))
+    command = Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S)
+    start_units(host, command, (UNIT,))
     check.wait_ready("", Deadline.after(START_S))
+
+
+def _import_lab_images(host: Host) -> None:
+    busybox = f"{BIN}/busybox"
+    host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_busybox.sh", busybox), timeout_s=START_S))
+    ctr = (f"{BIN}/ctr", "--address", SOCKET)
+    argv = ("python3", "-B", f"{SCRIPTS}/oci_image.py", busybox, *ctr)
+    host.run(Command(argv=argv, timeout_s=120))
 
 
 def _reject_swap(component: str, change: str, kubelet: Mapping[str, Any]) -> Cluster:

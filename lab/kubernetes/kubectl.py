@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import CommandError, ParseError
+from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
-from lab.kubernetes.status import read_status
+from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 
 if TYPE_CHECKING:
@@ -38,14 +38,16 @@ class Kubectl:
         """Run kubectl. Raise CommandError on failure unless ``check`` is False."""
         flags = (f"--kubeconfig={self.kubeconfig}", f"--request-timeout={timeout_s:g}s")
         argv = (*CLEAN_ENVIRONMENT, *self.argv, *flags, *args)
-        return self.host.run(
-            Command(argv=argv, stdin=stdin, timeout_s=timeout_s + 10, check=check, repeatable=repeatable)
-        )
+        command = Command(argv=argv, stdin=stdin, timeout_s=timeout_s + 10, check=check, repeatable=repeatable)
+        return self.host.run(command)
 
     def get(self, *args: str) -> dict[str, Any]:
         """Return the parsed output of ``kubectl get … -o json``."""
-        listing = self.api.list_objects(*args) if self.api else None
-        return parse_object(self.get_text(*args)) if listing is None else listing
+        if self.api:
+            listing = self.api.list_objects(*args)
+            if listing is not None:
+                return listing
+        return parse_object(self.get_text(*args))
 
     def get_text(self, *args: str) -> str:
         """Return the raw output of ``kubectl get … -o json``."""
@@ -53,7 +55,9 @@ class Kubectl:
 
     def raw(self, path: str) -> str:
         """Get an API path, such as ``/readyz`` or ``/metrics``."""
-        return self.api.get(path) if self.api else self.call("get", "--raw", path, repeatable=True).stdout
+        if self.api:
+            return self.api.get(path)
+        return self.call("get", "--raw", path, repeatable=True).stdout
 
     def apply(self, manifest: str) -> None:
         """Apply a manifest server-side, which is idempotent."""
@@ -63,8 +67,10 @@ class Kubectl:
 
     def create(self, manifest: str, *, dry_run: bool = False, check: bool = True) -> Completed:
         """Create objects. A dry run passes through admission but stores nothing, so only it is retried."""
-        args = ["create", "-f", "-", *(["--dry-run=server"] if dry_run else []), "-o", "name"]
-        return self.call(*args, stdin=manifest, check=check, repeatable=dry_run)
+        args = ["create", "-f", "-"]
+        if dry_run:
+            args.append("--dry-run=server")
+        return self.call(*args, "-o", "name", stdin=manifest, check=check, repeatable=dry_run)
 
     def wait_ready(self, since: str, deadline: Deadline) -> None:
         """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock."""
@@ -73,12 +79,12 @@ class Kubectl:
         def probe() -> tuple[bool, str]:
             items = self.get("nodes,serviceaccounts", "-A")["items"]
             accounts = {item["metadata"]["namespace"] for item in items if item["kind"] == "ServiceAccount"}
-            node = read_status(next((item for item in items if item["metadata"]["name"] == NODE), None))
-            is_current = all(
-                (node.find(name).last_heartbeat_time or "") >= since for name in ("Ready", "MemoryPressure")
-            )
-            is_ready = node.is_healthy and is_current and {NAMESPACE, "kube-system"} <= accounts
-            return is_ready, f"{node.summarize_conditions()}{'' if is_current else ' (outdated)'}, {accounts}"
+            node = read_status(_find_named(items, NODE))
+            is_current = _has_heartbeat_since(node, since)
+            has_accounts = {NAMESPACE, "kube-system"} <= accounts
+            is_ready = node.is_healthy and is_current and has_accounts
+            note = "" if is_current else " (outdated)"
+            return is_ready, f"{node.summarize_conditions()}{note}, {accounts}"
 
         wait_until("the node to be Ready", probe, deadline, interval_s=0.3)
 
@@ -90,10 +96,26 @@ class Kubectl:
         self.call("delete", *pods, *args, repeatable=True)
 
 
+def _find_named(objects: Sequence[JSON], name: str) -> JSON | None:
+    for obj in objects:
+        if obj["metadata"]["name"] == name:
+            return obj
+    return None
+
+
+def _has_heartbeat_since(node: Status, since: str) -> bool:
+    for condition in ("Ready", "MemoryPressure"):
+        heartbeat = node.find(condition).last_heartbeat_time or ""
+        if heartbeat < since:
+            return False
+    return True
+
+
 def require_response(result: Completed) -> Completed:
     """Raise CommandError unless kubectl succeeded or the API server rejected the request."""
     if result.exit_status != 0 and not REJECTION.search(result.stderr):
-        raise CommandError(f"kubectl exited with status {result.exit_status}: {result.stderr.strip()[-400:]}")
+        tail = result.stderr.strip()[-400:]
+        raise CommandError(f"kubectl exited with status {result.exit_status}: {tail}")
     return result
 
 

@@ -39,8 +39,11 @@ def find_unlisted_fields(settings: Mapping[str, Any], minor: int, reported: Mapp
     listed = list_fields(minor)
     structures = {path.rpartition(".")[0] for path in listed}
     known = listed | set(_list_paths(reported, structures))
-    unknown = [path for path in _list_paths(settings, structures) if path not in known]
-    return list(dict.fromkeys(unknown))
+    unknown = []
+    for path in _list_paths(settings, structures):
+        if path not in known and path not in unknown:
+            unknown.append(path)
+    return unknown
 
 
 def _list_paths(value: Any, structures: Collection[str], parent: str = "") -> Iterator[str]:
@@ -62,8 +65,9 @@ def explain_unknown_fields(fields: Sequence[str], version: str, minor: int) -> s
     for field in fields:
         path = re.sub(r"\[\d+\]", "", field)
         matches = difflib.get_close_matches(path.lower(), by_lower_case, n=1, cutoff=0.8)
-        if matches and by_lower_case[matches[0]] != path:
-            descriptions.append(f"{field} (did you mean {by_lower_case[matches[0]]}?)")
+        closest = by_lower_case[matches[0]] if matches else path
+        if closest != path:
+            descriptions.append(f"{field} (did you mean {closest}?)")
         else:
             descriptions.append(field)
     return (

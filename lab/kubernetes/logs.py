@@ -26,7 +26,8 @@ NODE_LOGS = {
 
 def collect_logs(node: Node, cluster: Cluster | None) -> Iterator[tuple[str, str]]:
     """Yield the name and text of every log. The text of one that cannot be collected is the reason."""
-    for path in (node.folder / "console.log", *(node.folder / "control-plane").glob("*.log")):
+    control_plane_logs = (node.folder / "control-plane").glob("*.log")
+    for path in (node.folder / "console.log", *control_plane_logs):
         if path.exists():
             yield path.name, path.read_text(errors="replace")
     yield from _collect_node_logs(node)

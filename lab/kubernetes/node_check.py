@@ -53,8 +53,10 @@ class NodeCheck:
             )
         # A full disk is the subject of some experiments.
         needs_disk = is_fresh or not experiment.writes_to_disk
-        if needs_disk and (reason := disk.explain_shortage(self._host, STAGE_DISK_MIB)):
-            raise NodeFault(f"the node's disk is too full: {reason}")
+        if needs_disk:
+            reason = disk.explain_shortage(self._host, STAGE_DISK_MIB)
+            if reason:
+                raise NodeFault(f"the node's disk is too full: {reason}")
         try:
             pods = self._kubectl.get("pods", "-A")["items"]
         except (CommandError, WaitTimeout) as error:
@@ -71,7 +73,7 @@ class NodeCheck:
         if not force and time.monotonic() - self._checked_at < INTERVAL_S:
             return
         self._checked_at = -math.inf
-        states = _run(self._host, "systemctl", "show", "--property=ActiveState", "--value", *self._units).split()
+        states = _read_property(self._host, "ActiveState", *self._units).split()
         for unit, state in zip(self._units, states, strict=True):
             if state != "active" and unit not in self._stopped_units:
                 raise _build_exit_fault(self._host, unit)
@@ -102,7 +104,7 @@ def start_units(host: Host, command: Command, units: Sequence[str]) -> str:
     except CommandError as error:
         for unit in units:
             # A unit that was never started, or was stopped, has no failure to explain.
-            if _run(host, "systemctl", "show", "--property=Result", "--value", unit).strip() != "success":
+            if _read_property(host, "Result", unit).strip() != "success":
                 raise _build_exit_fault(host, unit) from error
         raise
 
@@ -131,25 +133,37 @@ def read_log(host: Host, unit: str) -> str:
     return _run(host, "journalctl", "--unit", unit, "--lines=20000", "--output=cat", "--all", "--no-pager", "--quiet")
 
 
+def _read_property(host: Host, name: str, *units: str) -> str:
+    return _run(host, "systemctl", "show", f"--property={name}", "--value", *units)
+
+
 def _run(host: Host, *argv: str) -> str:
     return host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout
 
 
 def find_foreign_pods(pods: Sequence[JSON], objects: Collection[tuple[str, str]]) -> list[str]:
     """Describe the active pods that are not among ``objects`` (namespace, name) and were not created for one."""
+    descriptions = []
+    for pod in pods:
+        status = read_status(pod)
+        if status.is_finished:
+            continue
+        metadata = pod["metadata"]
+        if _is_own(metadata, objects):
+            continue
+        if pod.get("spec", {}).get("schedulerName") == NO_SCHEDULER:
+            continue
+        descriptions.append(f"{metadata['namespace']}/{metadata['name']} ({status.summarize()})")
+    return descriptions
 
-    def is_own(metadata: JSON) -> bool:
+
+def _is_own(metadata: JSON, objects: Collection[tuple[str, str]]) -> bool:
+    for namespace, name in objects:
+        if namespace != metadata["namespace"]:
+            continue
+        if metadata["name"] == name:
+            return True
         # Mirror pods and the pods of a controller have an owner, and a suffix after the object's name.
-        return any(
-            metadata["name"] == name or (metadata.get("ownerReferences") and metadata["name"].startswith(f"{name}-"))
-            for namespace, name in objects
-            if namespace == metadata["namespace"]
-        )
-
-    return [
-        f"{pod['metadata']['namespace']}/{pod['metadata']['name']} ({read_status(pod).summarize()})"
-        for pod in pods
-        if not read_status(pod).is_finished
-        and not is_own(pod["metadata"])
-        and pod.get("spec", {}).get("schedulerName") != NO_SCHEDULER
-    ]
+        if metadata.get("ownerReferences") and metadata["name"].startswith(f"{name}-"):
+            return True
+    return False

@@ -33,12 +33,15 @@ class Pki:
     def make(cls, *addresses: str) -> Pki:
         """Create a CA and certificates that are valid for loopback and ``addresses``."""
         authority = trustme.CA()
-        texts = {"ca.crt": authority.cert_pem.bytes().decode(), "ca.key": authority.private_key_pem.bytes().decode()}
+        texts = {
+            "ca.crt": _decode(authority.cert_pem),
+            "ca.key": _decode(authority.private_key_pem),
+        }
         register_secret(texts["ca.key"])
         for subject, (name, group) in SUBJECTS.items():
             pair = authority.issue_cert("localhost", "127.0.0.1", *addresses, common_name=name, organization_name=group)
-            texts[f"{subject}.crt"] = pair.cert_chain_pems[0].bytes().decode()
-            texts[f"{subject}.key"] = pair.private_key_pem.bytes().decode()
+            texts[f"{subject}.crt"] = _decode(pair.cert_chain_pems[0])
+            texts[f"{subject}.key"] = _decode(pair.private_key_pem)
             register_secret(texts[f"{subject}.key"])
         texts["sa.key"] = texts["apiserver.key"]
         return cls(texts)
@@ -50,7 +53,10 @@ class Pki:
             return base64.b64encode(self.texts[name].encode()).decode()
 
         cluster = {"server": url, "certificate-authority-data": encode("ca.crt")}
-        user = {"client-certificate-data": encode(f"{subject}.crt"), "client-key-data": encode(f"{subject}.key")}
+        user = {
+            "client-certificate-data": encode(f"{subject}.crt"),
+            "client-key-data": encode(f"{subject}.key"),
+        }
         return json.dumps(
             {
                 "apiVersion": "v1",
@@ -61,3 +67,7 @@ class Pki:
                 "current-context": "lab",
             }
         )
+
+
+def _decode(pem: trustme.Blob) -> str:
+    return pem.bytes().decode()

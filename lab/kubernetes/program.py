@@ -31,40 +31,50 @@ def ensure_executable(program: Program, cache: Path, progress: Callable[[str], N
     """Return the executable. A Go module is built and cached by source digest; failure raises UsageError."""
     if not program.is_module:
         return program.path
-
-    def describe_progress(output: str) -> str:
-        return f"building {program.name}: {output.count(chr(10))} packages so far"
-
     target = cache / "programs" / f"{program.path.name}-{program.digest()[:12]}"
     target.parent.mkdir(parents=True, exist_ok=True)
     with FileLock(f"{target}.lock"):
         if not target.exists():
-            go, partial = build.find_go(cache, progress), target.with_suffix(".new")
-            progress(f"building {program.name} (the first build takes a few minutes)")
-            # The build must not modify the module: its files are part of the stamp.
-            flags = ["-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", build.NO_DEBUGGING]
-            try:
-                build.run(
-                    [go, "build", "-v", *flags, "-o", str(partial), "."], program.path, progress, describe_progress
-                )
-            except NodeError as error:
-                raise UsageError(f"[node] program {program.path}: {error}") from error
+            partial = target.with_suffix(".new")
+            _build_module(program, partial, cache, progress)
             partial.rename(target)
     return target
 
 
+def _build_module(program: Program, target: Path, cache: Path, progress: Callable[[str], None]) -> None:
+    def describe_progress(output: str) -> str:
+        packages = output.count("\n")
+        return f"building {program.name}: {packages} packages so far"
+
+    go = build.find_go(cache, progress)
+    progress(f"building {program.name} (the first build takes a few minutes)")
+    # The build must not modify the module: its files are part of the stamp.
+    flags = ["-mod=readonly", "-trimpath", "-buildvcs=false", "-ldflags=-s -w", build.NO_DEBUGGING]
+    argv = [go, "build", "-v", *flags, "-o", str(target), "."]
+    try:
+        build.run(argv, program.path, progress, describe_progress)
+    except NodeError as error:
+        raise UsageError(f"[node] program {program.path}: {error}") from error
+
+
 def start(program: Program, cluster: Cluster) -> None:
     """Start the program and wait for its readiness notification. On failure, raise NodeError with the log tail."""
-    env = {"KUBECONFIG": f"{cluster.credentials_folder}/kubelet.kubeconfig", "NODE_NAME": NODE}
     cluster.kubectl.apply(BINDING)
     host = cluster.node.host
     argv = (
-        "systemd-run", "--quiet", f"--unit={UNIT}", "--service-type=notify",
+        "systemd-run",
+        "--quiet",
+        f"--unit={UNIT}",
+        "--service-type=notify",
         # A shell script notifies from a child process, systemd-notify.
-        "--property=NotifyAccess=all", f"--property=TimeoutStartSec={READY_S}",
-        *(f"--setenv={name}={value}" for name, value in env.items()), ON_NODE,
-    )  # fmt: skip
-    if host.run(Command(argv=argv, timeout_s=READY_S + 60, check=False)).exit_status != 0:
+        "--property=NotifyAccess=all",
+        f"--property=TimeoutStartSec={READY_S}",
+        f"--setenv=KUBECONFIG={cluster.credentials_folder}/kubelet.kubeconfig",
+        f"--setenv=NODE_NAME={NODE}",
+        ON_NODE,
+    )
+    result = host.run(Command(argv=argv, timeout_s=READY_S + 60, check=False))
+    if result.exit_status != 0:
         # On a busy node, journald may not have stored the program's last lines yet.
         host.run(Command(argv=("journalctl", "--sync"), repeatable=True, check=False))
         journal = ("journalctl", "-u", UNIT, "-n", "20", "-o", "cat", "--no-pager")

@@ -27,10 +27,14 @@ def collect_facts(node: Node, script: str) -> NodeFacts:
 
 def query_kubelet(host: Host, credentials: str, *paths: str) -> str:
     """Return the responses of kubelet endpoints, each followed by a newline."""
+    urls = [f"{KUBELET_URL}/{path}" for path in paths]
     argv = (
-        "curl", "--silent", "--show-error", "--fail", "--write-out", "\\n", "--cacert", f"{credentials}/ca.crt",
-        "--cert", f"{credentials}/reader.crt", "--key", f"{credentials}/reader.key",
-        *(f"{KUBELET_URL}/{path}" for path in paths),
+        "curl", "--silent", "--show-error", "--fail",
+        "--write-out", "\\n",
+        "--cacert", f"{credentials}/ca.crt",
+        "--cert", f"{credentials}/reader.crt",
+        "--key", f"{credentials}/reader.key",
+        *urls,
     )  # fmt: skip
     return host.run(Command(argv=argv, repeatable=True)).stdout
 
@@ -53,26 +57,57 @@ def read_back(
     Raise NodeError if it differs from ``cells`` or ``gates`` (by component), the kubelet's ``config`` or ``binaries``.
     ``other_metrics`` are those of components other than the API server and the kubelet.
     """
-    configz, _, kubelet_metrics = query_kubelet(node.host, credentials, "configz", "metrics").partition("\n")
+    responses = query_kubelet(node.host, credentials, "configz", "metrics")
+    configz, _, kubelet_metrics = responses.partition("\n")
     metrics = {"apiserver": kubectl.raw("/metrics"), "kubelet": kubelet_metrics, **other_metrics}
-    version = kubectl.raw("/version")
-    for component, actual in (("apiserver", parse_object(version)["gitVersion"]), ("kubelet", facts.kubelet)):
-        # Ignore build metadata.
-        if actual.partition("+")[0] != cells[component].version.partition("+")[0]:
-            raise NodeError(f"the {component} reports version {actual}, expected {cells[component].version}")
+    version_json = kubectl.raw("/version")
+    _check_version("apiserver", parse_object(version_json)["gitVersion"], cells["apiserver"].version)
+    _check_version("kubelet", facts.kubelet, cells["kubelet"].version)
     if facts.kubelet_sha256 not in binaries.sha256.values():
         raise NodeError(f"the kubelet in {binaries.folder} differs from the node's; was it rebuilt during the run?")
     check_config_applied(node.id, config, configz)
+    environment = Environment(
+        must_agree=_collect_must_agree(node, facts, configz, control_plane),
+        shown=_collect_shown(node, facts, binaries),
+    )
+    texts = {
+        "node-facts.txt": facts.text,
+        "configz.json": f"{configz}\n",
+        "apiserver-version.json": f"{version_json}\n",
+        "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
+        **verify_gates(cells, gates, metrics),
+    }
+    if node.kernel_lacks:
+        texts[KERNEL_LACKS] = ", ".join(node.kernel_lacks) + "\n"
+    return environment, texts
+
+
+def _check_version(component: str, actual: str, expected: str) -> None:
+    # Ignore build metadata.
+    if actual.partition("+")[0] != expected.partition("+")[0]:
+        raise NodeError(f"the {component} reports version {actual}, expected {expected}")
+
+
+def _collect_must_agree(node: Node, facts: NodeFacts, configz: str, control_plane: str) -> dict[str, str]:
+    """Return the facts that must be equal for attempts to share a table."""
+    kubelet_config = parse_object(configz)["kubeletconfig"]
+    memory_mib = node.facts.get("memory_mib", str(facts.memory_kib // 1024))
     must_agree = {
         "provider": node.provider,
         "engine": node.facts.get("engine", "none"),
         "cgroup_mode": facts.cgroup_mode,
-        "cgroup_driver": str(parse_object(configz)["kubeletconfig"].get("cgroupDriver", "not reported")),
+        "cgroup_driver": str(kubelet_config.get("cgroupDriver", "not reported")),
         "vcpus": str(facts.cpus),
-        "memory_class": f"{node.facts.get('memory_mib', str(facts.memory_kib // 1024))} MiB",
+        "memory_class": f"{memory_mib} MiB",
         "control_plane": control_plane,
-        **({"swap": f"{node.facts['swap_mib']} MiB"} if "swap_mib" in node.facts else {}),
     }
+    if "swap_mib" in node.facts:
+        must_agree["swap"] = f"{node.facts['swap_mib']} MiB"
+    return must_agree
+
+
+def _collect_shown(node: Node, facts: NodeFacts, binaries: Binaries) -> dict[str, str]:
+    """Return the facts that are only displayed, without the unknown ones."""
     shown = {
         "kernel": facts.kernel,
         "cpu_model": facts.cpu_model,
@@ -83,16 +118,7 @@ def read_back(
         "kubelet_sha256": facts.kubelet_sha256,
         "artifact_origin": binaries.origin,
     }
-    texts = {
-        "node-facts.txt": facts.text,
-        "configz.json": f"{configz}\n",
-        "apiserver-version.json": f"{version}\n",
-        "binaries.json": json.dumps(binaries.sha256, indent=1) + "\n",
-        **verify_gates(cells, gates, metrics),
-    }
-    if node.kernel_lacks:
-        texts[KERNEL_LACKS] = ", ".join(node.kernel_lacks) + "\n"
-    return Environment(must_agree=must_agree, shown={name: value for name, value in shown.items() if value}), texts
+    return {name: value for name, value in shown.items() if value}
 
 
 def verify_gates(
@@ -105,7 +131,8 @@ def verify_gates(
         texts[f"gates-{component}.txt"] = filter_gate_metrics(text, cells[component])
     unknown = {}
     for component, cell in cells.items():
-        if names := cell.select_gates(component).keys() - gates[component].keys():
+        names = cell.select_gates(component).keys() - gates[component].keys()
+        if names:
             unknown[component] = sorted(names)
     if unknown:
         texts[UNKNOWN_GATES] = json.dumps(unknown, indent=1) + "\n"

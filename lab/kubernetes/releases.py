@@ -62,7 +62,8 @@ class Product:
     @property
     def mirror(self) -> str:
         """The download URL, which a variable such as LAB_KUBERNETES_MIRROR overrides."""
-        return os.environ.get(self.variable or f"LAB_{self.name.upper()}_MIRROR", self.address).rstrip("/")
+        variable = self.variable or f"LAB_{self.name.upper()}_MIRROR"
+        return os.environ.get(variable, self.address).rstrip("/")
 
     def locate(self, pattern: str, version: str) -> str:
         """Return the URL of a file of a release."""
@@ -128,12 +129,15 @@ def find_version(text: str, distro: str = "upstream") -> str:
     """Resolve ``1.36`` to its newest release and ``1.36.5`` to ``v1.36.5`` or ``v1.36.5+k3s1``, or raise UsageError."""
     version = text if text.startswith("v") else f"v{text}"
     if MINOR.fullmatch(version):
-        known = [release for release in KNOWN.get(distro, KNOWN["upstream"]) if release.startswith(f"{version}.")]
+        releases = KNOWN.get(distro, KNOWN["upstream"])
+        known = [release for release in releases if release.startswith(f"{version}.")]
         version = known[-1] if known else fetch_newest_patch(version)
     if not VERSION_PATTERN.fullmatch(version):
         raise UsageError(f"version {version!r} is not of the form v1.36.3")
     suffix = kubernetes.distro(distro).version_suffix
-    return f"{version}{suffix}1" if suffix and "+" not in version else version
+    if suffix and "+" not in version:
+        return f"{version}{suffix}1"
+    return version
 
 
 def fetch_newest_patch(minor: str) -> str:
@@ -162,7 +166,9 @@ class Releases:
 
     def version(self, text: str, distro: str = "upstream") -> str:
         """Resolve a version, or register a custom build if ``text`` is a path."""
-        return self.register_build(Path(text)) if "/" in text else find_version(text, distro)
+        if "/" in text:
+            return self.register_build(Path(text))
+        return find_version(text, distro)
 
     def register_build(self, folder: Path) -> str:
         """Register a custom build, such as ``_output/bin``, and return its version.
@@ -174,8 +180,9 @@ class Releases:
             targets = " ".join(f"cmd/{name}" for name in missing)
             raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
         sha256 = {name: compute_sha256(folder / name) for name in COMPONENTS}
-        output = build.run([str(folder.absolute() / "kubelet"), "--version"], folder, self._progress)
-        digest = hashlib.sha256("".join(sha256.values()).encode()).hexdigest()[:8]
+        output = self._ask_version(folder.absolute() / "kubelet")
+        checksums = "".join(sha256.values())
+        digest = hashlib.sha256(checksums.encode()).hexdigest()[:8]
         release = RELEASE_OR_PRERELEASE.match(output.split()[-1])
         if release is None:
             raise UsageError(f"{folder}/kubelet --version printed {output.strip()!r}, not a Kubernetes version")
@@ -188,6 +195,9 @@ class Releases:
                 (entry / name).symlink_to((folder / name).absolute())
             _write_origin(entry, "own", sha256)
         return version
+
+    def _ask_version(self, binary: Path) -> str:
+        return build.run([str(binary), "--version"], binary.parent, self._progress)
 
     def get(self, product: Product, version: str) -> Binaries:
         """Return the binaries of a version. If all sources fail, raise NodeError with their errors."""
@@ -208,15 +218,21 @@ class Releases:
 
     def _select_etcd(self, preferred: str) -> str:
         """Accept another version of etcd from the artifacts, which may have been exported with Debian's."""
-        paths = sorted(self._artifacts.glob(f"etcd-v*-{ARCH}*")) if self._artifacts else []
-        versions = [path.name.removeprefix("etcd-").partition(f"-{ARCH}")[0] for path in paths]
-        return versions[-1] if versions and preferred not in versions else preferred
+        if self._artifacts is None:
+            return preferred
+        versions = []
+        for path in sorted(self._artifacts.glob(f"etcd-v*-{ARCH}*")):
+            version, _, _ = path.name.removeprefix("etcd-").partition(f"-{ARCH}")
+            versions.append(version)
+        if not versions or preferred in versions:
+            return preferred
+        return versions[-1]
 
     def _rename_debian_etcd(self, entry: Path) -> Path:
         """Move Debian's etcd to the entry of its real version. A link saves later runs the failing download."""
         if entry.is_symlink():
             return entry.resolve()
-        output = build.run([str(entry / ETCD.binary), "--version"], entry, self._progress)
+        output = self._ask_version(entry / ETCD.binary)
         version = re.match(r"etcd Version: (\S+)", output)
         if version is None:
             raise NodeError(f"{entry / ETCD.binary} --version printed {output[:80]!r}; delete that folder")
@@ -230,7 +246,10 @@ class Releases:
 
     def plan_build(self, product: Product, version: str) -> tuple[str, float] | None:
         """Return the description and CPU seconds of the build that :meth:`get` would run, if any."""
-        if not product.build_cpu_s or (self._locate_entry(product, version) / "origin.json").exists():
+        if not product.build_cpu_s:
+            return None
+        entry = self._locate_entry(product, version)
+        if (entry / "origin.json").exists():
             return None
         if self._find_artifact(product, version):
             return None
@@ -247,8 +266,11 @@ class Releases:
             return None
         archive, single, folder = self._locate_artifacts(product, version)
         # kube-proxy has the version of Kubernetes, but a folder of Kubernetes need not contain it.
-        last = folder / product.binary if product.file else folder
-        return next((path for path in (archive, single, last) if path.exists()), None)
+        in_folder = folder / product.binary if product.file else folder
+        for path in (archive, single, in_folder):
+            if path.exists():
+                return path
+        return None
 
     def _locate_artifacts(self, product: Product, version: str) -> tuple[Path, Path, Path]:
         """Return the candidate paths: a compressed binary, a plain binary and a folder."""
@@ -267,6 +289,7 @@ class Releases:
         sources = {"artifacts": self._copy, "download": self._fetch}
         if product.name in _list_builders():
             sources["build"] = self._compile
+        last_origin = list(sources)[-1]
         for origin, source in sources.items():
             shutil.rmtree(entry, ignore_errors=True)
             entry.mkdir()
@@ -276,21 +299,13 @@ class Releases:
                 raise
             except (NodeError, OSError, ValueError, EOFError, lzma.LZMAError, tarfile.TarError) as error:
                 reasons.append(f"  {origin}: {error}")
-                if origin != list(sources)[-1] and (self._artifacts or origin != "artifacts"):
+                is_expected = origin == "artifacts" and self._artifacts is None
+                if origin != last_origin and not is_expected:
                     self._progress(f"warning: {product.name} {version}: {origin}: {error}; trying the next source")
                 continue
-            if (entry / KUBERNETES.binary).exists():
-                for name in COMPONENTS:
-                    (entry / name).symlink_to(KUBERNETES.binary)
-            for path in entry.iterdir():
-                path.chmod(0o755)
-            _write_origin(
-                entry, origin, {path.name: integrity.compute_checksum(path) for path in sorted(entry.iterdir())}
-            )
+            _complete_entry(entry, origin)
             return
-        known = ", ".join(KNOWN["k3s" if product.name == "k3s" else "upstream"])
-        hint = "" if product in (KUBE_PROXY, COREDNS) else f" (known releases: {known})"
-        summary = f"{product.name} {version} could not be downloaded or built{hint}:"
+        summary = _explain_unavailable(product, version)
         raise NodeError("\n".join([summary, *reasons]))
 
     def _copy(self, entry: Path, product: Product, version: str) -> None:
@@ -308,7 +323,8 @@ class Releases:
             verify(self._artifacts, single)
             shutil.copyfile(single, entry / product.binary)
         else:
-            for name in (product.binary,) if product.file else COMPONENTS:
+            names = (product.binary,) if product.file else COMPONENTS
+            for name in names:
                 verify(self._artifacts, folder / name)
                 shutil.copyfile(folder / name, entry / name)
 
@@ -330,7 +346,8 @@ class Releases:
             asset.unlink()
 
     def _compile(self, entry: Path, product: Product, version: str) -> None:
-        _list_builders()[product.name](version, entry / product.binary, self._cache, self._progress)
+        builder = _list_builders()[product.name]
+        builder(version, entry / product.binary, self._cache, self._progress)
 
 
 def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
@@ -343,6 +360,26 @@ def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:
     }
 
 
+def _explain_unavailable(product: Product, version: str) -> str:
+    summary = f"{product.name} {version} could not be downloaded or built"
+    if product in (KUBE_PROXY, COREDNS):
+        return f"{summary}:"
+    distro = "k3s" if product.name == "k3s" else "upstream"
+    return f"{summary} (known releases: {', '.join(KNOWN[distro])}):"
+
+
+def _complete_entry(entry: Path, origin: str) -> None:
+    """Link the components to a multi-call binary, make all files executable and record their checksums."""
+    if (entry / KUBERNETES.binary).exists():
+        for name in COMPONENTS:
+            (entry / name).symlink_to(KUBERNETES.binary)
+    paths = sorted(entry.iterdir())
+    for path in paths:
+        path.chmod(0o755)
+    sha256 = {path.name: integrity.compute_checksum(path) for path in paths}
+    _write_origin(entry, origin, sha256)
+
+
 def _write_origin(entry: Path, origin: str, sha256: Mapping[str, str]) -> None:
     """Mark a cache entry as complete. Call this last."""
     write_atomically(entry / "origin.json", json.dumps({"origin": origin, "sha256": sha256}))
@@ -353,6 +390,8 @@ def _find_damaged(entry: Path) -> Path | None:
     try:
         record = json.loads((entry / "origin.json").read_bytes())
         # A custom build is linked, not copied. If it is rebuilt during a run, the node's readback says so.
-        return None if record["origin"] == "own" else integrity.find_damaged(entry, record["sha256"])
+        if record["origin"] == "own":
+            return None
+        return integrity.find_damaged(entry, record["sha256"])
     except (OSError, ValueError, LookupError, TypeError):
         return entry / "origin.json"

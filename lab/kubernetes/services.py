@@ -112,5 +112,7 @@ def wait_ready(host: Host, check_processes: Callable[[], None]) -> None:
     try:
         wait_until("cluster DNS", probe, Deadline.after(START_S), interval_s=0.3)
     except WaitTimeout as error:
-        causes = [explain_delay(name, read_log(host, unit)) for name, unit in zip(COMPONENTS, UNITS, strict=True)]
+        causes = []
+        for component, unit in zip(COMPONENTS, UNITS, strict=True):
+            causes.append(explain_delay(component, read_log(host, unit)))
         raise WaitTimeout("\n".join([*causes, str(error)])) from error

@@ -70,7 +70,11 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     @property
     def ids(self) -> tuple[str, ...]:
         """The IDs of the current and the previous instance."""
-        return tuple(dict.fromkeys(filter(None, [self.id, *(ended.id for ended in self.terminations)])))
+        ids = [self.id] if self.id else []
+        for termination in self.terminations:
+            if termination.id and termination.id not in ids:
+                ids.append(termination.id)
+        return tuple(ids)
 
     @property
     def is_running(self) -> bool:
@@ -85,7 +89,8 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     @property
     def last_termination(self) -> StateDetails:
         """The newest termination; an empty one if there is none."""
-        return next(iter(self.terminations), StateDetails())
+        terminations = self.terminations
+        return terminations[0] if terminations else StateDetails()
 
 
 NOT_CREATED = ContainerStatus(restart_count=0, state=ContainerState())
@@ -109,7 +114,8 @@ class Status(_Record, frozen=True):
     @property
     def containers(self) -> dict[str, ContainerStatus]:
         """The init containers and containers by name."""
-        return {status.name: status for status in (*self.init_container_statuses, *self.container_statuses)}
+        statuses = (*self.init_container_statuses, *self.container_statuses)
+        return {status.name: status for status in statuses}
 
     @property
     def restarts(self) -> int:
@@ -135,11 +141,14 @@ class Status(_Record, frozen=True):
     @property
     def is_healthy(self) -> bool:
         """Whether the node is Ready and has no memory pressure."""
-        return self.find("Ready").status == "True" and self.find("MemoryPressure").status == "False"
+        return self.is_ready is True and self.find("MemoryPressure").status == "False"
 
     def find(self, condition: str) -> Condition:
         """Return a condition; an empty one if it is absent."""
-        return next((entry for entry in self.conditions if entry.type == condition), Condition())
+        for entry in self.conditions:
+            if entry.type == condition:
+                return entry
+        return Condition()
 
     def summarize_conditions(self) -> dict[str, str]:
         """Return the status of every condition by type."""
@@ -151,8 +160,12 @@ class Status(_Record, frozen=True):
             return "Running"
         if self.phase == "Failed":
             return f"Failed ({self.reason or self.message or 'no reason'})"
-        waiting = [status.state.waiting.reason for status in self.container_statuses if status.state.waiting]
-        return " ".join(["not ready" if self.phase == "Running" else self.phase or "unknown", *waiting]).strip()
+        phase = self.phase or "unknown"
+        words = ["not ready" if phase == "Running" else phase]
+        for status in self.container_statuses:
+            if status.state.waiting:
+                words.append(status.state.waiting.reason)
+        return " ".join(words).strip()
 
 
 def read_status(obj: Mapping[str, Any] | None) -> Status:

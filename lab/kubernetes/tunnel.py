@@ -78,8 +78,9 @@ def find_target(request: str) -> tuple[str, int] | None:
         address = ipaddress.ip_address(match[1])
     except ValueError:
         return None
-    if any(address in ipaddress.ip_network(network) for network in (NODE_ADDRESS, SUBNET, SERVICE_SUBNET)):
-        return match[1], int(match[2])
+    for network in (NODE_ADDRESS, SUBNET, SERVICE_SUBNET):
+        if address in ipaddress.ip_network(network):
+            return match[1], int(match[2])
     return None
 
 

@@ -15,7 +15,8 @@ from lab.nodes.host import Command, Deadline, wait_until
 from tests.conftest import require_version
 from tests.kubernetes.conftest import PATIENCE_S
 
-OLD, NEW = "v1.36.5", "v1.37.1"
+OLD = "v1.36.5"
+NEW = "v1.37.1"
 FIX = "PodLevelResourcesFixKubeletQOSClass"
 
 
@@ -26,9 +27,12 @@ def cell(version, *gates):
 def empty_block(name):
     """A pod with a container CPU request and an empty pod-level block."""
     container = {
-        "name": "main", "image": "lab.local/busybox:1", "imagePullPolicy": "Never", "command": ["sleep", "100000"],
+        "name": "main",
+        "image": "lab.local/busybox:1",
+        "imagePullPolicy": "Never",
+        "command": ["sleep", "100000"],
         "resources": {"requests": {"cpu": "100m"}},
-    }  # fmt: skip
+    }
     spec = {"resources": {}, "hostNetwork": True, "terminationGracePeriodSeconds": 0, "containers": [container]}
     return json.dumps({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "namespace": "lab"}, "spec": spec})
 
@@ -50,7 +54,8 @@ def classes(cluster, *names):
 
 def test_upgrading_one_component_at_a_time_keeps_pods_running(kubernetes, node_with, tmp_path):
     require_version(OLD)
-    old, new = cell(OLD), cell(NEW)
+    old = cell(OLD)
+    new = cell(NEW)
     files = {**kubernetes.prepare(old, "local"), **kubernetes.prepare(new, "local")}
     (tmp_path / "driver.sh").write_text('#!/bin/sh\necho "no device for $NODE_NAME"\n')
     (tmp_path / "driver.sh").chmod(0o755)

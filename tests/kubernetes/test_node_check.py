@@ -100,7 +100,8 @@ def test_a_pod_is_foreign_if_it_is_active_and_not_of_the_experiment(pod, is_fore
 
 def make_check(*, free_mib=4000):
     outputs = {"systemctl": "active", "journalctl": "entry\n-- cursor: s=1\n", "stat": f"{1 << 20} 8000 {free_mib}"}
-    host, kubectl = MagicMock(), MagicMock()
+    host = MagicMock()
+    kubectl = MagicMock()
     host.run.side_effect = lambda command: MagicMock(stdout=outputs[command.argv[0]])
     kubectl.get.return_value = {"items": []}
     return node_check.NodeCheck(host, kubectl, ["k3s"]), kubectl

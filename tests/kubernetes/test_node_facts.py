@@ -11,10 +11,7 @@ from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts, spl
 from tests.captures_helper import load, versions
 
 REAL = load("v1.37.1", "class")["node-facts.txt"]
-NEEDED = [
-    "kernel", "cpus", "memory-kib", "cgroup-type", "containerd", "runc", "kubelet",
-    "kubelet-sha256",
-]  # fmt: skip
+NEEDED = ["kernel", "cpus", "memory-kib", "cgroup-type", "containerd", "runc", "kubelet", "kubelet-sha256"]
 
 
 def with_section(name, body):

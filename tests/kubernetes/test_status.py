@@ -12,7 +12,16 @@ from lab.kubernetes.status import read_status
 from tests.conftest import ROOT
 
 CAPTURES = ROOT / "tests" / "captures" / "timeline"
-PODS = [pod for path in sorted(CAPTURES.glob("*-pods.json")) for pod in json.loads(path.read_text())["items"]]
+
+
+def load_pods():
+    pods = []
+    for path in sorted(CAPTURES.glob("*-pods.json")):
+        pods += json.loads(path.read_text())["items"]
+    return pods
+
+
+PODS = load_pods()
 
 
 @pytest.mark.parametrize(
@@ -56,5 +65,6 @@ def test_a_damaged_status_is_readable_or_a_parse_error(pod, replacement, data):
     except ParseError:
         return
     assert status.summarize()
-    assert all("//" not in id for container in status.containers.values() for id in container.ids)
+    for container in status.containers.values():
+        assert all("//" not in container_id for container_id in container.ids)
     assert isinstance(status.restarts, int)
