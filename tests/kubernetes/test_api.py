@@ -74,3 +74,24 @@ def test_a_rejection_has_the_api_servers_message(api):
     assert api.apply("{kind: Namespace, metadata: {name: a}}")
     with pytest.raises(CommandError, match="too small"):
         api.apply("{kind: Pod, metadata: {name: web, namespace: a}}")
+
+
+def test_the_users_proxy_is_not_used(server, api, monkeypatch):
+    monkeypatch.setenv("http_proxy", f"http://127.0.0.1:{server.server_port}")
+    for name in ("no_proxy", "NO_PROXY"):
+        monkeypatch.delenv(name, raising=False)
+    api.get("readyz")
+    # A proxy would be sent the whole URL.
+    assert server.requests[-1][1] == "/readyz"
+
+
+def test_the_connection_ends_with_the_context(server, api):
+    with api:
+        api.get("readyz")
+    api.get("readyz")
+    assert len({client for _, _, client in server.requests}) == 2
+
+
+def test_the_server_is_asked_to_refuse_unknown_fields(server, api):
+    api.apply("{kind: Namespace, metadata: {name: a}}")
+    assert "fieldValidation=Strict" in server.requests[-1][1]

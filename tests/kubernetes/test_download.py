@@ -63,6 +63,7 @@ def test_a_wrong_checksum_is_an_error_and_is_not_cached(tmp_path, faults):
     faults["kubelet"] = [b"another binary"]
     with pytest.raises(download.ChecksumError, match=hashlib.sha256(b"another binary").hexdigest()):
         get(tmp_path)
+    assert not list(tmp_path.rglob("kubelet"))
     assert get(tmp_path)["kubelet"].read_bytes() == BINARY
 
 
@@ -107,3 +108,8 @@ def test_artifacts_may_have_another_etcd(tmp_path):
     (tmp_path / "etcd-v3.5.29-linux-amd64").write_text("etcd")
     etcd = get(tmp_path, ETCD, "v3.6.16", artifacts=tmp_path)
     assert (etcd.origin, etcd.version) == ("artifacts", "v3.5.29")
+
+
+def test_debians_etcd_replaces_an_entry_of_the_same_version(tmp_path):
+    first = get(tmp_path, ETCD, "v3.6.16")
+    assert get(tmp_path, ETCD, "v3.6.17") == first

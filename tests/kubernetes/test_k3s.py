@@ -14,7 +14,8 @@ from lab.nodes.host import Completed
 
 
 def test_a_feature_gate_for_a_single_component_is_rejected(tmp_path, scripts):
-    k3s = Kubernetes(cache=tmp_path, artifacts=None, node_scripts=scripts, progress=print)
+    (tmp_path / "k3s-v1.37.1-linux-amd64").write_text("k3s")
+    k3s = Kubernetes(cache=tmp_path, artifacts=tmp_path, node_scripts=scripts, progress=print)
     gate = Gate.parse("PodLevelResourcesFixKubeletQOSClass=false@kubelet")
     with pytest.raises(UsageError, match="one process"):
         k3s.prepare(Cell(distro="k3s", version="v1.37.1", gates=(gate,)), "digitalocean")

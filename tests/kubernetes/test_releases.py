@@ -6,12 +6,14 @@ import gzip
 import hashlib
 import lzma
 import socket
+import sys
 import tarfile
 import threading
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
+from filelock import FileLock, Timeout
 
 from lab.core.model import Cell, NodeError, UsageError
 from lab.core.version import Version
@@ -162,6 +164,55 @@ def test_a_build_reports_its_progress(tmp_path, monkeypatch):
     output = build.run(["sh", "-c", script], tmp_path, progress, lambda log: f"{build.estimate_percent(log)} %")
     assert output == "done\n"
     assert messages[-1] == "50 %"
+
+
+def test_an_interrupted_build_is_terminated(tmp_path, monkeypatch):
+    def interrupt(_text):
+        raise InterruptedError
+
+    monkeypatch.setattr(build, "TICK_S", 0.01)
+    program = "import os, time; time.sleep(20); os.mkdir('finished')"
+    with pytest.raises(InterruptedError):
+        build.run([sys.executable, "-c", program], tmp_path, interrupt)
+    assert not (tmp_path / "finished").exists()
+
+
+def make_custom_build(folder):
+    folder.mkdir()
+    for name in COMPONENTS:
+        (folder / name).write_text("#!/bin/sh\necho Kubernetes v1.38.0\n")
+        (folder / name).chmod(0o755)
+    return folder
+
+
+def test_a_custom_build_that_has_moved_is_linked_again(tmp_path):
+    folder = make_custom_build(tmp_path / "bin")
+    releases(tmp_path).register_build(folder)
+    moved = folder.rename(tmp_path / "moved")
+    version = releases(tmp_path).register_build(moved)
+    assert releases(tmp_path).get(KUBERNETES, version)["kubelet"].resolve() == moved / "kubelet"
+
+
+def test_a_binary_that_changed_in_the_cache_is_not_exported(tmp_path):
+    folder = make_custom_build(tmp_path / "bin")
+    (tmp_path / f"etcd-{KNOWN['etcd']}-linux-amd64").write_text("etcd")
+    source = releases(tmp_path, tmp_path)
+    cell = Cell(distro="upstream", version=source.register_build(folder))
+    (folder / "kubectl").write_text("rebuilt")
+    with pytest.raises(UsageError, match="kubectl has changed since it was cached"):
+        export_binaries(source, [cell], tmp_path / "export")
+
+
+def test_another_run_cannot_fill_the_same_entry_during_a_build(tmp_path, monkeypatch):
+    def build_kubernetes(_version, target, *_):
+        try:
+            with FileLock(f"{target.parent}.lock", timeout=0):
+                target.write_text("not locked")
+        except Timeout:
+            target.write_text("locked")
+
+    monkeypatch.setattr(build, "build_kubernetes", build_kubernetes)
+    assert releases(tmp_path).get(KUBERNETES, "v1.36.9")["kubelet"].read_text() == "locked"
 
 
 def test_a_partial_download_does_not_block_a_build(tmp_path, monkeypatch):
