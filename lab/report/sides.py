@@ -166,7 +166,8 @@ def load_published(path: Path) -> Side:
         for label, points in cells.items():
             cell = _parse_cell(data["distro"], label)
             measured.append(CellResults(cell=cell, points=points))
-        return Side(name=data["name"], cells=measured, inputs=data.get("inputs", {}), is_published=True)
+        inputs = {name: str(value) for name, value in data.get("inputs", {}).items()}
+        return Side(name=data["name"], cells=measured, inputs=inputs, is_published=True)
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         cause = f"missing key {error}" if isinstance(error, KeyError) else error
         raise UsageError(f"{path}: expected the format of results/published.toml: {cause}") from error

@@ -389,6 +389,13 @@ def test_published_numbers_written_as_strings_are_parsed(tmp_path):
     assert load_published(tmp_path / "published.toml") == load_published(ROOT / "results" / "published.toml")
 
 
+def test_a_published_input_may_be_a_number(tmp_path):
+    text = (ROOT / "results" / "published.toml").read_text()
+    (tmp_path / "published.toml").write_text(text.replace('vcpus = "2"', "vcpus = 4"))
+
+    assert load_published(tmp_path / "published.toml").inputs["vcpus"] == "4"
+
+
 def test_unmeasured_values_are_empty_in_the_table_of_values():
     reading = attempt(BEFORE, "class")
     pods = reading.observation.pods
