@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parent.parent
 # For each area: its modules with the functions to mutate, and the tests to run. `ǁ` is mutmut's separator for methods.
 AREAS = {
     "claims": (
-        {f"lab.claims.{name}": ["*"] for name in ("judge", "language", "operands", "history")},
+        {f"lab.claims.{name}": ["*"] for name in ("judge", "language", "expressions", "operands", "history")},
         ["tests/claims"],
     ),
     "stamps": (
@@ -31,12 +31,22 @@ AREAS = {
             "lab.stages.common.contract": ["Stageǁ*"],
             "lab.runner.records": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["compare_newest", "find_reusable_attempt", "select_pending"],
-            "lab.report.selection": ["select", "group_attempts", "_explain_refusal", "_split_by_release", "get_facts"],
+            "lab.report.selection": [
+                "select",
+                "group_attempts",
+                "_explain_refusal",
+                "_split_by_release",
+                "get_facts",
+                "get_slot",
+            ],
         },
         ["tests/results", "tests/core/test_model.py"],
     ),
     "cpu-windows": (
-        {"lab.stages.cpu.window": ["*"], "lab.stages.common.contention": ["compute_load", "find_load_problems"]},
+        {
+            "lab.stages.cpu.window": ["*"],
+            "lab.stages.common.contention": ["compute_load", "count_ticks", "_compute_*", "find_load_problems"],
+        },
         ["tests/stages/cpu"],
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
