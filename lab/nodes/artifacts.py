@@ -20,8 +20,10 @@ ADVICE = "copy the folder again, or export it again with `lab fetch VERSIONS --t
 def read_checksums(folder: Path) -> dict[str, str]:
     """Return the SHA-256 of each listed file by relative path."""
     file = folder / CHECKSUMS
-    text = file.read_text(errors="replace") if file.exists() else ""
-    return {name: sha256 for sha256, name in re.findall(r"^(\w+) [ *](?:\./)?(.+)$", text, re.MULTILINE)}
+    if not file.exists():
+        return {}
+    entries = re.findall(r"^(\w+) [ *](?:\./)?(.+)$", file.read_text(errors="replace"), re.MULTILINE)
+    return {name: sha256 for sha256, name in entries}
 
 
 def verify(folder: Path, path: Path, *, required: bool = False) -> None:
@@ -44,7 +46,8 @@ def add(folder: Path, name: str) -> Iterator[Path]:
         yield partial
         checksums = read_checksums(folder) | {name: compute_sha256(partial)}
         partial.replace(target)
-    lines = [f"{sha256}  {file}\n" for file, sha256 in sorted(checksums.items()) if (folder / file).exists()]
+    existing = sorted(file for file in checksums if (folder / file).exists())
+    lines = [f"{checksums[file]}  {file}\n" for file in existing]
     write_atomically(folder / CHECKSUMS, "".join(lines))
 
 

@@ -107,7 +107,9 @@ class Provider(ABC):
         system = check_system(self.is_local)
         if system.fix:
             return [system]
-        return [system, *self.checks(), check_disk(self._cache, BUILD_GIB if self.builds() else RUN_GIB)]
+        own_checks = self.checks()
+        required_gib = BUILD_GIB if self.builds() else RUN_GIB
+        return [system, *own_checks, check_disk(self._cache, required_gib)]
 
     def require_ready(self) -> None:
         """Raise an error that lists the failed checks and their fixes."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from lab.core.formatting import MIB
 from lab.nodes.host import Command, Host
 
 EVICTION_FRACTION = 0.05
@@ -11,9 +12,11 @@ EVICTION_FRACTION = 0.05
 def explain_shortage(host: Host, needed_mib: int) -> str:
     """Return why the disk has no room for ``needed_mib`` above the eviction threshold, or an empty string."""
     argv = ("stat", "--file-system", "--format=%S %b %a", "/var/lib")
-    block_size, blocks, available = map(int, host.run(Command(argv=argv, repeatable=True)).stdout.split())
-    free_mib = available * block_size >> 20
-    required_mib = needed_mib + (int(blocks * EVICTION_FRACTION) * block_size >> 20)
+    output = host.run(Command(argv=argv, repeatable=True)).stdout
+    block_size, blocks, available_blocks = map(int, output.split())
+    free_mib = available_blocks * block_size // MIB
+    threshold_mib = int(blocks * EVICTION_FRACTION) * block_size // MIB
+    required_mib = needed_mib + threshold_mib
     if free_mib >= required_mib:
         return ""
     return f"/var/lib has {free_mib} MiB free, but {required_mib} MiB are needed; free space or use a larger disk"

@@ -22,7 +22,8 @@ from lab.core.model import UsageError
 from lab.nodes.contract import NodeRecord, Provider
 from lab.nodes.ssh import Address
 
-KEPT, ADDRESS = "kept-until", "address.json"
+KEPT = "kept-until"
+ADDRESS = "address.json"
 KUBECONFIG = Path("control-plane/admin.kubeconfig")
 LEFT_OVER = "left over (lab gc removes it)"
 
@@ -68,8 +69,9 @@ class FolderProvider(Provider):
 
 def generate_id(name: str) -> str:
     """Return ``name`` with a random suffix, using only characters valid in host names and tags."""
-    slug = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")[:48].rstrip("-")
-    return f"{slug}-{secrets.token_hex(3)}"
+    slug = re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-")
+    prefix = slug[:48].rstrip("-")
+    return f"{prefix}-{secrets.token_hex(3)}"
 
 
 @contextmanager
@@ -116,15 +118,18 @@ def load_address(folder: Path) -> Address:
     if not (folder / ADDRESS).exists():
         raise UsageError(f"node {folder.name} is not reachable yet")
     data = json.loads((folder / ADDRESS).read_text())
-    paths = {name: data[name] and Path(data[name]) for name in ("identity", "known_hosts")}
-    return Address(**{**data, **paths})
+    for name in ("identity", "known_hosts"):
+        if data[name]:
+            data[name] = Path(data[name])
+    return Address(**data)
 
 
 def find(parent: Path, node_id: str) -> Path:
     """Return a node's folder, or raise UsageError."""
     known = {folder.name: folder for folder in _list_folders(parent)}
     if node_id not in known:
-        raise UsageError(f"node {node_id!r} not found; known nodes: {', '.join(known) or 'none'} (see `lab nodes`)")
+        known_ids = ", ".join(known) or "none"
+        raise UsageError(f"node {node_id!r} not found; known nodes: {known_ids} (see `lab nodes`)")
     return known[node_id]
 
 

@@ -21,7 +21,8 @@ from typing import IO, Protocol, TypeVar
 
 from lab.core.model import CommandError, NodeError, WaitTimeout
 
-NOT_FOUND, NOT_EXECUTABLE = 127, 126
+NOT_FOUND = 127
+NOT_EXECUTABLE = 126
 """Shell exit statuses for a missing or non-executable command (POSIX, Shell Command Language, 2.8.2)."""
 ERROR_LINES = 20
 
@@ -109,16 +110,22 @@ def finish_command(host: str, command: Command, started: float, status: int, out
     """Log and decode a command's result. Raise CommandError with the output tail if a checked command failed."""
     seconds = time.monotonic() - started
     log.debug("%s: exit %d in %.2f s: %s", host, status, seconds, command.format())
-    streams = {"stdout": out.decode(errors="replace"), "stderr": err.decode(errors="replace")}
+    stdout = out.decode(errors="replace")
+    stderr = err.decode(errors="replace")
     if command.check and status != 0:
-        tails = [f"{name}: {_select_end(text)}" for name, text in streams.items() if text.strip()]
-        raise CommandError("\n".join([f"{host}: exit {status}: {command.format()}", *tails]))
-    return Completed(exit_status=status, seconds=seconds, **streams)
+        lines = [f"{host}: exit {status}: {command.format()}"]
+        if stdout.strip():
+            lines.append(f"stdout: {_select_end(stdout)}")
+        if stderr.strip():
+            lines.append(f"stderr: {_select_end(stderr)}")
+        raise CommandError("\n".join(lines))
+    return Completed(exit_status=status, stdout=stdout, stderr=stderr, seconds=seconds)
 
 
 def _select_end(output: str) -> str:
     """Return the last lines of a command's output. None is cut, because an error may end with its remedy."""
-    return "\n".join(output.strip().splitlines()[-ERROR_LINES:])
+    lines = output.strip().splitlines()
+    return "\n".join(lines[-ERROR_LINES:])
 
 
 class LocalHost:
@@ -135,9 +142,11 @@ class LocalHost:
             raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}") from error
         except (FileNotFoundError, PermissionError) as error:
             status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_EXECUTABLE
-            out, err = b"", f"{command.argv[0]}: {error.strerror}\n".encode()
+            out = b""
+            err = f"{command.argv[0]}: {error.strerror}\n".encode()
         except OSError as error:
-            raise NodeError(f"{self.name}: cannot run {command.argv[0]}: {error.strerror or error}") from error
+            reason = error.strerror or error
+            raise NodeError(f"{self.name}: cannot run {command.argv[0]}: {reason}") from error
         return finish_command(self.name, command, started, status, out, err)
 
 
@@ -150,7 +159,10 @@ def _run_locally(command: Command) -> tuple[int, bytes, bytes]:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(child.pid, signal.SIGKILL)
             raise
-    return (child.returncode if child.returncode >= 0 else 128 - child.returncode), out, err
+    if child.returncode < 0:
+        signal_number = -child.returncode
+        return 128 + signal_number, out, err
+    return child.returncode, out, err
 
 
 def compute_sha256(path: Path) -> str:
@@ -166,12 +178,17 @@ def pack(out: IO[bytes], texts: Mapping[str, tuple[str, int]], files: Mapping[st
     """Write a tar archive of ``texts`` (content, mode) and local ``files``, both keyed by their path on the node."""
     with tarfile.open(fileobj=out, mode="w") as tar:
         for target, (text, text_mode) in texts.items():
+            data = text.encode()
             entry = tarfile.TarInfo(target.lstrip("/"))
-            entry.size, entry.mode, entry.mtime = len(text.encode()), text_mode, int(time.time())
-            tar.addfile(entry, io.BytesIO(text.encode()))
+            entry.size = len(data)
+            entry.mode = text_mode
+            entry.mtime = int(time.time())
+            tar.addfile(entry, io.BytesIO(data))
         for target, source in files.items():
             entry = tar.gettarinfo(source, target.lstrip("/"))
-            entry.mode, entry.uid, entry.gid = mode, 0, 0
+            entry.mode = mode
+            entry.uid = 0
+            entry.gid = 0
             with source.open("rb") as content:
                 tar.addfile(entry, content)
 
@@ -193,5 +210,6 @@ def find_free_ports(count: int) -> list[int]:
         port = random.randrange(20000, 32000)
         with socket.socket() as probe, contextlib.suppress(OSError):
             probe.bind(("127.0.0.1", port))
-            ports += [port] if port not in ports else []
+            if port not in ports:
+                ports.append(port)
     return ports

@@ -30,13 +30,15 @@ def validate(pages: Mapping[str, int], engine: str | None, memory_mib: int | Non
 def reserve(host: Host, pages: Mapping[str, int]) -> None:
     """Reserve the pages, largest first because they need contiguous memory. Raise NodeError if any are missing."""
     validate(pages, None, None)
-    for size in sorted(pages, key=SIZES_MIB.__getitem__, reverse=True):
-        path = f"/sys/kernel/mm/hugepages/hugepages-{SIZES_MIB[size] << 10}kB/nr_hugepages"
+    for size in sorted(pages, key=lambda size: SIZES_MIB[size], reverse=True):
+        size_kib = SIZES_MIB[size] * 1024
+        path = f"/sys/kernel/mm/hugepages/hugepages-{size_kib}kB/nr_hugepages"
         argv = ("sh", "-c", RESERVE, "sh", path, str(pages[size]), UNDO)
         result = host.run(Command(argv=argv, timeout_s=120, check=False))
         if result.exit_status != 0:
             raise NodeError(f"{host.name} does not support huge pages of {size}: {result.stderr.strip()}")
-        if (count := int(result.stdout)) != pages[size]:
+        count = int(result.stdout)
+        if count != pages[size]:
             raise NodeError(
                 f"{host.name} reserved only {count} of {pages[size]} huge pages of {size}; use a node with more memory"
             )

@@ -30,15 +30,19 @@ def _compute_checksum(file: Path, size: int, _modified_ns: int) -> str:
 
 def find_damaged(folder: Path, checksums: Mapping[str, str]) -> Path | None:
     """Return a file that does not match its checksum, if any."""
-    return next((folder / name for name, known in checksums.items() if compute_checksum(folder / name) != known), None)
+    for name, checksum in checksums.items():
+        if compute_checksum(folder / name) != checksum:
+            return folder / name
+    return None
 
 
 def record_checksums(entry: Path) -> None:
     """Store the checksums of a new entry, which is a file or a folder of files."""
-    # The result of the KVM probe is stored with the image, and changes.
-    files = (
-        sorted(file for file in entry.iterdir() if not file.name.startswith("engine")) if entry.is_dir() else [entry]
-    )
+    if entry.is_dir():
+        # The result of the KVM probe is stored with the image, and changes.
+        files = sorted(file for file in entry.iterdir() if not file.name.startswith("engine"))
+    else:
+        files = [entry]
     checksums = {str(file.relative_to(entry.parent)): compute_checksum(file) for file in files}
     write_atomically(_locate_checksums(entry), json.dumps(checksums))
 
@@ -48,14 +52,18 @@ def discard_if_damaged(entry: Path, progress: Callable[[str], None]) -> None:
     if not entry.exists():
         return
     try:
-        damaged = find_damaged(entry.parent, json.loads(_locate_checksums(entry).read_bytes()))
+        checksums = json.loads(_locate_checksums(entry).read_bytes())
+        damaged = find_damaged(entry.parent, checksums)
     except (FileNotFoundError, ValueError):
         # An earlier release cached it without checksums.
         record_checksums(entry)
         return
     if damaged:
         progress(f"warning: {damaged} is damaged and will be replaced")
-        shutil.rmtree(entry) if entry.is_dir() else entry.unlink()
+        if entry.is_dir():
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
 
 
 def _locate_checksums(entry: Path) -> Path:

@@ -19,7 +19,8 @@ class Position:
 
 def find_end(host: Host, unit: str | None = None) -> Position | None:
     """Return the newest entry, of one unit or of the whole journal; None if no entry is readable."""
-    argv = (*JOURNALCTL, *(("--unit", unit) if unit else ()), "--lines=1", "--show-cursor")
+    selection = ("--unit", unit) if unit else ()
+    argv = (*JOURNALCTL, *selection, "--lines=1", "--show-cursor")
     output = host.run(Command(argv=argv, timeout_s=90, repeatable=True, check=False)).stdout
     entry, separator, cursor = output.rpartition("-- cursor: ")
     return Position(cursor.strip(), entry) if separator else None
@@ -27,9 +28,11 @@ def find_end(host: Host, unit: str | None = None) -> Position | None:
 
 def read_after(host: Host, position: Position, unit: str | None) -> str:
     """Return the later entries of a unit, or of the kernel if ``unit`` is None."""
+    selection = ("--unit", unit) if unit else ("--dmesg",)
     # With a filter, --after-cursor drops the first match on older systemd (systemd/systemd#30288).
-    argv = (*JOURNALCTL, *(("--unit", unit) if unit else ("--dmesg",)), "--cursor", position.cursor)
-    return host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout.removeprefix(position.entry)
+    argv = (*JOURNALCTL, *selection, "--cursor", position.cursor)
+    output = host.run(Command(argv=argv, timeout_s=90, repeatable=True)).stdout
+    return output.removeprefix(position.entry)
 
 
 def restart_if_unreadable(host: Host) -> None:

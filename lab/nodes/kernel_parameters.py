@@ -26,18 +26,23 @@ _IGNORED = re.compile(r"Unknown kernel command line parameters|sysctl parameter"
 def find_error(parameters: Sequence[str]) -> str:
     """Return why the parameters are invalid, or an empty string."""
     for parameter in parameters:
-        if not (match := _FORMAT.fullmatch(parameter)):
+        match = _FORMAT.fullmatch(parameter)
+        if match is None:
             return f"{parameter!r} is not NAME=VALUE with a value of letters, digits, commas, _ and -"
-        if not any(fnmatchcase(match[1], pattern) for pattern in ALLOWED):
-            return f"{match[1]} is not allowed; use one of {', '.join(ALLOWED)}"
-    return f"more than {MAX_LENGTH} characters; remove some" if len(" ".join(parameters)) > MAX_LENGTH else ""
+        name = match[1]
+        if not any(fnmatchcase(name, pattern) for pattern in ALLOWED):
+            return f"{name} is not allowed; use one of {', '.join(ALLOWED)}"
+    if len(" ".join(parameters)) > MAX_LENGTH:
+        return f"more than {MAX_LENGTH} characters; remove some"
+    return ""
 
 
 def check_accepted(host: Host, parameters: Sequence[str]) -> None:
     """Raise NodeError if the kernel ignored a parameter, which would look like a parameter without effect."""
     log = host.run(Command(argv=("dmesg",), repeatable=True)).stdout
+    complaints = " ".join(line for line in log.splitlines() if _IGNORED.search(line))
     # The kernel logs sysctl.vm.x=1 as 'vm/x=1'.
-    lines = " ".join(filter(_IGNORED.search, log.splitlines())).replace("/", ".")
-    logged = re.split(r"""[\s'"]""", lines)
-    if ignored := [parameter for parameter in parameters if parameter.removeprefix("sysctl.") in logged]:
+    words = re.split(r"""[\s'"]""", complaints.replace("/", "."))
+    ignored = [parameter for parameter in parameters if parameter.removeprefix("sysctl.") in words]
+    if ignored:
         raise NodeError(f"the node's kernel does not support {', '.join(ignored)}; correct or remove the parameter")

@@ -31,4 +31,6 @@ class CloudName:
 def parse(text: str) -> CloudName | None:
     """Parse a resource name. Return None if it does not belong to the lab."""
     match = _NAME.fullmatch(text)
-    return None if match is None else CloudName(node_id=match[1], expires_s=int(match[2]))
+    if match is None:
+        return None
+    return CloudName(node_id=match[1], expires_s=int(match[2]))

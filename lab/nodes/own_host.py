@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import shutil
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -161,15 +162,20 @@ def _read_output(host: SshHost, *argv: str) -> str:
 
 
 def _read_facts(host: SshHost) -> dict[str, str]:
-    mib = int(_read_output(host, "sed", "-n", r"s/^MemTotal: *\([0-9]*\) kB/\1/p", "/proc/meminfo")) // 1024
-    # Round up to the nominal size: the kernel reserves 1-4 %.
-    step = 1 << (mib.bit_length() - 4)
+    total_kib = int(_read_output(host, "sed", "-n", r"s/^MemTotal: *\([0-9]*\) kB/\1/p", "/proc/meminfo"))
+    memory_mib = _round_to_nominal_size(total_kib // 1024)
     return {
         "engine": _read_output(host, "systemd-detect-virt", "--vm"),
         "vcpus": _read_output(host, "getconf", "_NPROCESSORS_ONLN"),
-        "memory_mib": str(-(-mib // step) * step),
+        "memory_mib": str(memory_mib),
         "image": _read_output(host, "sed", "-n", 's/^PRETTY_NAME="*\\([^"]*\\)"*$/\\1/p', "/etc/os-release"),
     }
+
+
+def _round_to_nominal_size(usable_mib: int) -> int:
+    """Round up to four significant bits, because the kernel reserves 1-4 % of the memory."""
+    step = 1 << (usable_mib.bit_length() - 4)
+    return math.ceil(usable_mib / step) * step
 
 
 def _uninstall(folder: Path) -> None:
@@ -177,8 +183,8 @@ def _uninstall(folder: Path) -> None:
     address = folders.load_address(folder)
     try:
         host = _connect(address)
-        script = Command(argv=("sh", "-s"), stdin=UNINSTALL_SCRIPT.read_text(), timeout_s=UNINSTALL_S, repeatable=True)
-        host.run(script)
+        script = UNINSTALL_SCRIPT.read_text()
+        host.run(Command(argv=("sh", "-s"), stdin=script, timeout_s=UNINSTALL_S, repeatable=True))
         host.close()
     except (NodeError, UsageError) as error:
         raise CleanupError(

@@ -12,7 +12,8 @@ from pathlib import Path
 from lab.core.model import LabError, NodeError, UsageError
 
 WITHOUT_NODES = "`lab scan`, `lab why`, `lab cure`, `lab new` and reading results"
-BUILD_GIB, RUN_GIB = 6, 1
+BUILD_GIB = 6
+RUN_GIB = 1
 """The free disk space required with and without a pending build of the node."""
 CONTROL_PLANE_MIB = 1536
 """The memory that a local node needs on this machine in addition to its own."""
@@ -54,5 +55,7 @@ def check_disk(cache: Path, required_gib: int) -> Check:
 
 def require(checks: Iterable[Check]) -> None:
     """Raise one error that lists all failed checks, if there are any."""
-    if failed := [check for check in checks if check.fix]:
-        raise failed[0].error("\n".join(f"{check.name}: {check.state}; {check.fix}" for check in failed))
+    failed = [check for check in checks if check.fix]
+    if failed:
+        lines = [f"{check.name}: {check.state}; {check.fix}" for check in failed]
+        raise failed[0].error("\n".join(lines))

@@ -65,9 +65,12 @@ class Address:
         argv = ["ssh", "-p", str(self.port), "-o", "StrictHostKeyChecking=yes"]
         if self.identity is not None:
             argv += ["-i", str(self.identity), "-o", "IdentitiesOnly=yes"]
-        argv += [arg for file in self.other_identities for arg in ("-i", file)]
-        if files := [self.known_hosts] if self.known_hosts else self.other_known_hosts:
-            argv += ["-o", "UserKnownHostsFile=" + " ".join(f'"{file}"' for file in files)]
+        for identity in self.other_identities:
+            argv += ["-i", identity]
+        known_hosts = [str(self.known_hosts)] if self.known_hosts else self.other_known_hosts
+        if known_hosts:
+            quoted = " ".join(f'"{file}"' for file in known_hosts)
+            argv += ["-o", f"UserKnownHostsFile={quoted}"]
         if self.host_key_alias:
             argv += ["-o", f"HostKeyAlias={self.host_key_alias}"]
         if not self.checks_host_key:
@@ -85,24 +88,65 @@ class KeyPair:
     @classmethod
     def make(cls) -> KeyPair:
         """Generate a key pair."""
-        from cryptography.hazmat.primitives import serialization
         from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+        from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
         key = Ed25519PrivateKey.generate()
-        encoding = (serialization.PrivateFormat.OpenSSH, serialization.NoEncryption())
-        private = key.private_bytes(serialization.Encoding.PEM, *encoding).decode()
+        private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption()).decode()
         register_secret(private)
-        public = key.public_key().public_bytes(serialization.Encoding.OpenSSH, serialization.PublicFormat.OpenSSH)
+        public = key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH)
         return cls(private=private, public=public.decode())
 
 
 def known_address(folder: Path, host: str, port: int, login: KeyPair, host_key: KeyPair) -> Address:
     """Save the login key and pin the host key in a new node's folder, and return its address."""
-    address = Address(host=host, port=port, identity=folder / "id_ed25519", known_hosts=folder / "known_hosts")
-    (folder / "id_ed25519").touch(mode=0o600)
-    (folder / "id_ed25519").write_text(login.private)
-    (folder / "known_hosts").write_text(f"{address.known_as} {host_key.public}\n")
+    identity = folder / "id_ed25519"
+    known_hosts = folder / "known_hosts"
+    address = Address(host=host, port=port, identity=identity, known_hosts=known_hosts)
+    identity.touch(mode=0o600)
+    identity.write_text(login.private)
+    known_hosts.write_text(f"{address.known_as} {host_key.public}\n")
     return address
+
+
+def _build_client(address: Address) -> paramiko.SSHClient:
+    """Return an unconnected client that accepts only the known host keys, unless the address is exempt."""
+    import paramiko
+
+    client = paramiko.SSHClient()
+    if not address.checks_host_key:
+        client.set_missing_host_key_policy(paramiko.AutoAddPolicy())
+        return client
+    if address.other_known_hosts:
+        for file in address.other_known_hosts:
+            client.load_system_host_keys(file)
+    elif address.known_hosts is not None:
+        client.load_system_host_keys(str(address.known_hosts))
+    else:
+        client.load_system_host_keys()
+    client.set_missing_host_key_policy(_build_host_key_policy())
+    return client
+
+
+def _log_in(client: paramiko.SSHClient, address: Address) -> None:
+    keys = [str(address.identity)] if address.identity else address.other_identities
+    sock = socket.create_connection((address.host, address.port), CONNECT_S)
+    if hasattr(socket, "TCP_USER_TIMEOUT"):
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
+    client.connect(
+        # With a socket, the name and port only select the host key.
+        address.host_key_alias or address.host,
+        22 if address.host_key_alias else address.port,
+        address.user,
+        key_filename=keys,  # type: ignore[arg-type]  # The stubs lack the documented list.
+        # Nodes with a pinned host key are the lab's own, and accept only its key.
+        allow_agent=address.known_hosts is None,
+        look_for_keys=address.identity is None,
+        sock=sock,
+        timeout=CONNECT_S,
+        banner_timeout=CONNECT_S,
+        auth_timeout=CONNECT_S,
+    )
 
 
 def _build_host_key_policy() -> paramiko.MissingHostKeyPolicy:
@@ -143,32 +187,10 @@ class SshHost:
         if self._wait_booted is not None:
             self._wait_booted()
             self._wait_booted = None
-        address, client = self.address, paramiko.SSHClient()
-        if address.checks_host_key:
-            files: Sequence[str | Path | None] = address.other_known_hosts
-            for file in files or [address.known_hosts]:
-                client.load_system_host_keys(None if file is None else str(file))
-        keys = [str(address.identity)] if address.identity else address.other_identities
-        policy = _build_host_key_policy() if address.checks_host_key else paramiko.AutoAddPolicy()
-        client.set_missing_host_key_policy(policy)
+        address = self.address
+        client = _build_client(address)
         try:
-            sock = socket.create_connection((address.host, address.port), CONNECT_S)
-            if hasattr(socket, "TCP_USER_TIMEOUT"):
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
-            client.connect(
-                # With a socket, the name and port only select the host key.
-                address.host_key_alias or address.host,
-                22 if address.host_key_alias else address.port,
-                address.user,
-                key_filename=keys,  # type: ignore[arg-type]  # The stubs lack the documented list.
-                # Nodes with a pinned host key are the lab's own, and accept only its key.
-                allow_agent=address.known_hosts is None,
-                look_for_keys=address.identity is None,
-                sock=sock,
-                timeout=CONNECT_S,
-                banner_timeout=CONNECT_S,
-                auth_timeout=CONNECT_S,
-            )
+            _log_in(client, address)
             self._client = client
             self._get_transport().set_keepalive(10)
         except paramiko.BadHostKeyException as error:
@@ -203,7 +225,8 @@ class SshHost:
     def run(self, command: Command) -> Completed:
         """Run a command. A ``repeatable`` command is retried after a lost connection."""
         started = time.monotonic()
-        return finish_command(self.name, command, started, *self._run_with_retries(command))
+        status, out, err = self._run_with_retries(command)
+        return finish_command(self.name, command, started, status, out, err)
 
     def put(self, files: Mapping[str, Path], *, mode: int = 0o644, timeout_s: float = 300.0) -> None:
         """Upload local files, keyed by remote path. Skip those whose SHA-256 already matches."""
@@ -220,11 +243,16 @@ class SshHost:
 
     def _hash_files(self, targets: Mapping[str, str], timeout_s: float) -> dict[str, str]:
         command = Command(argv=("sha256sum", "--", *targets), timeout_s=timeout_s, repeatable=True, check=False)
-        lines = [line.split("  ", 1) for line in self.run(command).stdout.splitlines()]
-        return {target: digest for digest, target in lines}
+        digests = {}
+        for line in self.run(command).stdout.splitlines():
+            digest, target = line.split("  ", 1)
+            digests[target] = digest
+        return digests
 
     def _run_with_retries(self, command: Command) -> tuple[int, bytes, bytes]:
-        for delay_s in RETRY_DELAYS_S if command.repeatable else ():
+        if not command.repeatable:
+            return self._run_once(command)
+        for delay_s in RETRY_DELAYS_S:
             try:
                 return self._run_once(command)
             except TransportError as error:
@@ -236,14 +264,15 @@ class SshHost:
         """Return exit status, stdout and stderr. A timeout closes the connection, which unblocks all reads."""
         import paramiko
 
-        argv = [*self._sudo, "timeout", "-k", "5", str(math.ceil(command.timeout_s) + 5)]
+        remote_timeout_s = math.ceil(command.timeout_s) + 5
+        argv = [*self._sudo, "timeout", "-k", "5", str(remote_timeout_s), *command.argv]
         deadline = Deadline.after(command.timeout_s)
         channel = self.open_channel()
         timer = threading.Timer(command.timeout_s, self._get_transport().close)
         timer.start()
         try:
             # The trailing command stops the login shell from using exec, so it reports a signal as an exit status.
-            channel.exec_command(f"{shlex.join([*argv, *command.argv])}; exit $?")
+            channel.exec_command(f"{shlex.join(argv)}; exit $?")
             status, out, err = _exchange(channel, command.encode_stdin())
         except (paramiko.SSHException, OSError, EOFError):
             status = -1
@@ -305,6 +334,10 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, byte
         # A command may exit without reading all of its input.
         with contextlib.suppress(OSError), channel.makefile_stdin("wb") as file:
             file.write(stdin)
-        status, streams = channel.recv_exit_status(), (out.result(), err.result())
-        # A missing EOF means that the connection was lost after the exit status arrived.
-        return (status if channel.eof_received else -1, *streams)
+        status = channel.recv_exit_status()
+        stdout = out.result()
+        stderr = err.result()
+        if not channel.eof_received:
+            # The connection was lost after the exit status arrived.
+            status = -1
+        return status, stdout, stderr

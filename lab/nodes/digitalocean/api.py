@@ -20,18 +20,25 @@ from lab.core.model import JSON, NodeError, UsageError
 ENDPOINT_VARIABLES = ("LAB_DIGITALOCEAN_API", "DIGITALOCEAN_END_POINT")
 """Environment variables that override the API endpoint, in order of precedence."""
 DEFAULT_ENDPOINT = "https://api.digitalocean.com/v2/"
-CALL_S, CREATE_S = 20.0, 60.0
+CALL_S = 20.0
+CREATE_S = 60.0
 """Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
-NOT_FOUND, UNPROCESSABLE, TOO_MANY_REQUESTS = 404, 422, 429
+NOT_FOUND = 404
+UNPROCESSABLE = 422
+TOO_MANY_REQUESTS = 429
 
 
 def end_point() -> str:
     """Return the API endpoint. An invalid override raises UsageError and never falls back to the real API."""
-    variable = next((name for name in ENDPOINT_VARIABLES if os.environ.get(name)), "")
-    address = os.environ[variable] if variable else DEFAULT_ENDPOINT
-    if urlsplit(address).scheme not in ("http", "https") or not urlsplit(address).netloc:
-        raise UsageError(f"{variable}={address}: expected a URL such as http://127.0.0.1:8080/v2/")
-    return address.rstrip("/") + "/"
+    for variable in ENDPOINT_VARIABLES:
+        address = os.environ.get(variable)
+        if not address:
+            continue
+        url = urlsplit(address)
+        if url.scheme not in ("http", "https") or not url.netloc:
+            raise UsageError(f"{variable}={address}: expected a URL such as http://127.0.0.1:8080/v2/")
+        return address.rstrip("/") + "/"
+    return DEFAULT_ENDPOINT
 
 
 class ApiError(NodeError):
@@ -159,7 +166,8 @@ class Client:
             if key not in data and data.get("meta") != {"total": 0}:
                 raise _build_response_error(GET, path, f"the field {key!r}")
             resources += data.get(key) or []
-            if not data.get("links", {}).get("pages", {}).get("next"):
+            pages = data.get("links", {}).get("pages", {})
+            if not pages.get("next"):
                 return resources
             page += 1
 

@@ -51,15 +51,18 @@ def finish_boot(host: Host) -> None:
 def explain_failure(status: str, output: str) -> str:
     """Return the errors in the output of `cloud-init status --long`, and what the failed script printed."""
     lines = [f"cloud-init failed: {_select_errors(status)}"]
-    before_failure = output.partition(MODULE_FAILURE)[0].strip().splitlines()
-    if before_failure:
+    before_failure, _, _ = output.partition(MODULE_FAILURE)
+    output_lines = before_failure.strip().splitlines()
+    if output_lines:
         lines.append("Its output up to the failure:")
-        lines += before_failure[-OUTPUT_LINES:]
+        lines += output_lines[-OUTPUT_LINES:]
     lines.append("The lab had installed nothing yet. Repeat the run, or choose another --image.")
     return "\n".join(lines)
 
 
 def _select_errors(status: str) -> str:
     """Return the list under ``errors:``, or everything if there is no such list."""
-    listed = status.partition("\nerrors:\n")[2].partition("\nrecoverable_errors:")[0]
-    return (listed or status).strip().removeprefix("- ")
+    _, _, after_heading = status.partition("\nerrors:\n")
+    listed, _, _ = after_heading.partition("\nrecoverable_errors:")
+    errors = listed or status
+    return errors.strip().removeprefix("- ")

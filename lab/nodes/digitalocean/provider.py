@@ -5,7 +5,6 @@ Requests are recorded before they are sent, so that resources can be found after
 
 from __future__ import annotations
 
-import ipaddress
 import json
 import os
 import shutil
@@ -16,7 +15,6 @@ from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from decimal import Decimal
 from functools import cached_property, partial
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any
 
@@ -33,6 +31,7 @@ from lab.core.model import (
 from lab.core.signals import uninterrupted
 from lab.nodes import folders, names
 from lab.nodes.contract import Node, NodeOptions, NodeRecord
+from lab.nodes.digitalocean import firewall
 from lab.nodes.digitalocean.first_boot import finish_boot, user_data
 from lab.nodes.digitalocean.sizes import DEFAULT_SIZES, TIER_ADVICE, Catalog
 from lab.nodes.host import Command, Deadline, wait_until
@@ -51,12 +50,8 @@ RESOURCES = "resources.json"
 CREATE_S = 300.0
 SSH_S = 300.0
 POLL_S = 3.0
-PUBLIC_IP_SERVICES = ("https://api.ipify.org", "https://checkip.amazonaws.com", "https://ipv4.icanhazip.com")
-EVERYWHERE = {"addresses": ["0.0.0.0/0", "::/0"]}
 MAX_NAME_LENGTH = 39
 """Keeps the droplet's name, which becomes its host name, within 63 characters."""
-MIN_PREFIX_LENGTH = 8
-"""The shortest prefix that --allow-from accepts."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,10 +89,11 @@ class DropletProvider(folders.FolderProvider):
     def checks(self) -> list[Check]:
         """Check the token, the size, the region, the droplet limit and the allowed range."""
         try:
-            offer = f"{self._find_size()['slug']} in {self._options.region}, ${self.hourly_price():.3f} an hour"
+            size = self._find_size()
+            offer = f"{size['slug']} in {self._options.region}, ${self.hourly_price():.3f} an hour"
             self._check_read_scopes()
             usage = self._check_account()
-            allowed = self._resolve_allowed_range()
+            allowed = firewall.resolve_allowed_range(self._options.allow_from)
         except LabError as error:
             kind = UsageError if isinstance(error, UsageError) else NodeError
             return [Check("cloud", str(error), "see docs/digitalocean.md", kind)]
@@ -109,7 +105,9 @@ class DropletProvider(folders.FolderProvider):
     def count_available(self) -> int | None:
         """See :class:`lab.nodes.contract.Provider`."""
         count, account = self._read_account()
-        return None if account is None else max(0, account["droplet_limit"] - count)
+        if account is None:
+            return None
+        return max(0, account["droplet_limit"] - count)
 
     def hourly_price(self) -> Decimal:
         """See :class:`lab.nodes.contract.Provider`."""
@@ -118,7 +116,8 @@ class DropletProvider(folders.FolderProvider):
     def describe_node(self) -> dict[str, str | None]:
         """See :class:`lab.nodes.contract.Provider`."""
         size = self._find_size()
-        return {"provider": self.name, **NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"]).describe_size()}
+        options = NodeOptions(vcpus=size["vcpus"], memory_mib=size["memory"])
+        return {"provider": self.name, **options.describe_size()}
 
     def list_size_warnings(self) -> list[str]:
         """See :meth:`lab.nodes.digitalocean.sizes.Catalog.list_warnings`."""
@@ -129,7 +128,8 @@ class DropletProvider(folders.FolderProvider):
 
     @cached_property
     def _catalog(self) -> Catalog:
-        return Catalog(self._build_preflight_client().all("sizes", "sizes"), self._options.region, self._options)
+        sizes = self._build_preflight_client().all("sizes", "sizes")
+        return Catalog(sizes, self._options.region, self._options)
 
     def _find_size(self) -> JSON:
         return self._catalog.find(self._options.size)
@@ -139,7 +139,8 @@ class DropletProvider(folders.FolderProvider):
         from lab.nodes.digitalocean.api import ApiError
         from lab.nodes.digitalocean.resources import KINDS
 
-        client, missing = self._build_preflight_client(), []
+        client = self._build_preflight_client()
+        missing = []
         for kind in KINDS:
             try:
                 client.all(kind.path, kind.entries)
@@ -178,17 +179,6 @@ class DropletProvider(folders.FolderProvider):
             )
         return f"{count} of {account['droplet_limit']} droplets"
 
-    def _resolve_allowed_range(self) -> str:
-        """Return the CIDR from which the firewall allows SSH."""
-        source = self._options.allow_from or _detect_public_ip()
-        try:
-            network = ipaddress.IPv4Network(source, strict=False)
-        except ValueError as error:
-            raise UsageError(f"--allow-from {source}: use an IPv4 address or a CIDR such as 203.0.113.0/24") from error
-        if network.prefixlen < MIN_PREFIX_LENGTH:
-            raise UsageError(f"--allow-from {source}: the range is too wide; use /{MIN_PREFIX_LENGTH} or narrower")
-        return str(network)
-
     @contextmanager
     def node(
         self, name: str, *, expires_s: float, files: Mapping[str, Path], keep: Callable[[], bool]
@@ -216,75 +206,68 @@ class DropletProvider(folders.FolderProvider):
 
     def _create(self, folder: Path, cloud_name: CloudName) -> Node:
         """Create key, tag, firewall and droplet in that order, so that the droplet is never exposed."""
-        from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
+        from lab.nodes.digitalocean.resources import FIREWALL, KEY, TAG
 
-        allowed, options, size = self._resolve_allowed_range(), self._options, self._find_size()
+        allowed = firewall.resolve_allowed_range(self._options.allow_from)
+        size = self._find_size()
         resources = self._load_resources(cloud_name)
         resources.begin()
         resources.check_delete_scope()
-        host_key, login = KeyPair.make(), KeyPair.make()
+        host_key = KeyPair.make()
+        login = KeyPair.make()
         # The key comes first, because the API can take seconds to recognize it.
-        key = resources.create(KEY, public_key=login.public)
+        key_id = resources.create(KEY, public_key=login.public)
         resources.create(TAG)
-        ssh = {"protocol": "tcp", "ports": "22", "sources": {"addresses": [allowed]}}
-        # A firewall without outbound rules blocks all egress.
-        outbound = [{"protocol": name, "ports": "1-65535", "destinations": EVERYWHERE} for name in ("tcp", "udp")]
-        firewall_id = resources.create(FIREWALL, tags=[resources.name], inbound_rules=[ssh], outbound_rules=outbound)
+        firewall_id = resources.create(FIREWALL, tags=[resources.name], **firewall.build_rules(allowed))
         self._progress(
-            f"creating droplet {resources.name} ({size['slug']}, {options.region}, "
+            f"creating droplet {resources.name} ({size['slug']}, {self._options.region}, "
             f"${size['price_hourly']:.3f} an hour), expires {cloud_name.expiry}"
         )
-        try:
-            droplet_id = resources.create(
-                DROPLET, region=options.region, size=size["slug"], image=options.image,
-                ssh_keys=[key], tags=[resources.name], user_data=user_data(host_key), with_droplet_agent=False,
-            )  # fmt: skip
-        except ProviderRefusal as error:
-            if "size is currently restricted" not in str(error) or size["slug"] in DEFAULT_SIZES:
-                raise
-            raise ProviderRefusal(f"{size['slug']} was refused: {error}; {TIER_ADVICE}") from error
+        droplet_id = self._create_droplet(resources, size["slug"], key_id, host_key)
         ip = _wait_for_address(resources, droplet_id)
         self._attach_firewall(resources, firewall_id, droplet_id)
         address = known_address(folder, ip, 22, login, host_key)
         folders.save_address(folder, address)
         host = SshHost(address, folder.name)
         self._progress(f"{folder.name} is at {ip}; waiting for it to boot")
-        try:
-            host.wait_ready(Deadline.after(SSH_S), interval_s=POLL_S)
-        except WaitTimeout as error:
-            raise NodeError(
-                f"{error}. The firewall allows only {allowed}. Behind a proxy, VPN or NAT, SSH may come from "
-                "another address; set it with --allow-from"
-            ) from error
-        engine = host.run(Command(argv=("systemd-detect-virt", "--vm"), repeatable=True, check=False)).stdout.strip()
+        _wait_for_ssh(host, allowed)
         facts = {
-            "engine": engine,
+            "engine": _detect_engine(host),
             "vcpus": str(size["vcpus"]),
             "memory_mib": str(size["memory"]),
-            "image": options.image,
+            "image": self._options.image,
         }
         return Node(id=folder.name, provider=self.name, host=host, folder=folder, facts=facts)
+
+    def _create_droplet(self, resources: Resources, slug: str, key_id: str | int, host_key: KeyPair) -> str | int:
+        from lab.nodes.digitalocean.resources import DROPLET
+
+        try:
+            return resources.create(
+                DROPLET,
+                region=self._options.region,
+                size=slug,
+                image=self._options.image,
+                ssh_keys=[key_id],
+                tags=[resources.name],
+                user_data=user_data(host_key),
+                with_droplet_agent=False,
+            )
+        except ProviderRefusal as error:
+            if "size is currently restricted" not in str(error) or slug in DEFAULT_SIZES:
+                raise
+            raise ProviderRefusal(f"{slug} was refused: {error}; {TIER_ADVICE}") from error
 
     def _attach_firewall(self, resources: Resources, firewall_id: str | int, droplet_id: str | int) -> None:
         """Attach the firewall by ID as well as by tag, and wait until it applies.
 
         The droplet must be active: before that, the firewall reports success because it has nothing to do.
         """
-        client = resources.client
         try:
-            client.post(f"firewalls/{firewall_id}/droplets", droplet_ids=[droplet_id])
+            resources.client.post(f"firewalls/{firewall_id}/droplets", droplet_ids=[droplet_id])
         except NodeError as error:
             self._progress(f"the firewall is attached by tag only (by ID needs the scope firewall:update): {error}")
-
-        def probe() -> tuple[bool, str]:
-            droplet = client.find(f"droplets/{droplet_id}", "droplet") or {}
-            firewall = client.find(f"firewalls/{firewall_id}", "firewall") or {}
-            has_tag = resources.name in (droplet.get("tags") or ())
-            if not has_tag and droplet_id not in (firewall.get("droplet_ids") or ()):
-                return False, "attached neither by ID nor by tag"
-            status, pending = firewall.get("status", "not found"), firewall.get("pending_changes") or []
-            return status == "succeeded" and not pending, f"{status}, {len(pending)} pending changes"
-
+        probe = partial(firewall.probe_applied, resources, firewall_id, droplet_id)
         wait_until(f"the firewall of {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
 
     def _remove(self, cloud_name: CloudName) -> None:
@@ -299,16 +282,21 @@ class DropletProvider(folders.FolderProvider):
         shutil.rmtree(self._folders / cloud_name.node_id, ignore_errors=True)
 
     def _find_names(self) -> Iterator[CloudName]:
-        """Yield the names of the lab's resources and locally recorded requests, with repetitions.
+        """Yield the names of the lab's resources and locally recorded requests, with repetitions."""
+        for entry in self._list_entries():
+            if cloud_name := names.parse(entry["name"]):
+                yield cloud_name
 
-        Keys come last, because the API allows only ten lists of them a minute.
-        """
+    def _list_entries(self) -> Iterator[JSON]:
+        """Yield the locally recorded requests, then all resources of the account."""
         from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
 
         client = self._build_client()
         recorded = [json.loads(file.read_text()) for file in self._folders.glob(f"*/{RESOURCES}")]
-        listed = (entry for kind in (TAG, DROPLET, FIREWALL, KEY) for entry in client.all(kind.path, kind.entries))
-        return filter(None, (names.parse(entry["name"]) for entry in chain(recorded, listed)))
+        yield from recorded
+        # Keys come last, because the API allows only ten lists of them a minute.
+        for kind in (TAG, DROPLET, FIREWALL, KEY):
+            yield from client.all(kind.path, kind.entries)
 
     def list_nodes(self) -> list[NodeRecord]:
         """List the lab's nodes in the account. Those that expired, or whose local run died, are left over."""
@@ -329,7 +317,8 @@ class DropletProvider(folders.FolderProvider):
         """Report whether the droplet was deleted without the lab, which leaves its firewall, key and tag."""
         if not _read_token():
             return False
-        cloud_name = names.parse(json.loads((folder / RESOURCES).read_text())["name"])
+        recorded = json.loads((folder / RESOURCES).read_text())
+        cloud_name = names.parse(recorded["name"])
         return cloud_name is not None and self._load_resources(cloud_name).is_droplet_deleted()
 
     def delete_node(self, node_id: str) -> None:
@@ -340,7 +329,8 @@ class DropletProvider(folders.FolderProvider):
                 self._remove(cloud_name)
                 return
             known.add(cloud_name.node_id)
-        raise UsageError(f"droplet {node_id!r} not found; known droplets: {', '.join(sorted(known)) or 'none'}")
+        known_ids = ", ".join(sorted(known)) or "none"
+        raise UsageError(f"droplet {node_id!r} not found; known droplets: {known_ids}")
 
 
 def _set_up(host: SshHost, files: Mapping[str, Path]) -> None:
@@ -353,32 +343,42 @@ def _wait_for_address(resources: Resources, droplet_id: str | int) -> str:
 
     def probe() -> tuple[str | None, str]:
         droplet = resources.client.find(f"droplets/{droplet_id}", "droplet") or {}
-        networks = droplet.get("networks", {}).get("v4", [])
-        ip = next((network["ip_address"] for network in networks if network["type"] == "public"), None)
+        ip = _find_public_ip(droplet)
         status = droplet.get("status", "not found")
-        return (ip if status == "active" else None), f"{status}, {ip or 'no public address'}"
+        location = ip or "no public address"
+        state = f"{status}, {location}"
+        if status != "active":
+            return None, state
+        return ip, state
 
     return wait_until(f"droplet {resources.name}", probe, Deadline.after(CREATE_S), interval_s=POLL_S)
 
 
+def _find_public_ip(droplet: JSON) -> str | None:
+    networks = droplet.get("networks", {}).get("v4", [])
+    return next((network["ip_address"] for network in networks if network["type"] == "public"), None)
+
+
+def _wait_for_ssh(host: SshHost, allowed: str) -> None:
+    try:
+        host.wait_ready(Deadline.after(SSH_S), interval_s=POLL_S)
+    except WaitTimeout as error:
+        raise NodeError(
+            f"{error}. The firewall allows only {allowed}. Behind a proxy, VPN or NAT, SSH may come from "
+            "another address; set it with --allow-from"
+        ) from error
+
+
+def _detect_engine(host: SshHost) -> str:
+    command = Command(argv=("systemd-detect-virt", "--vm"), repeatable=True, check=False)
+    return host.run(command).stdout.strip()
+
+
 def _read_token() -> str:
-    return next((os.environ[name] for name in TOKENS if os.environ.get(name)), "")
-
-
-def _detect_public_ip() -> str:
-    import requests
-
-    with requests.Session() as session:
-        # Bypass proxies, as SSH does.
-        session.trust_env = False
-        for service in filter(None, (os.environ.get("LAB_PUBLIC_ADDRESS_URL"), *PUBLIC_IP_SERVICES)):
-            try:
-                response = session.get(service, timeout=PREFLIGHT_S)
-                response.raise_for_status()
-                return str(ipaddress.IPv4Address(response.text.strip()))
-            except (requests.RequestException, ValueError):
-                continue
-    raise NodeError("cannot detect this machine's public IP address; set it with --allow-from ADDRESS")
+    for variable in TOKENS:
+        if token := os.environ.get(variable):
+            return token
+    return ""
 
 
 PROVIDER = DropletProvider

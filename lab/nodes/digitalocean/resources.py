@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.files import write_atomically
 from lab.core.model import CleanupError, NodeError, ProviderRefusal
@@ -46,26 +46,46 @@ KINDS = (DROPLET, FIREWALL, KEY, TAG)
 """In deletion order, so that a droplet is never without its firewall."""
 
 
+def _is_caused_by_lag(error: ApiError, kind: Kind) -> bool:
+    message = str(error).lower()
+    return error.status == UNPROCESSABLE and any(part in message for part in kind.lag_messages)
+
+
 def _build_refusal(error: ApiError, scope: str) -> ProviderRefusal:
     """Return the error that stops the run, because every cell would send the same rejected request."""
-    hint = f"; check that the token has the scope {scope} (docs/digitalocean.md)" if error.is_auth_error else ""
-    return ProviderRefusal(f"{str(error).rstrip('.')}{hint}")
+    message = str(error).rstrip(".")
+    if error.is_auth_error:
+        message += f"; check that the token has the scope {scope} (docs/digitalocean.md)"
+    return ProviderRefusal(message)
+
+
+class Request(NamedTuple):
+    """A request to create a resource: its ID (None until known) and the Unix time. It is stored as a JSON array."""
+
+    resource_id: str | int | None = None
+    time_s: float = 0.0
+
+    def is_past_lag(self) -> bool:
+        """Report whether the API must show the resource by now, if it exists."""
+        return time.time() - self.time_s > LAG_S
 
 
 class Resources:
     """The resources that share one droplet's name.
 
-    ``requested`` maps each kind to its ID (None until known) and the Unix time of the request. It is persisted in
-    ``file``. Without that file, as on another machine, any kind may exist.
+    ``requested`` has the request of each kind, by its path. It is persisted in ``file``. Without that file, as on
+    another machine, any kind may exist.
     """
 
     def __init__(self, client: Client, name: CloudName, file: Path) -> None:
         self.client = client
         self.name = str(name)
         self._file = file
-        self.requested: dict[str, tuple[str | int | None, float]] = {kind.path: (None, 0.0) for kind in KINDS}
         if file.exists():
-            self.requested = json.loads(file.read_text())["asked"]
+            stored = json.loads(file.read_text())["asked"]
+            self.requested = {path: Request(*fields) for path, fields in stored.items()}
+        else:
+            self.requested = {kind.path: Request() for kind in KINDS}
 
     def begin(self) -> None:
         """Record that no resource has been requested yet."""
@@ -91,22 +111,23 @@ class Resources:
         """Create a resource and return its ID. Each request is recorded before it is sent."""
 
         def probe() -> tuple[str | int | None, str]:
-            self.requested[kind.path] = (None, time.time())
+            self.requested[kind.path] = Request(None, time.time())
             self._save()
             try:
-                return self._get_id(self.client.create(kind.path, kind.entry, name=self.name, **settings)), ""
+                resource = self.client.create(kind.path, kind.entry, name=self.name, **settings)
             except ApiError as error:
                 if not error.is_client_error:
                     raise
                 del self.requested[kind.path]
                 self._save()
-                if error.status == UNPROCESSABLE and any(part in str(error).lower() for part in kind.lag_messages):
+                if _is_caused_by_lag(error, kind):
                     return None, str(error)
                 raise _build_refusal(error, f"{kind.entry}:create") from error
+            return self._get_id(resource), ""
 
         description = f"DigitalOcean to recognize the new resources that the {kind.title} uses"
         resource_id = wait_until(description, probe, Deadline.after(RETRY_S), interval_s=POLL_S)
-        self.requested[kind.path] = (resource_id, time.time())
+        self.requested[kind.path] = Request(resource_id, time.time())
         self._save()
         return resource_id
 
@@ -117,20 +138,23 @@ class Resources:
 
     def is_droplet_deleted(self) -> bool:
         """Report whether the API no longer knows a droplet that it must know by now."""
-        droplet_id, requested_s = self.requested.get(DROPLET.path, (None, 0.0))
-        if droplet_id is None or time.time() - requested_s <= LAG_S:
+        request = self.requested.get(DROPLET.path, Request())
+        if request.resource_id is None or not request.is_past_lag():
             return False
-        return self.client.find(f"{DROPLET.path}/{droplet_id}", DROPLET.entry) is None
+        return self.client.find(f"{DROPLET.path}/{request.resource_id}", DROPLET.entry) is None
 
     def remove(self) -> None:
         """Delete all resources, starting with the droplet. Raise CleanupError if any remain."""
         failures = []
-        for kind in [kind for kind in KINDS if kind.path in self.requested]:
+        for kind in KINDS:
+            if kind.path not in self.requested:
+                continue
             try:
                 probe = self._build_deletion_probe(kind)
                 wait_until(f"deletion of {self.name}", probe, Deadline.after(DELETE_S), interval_s=POLL_S)
             except NodeError as error:
-                failures.append(f"{kind.title} {self.requested[kind.path][0] or self.name}: {error}")
+                label = self.requested[kind.path].resource_id or self.name
+                failures.append(f"{kind.title} {label}: {error}")
                 if kind is DROPLET:
                     failures[0] += ". It may still be running and cost money; its firewall, key and tag were kept"
                     break
@@ -144,7 +168,7 @@ class Resources:
         def probe() -> tuple[bool, str]:
             nonlocal existed
             try:
-                resource_id = self.requested[kind.path][0] or self._find_id(kind)
+                resource_id = self.requested[kind.path].resource_id or self._find_id(kind)
                 if resource_id and self.client.delete(f"{kind.path}/{resource_id}"):
                     existed = True
                     # Only droplets are deleted asynchronously.
@@ -153,14 +177,17 @@ class Resources:
                 if isinstance(error, ApiError) and error.is_auth_error:
                     raise
                 return False, str(error)
-            is_past_lag = time.time() - self.requested[kind.path][1] > LAG_S
+            is_past_lag = self.requested[kind.path].is_past_lag()
             return existed or is_past_lag, "it was requested and may still appear"
 
         return probe
 
     def _find_id(self, kind: Kind) -> str | int | None:
         """Look up the resource by name and remember its ID."""
-        resources = self.client.all(kind.path, kind.entries)
-        resource_id = next((self._get_id(resource) for resource in resources if resource["name"] == self.name), None)
-        self.requested[kind.path] = (resource_id, self.requested[kind.path][1])
+        resource_id = None
+        for resource in self.client.all(kind.path, kind.entries):
+            if resource["name"] == self.name:
+                resource_id = self._get_id(resource)
+                break
+        self.requested[kind.path] = Request(resource_id, self.requested[kind.path].time_s)
         return resource_id

@@ -35,24 +35,29 @@ class Catalog:
     def find(self, slug: str | None) -> JSON:
         """Look up a size, or choose a default. Raise UsageError if it is unavailable or too small."""
         suitable = {size["slug"]: size for size in self._list_suitable()}
-        slug = slug or next((default for default in DEFAULT_SIZES if default in suitable), DEFAULT_SIZES[0])
+        if not slug:
+            defaults = [default for default in DEFAULT_SIZES if default in suitable]
+            slug = defaults[0] if defaults else ARTICLE_SIZE
         if slug in suitable:
             return suitable[slug]
         size = next((size for size in self.sizes if size["slug"] == slug), None)
-        others = f"suitable sizes in {self.region}: {', '.join(list(suitable)[:8]) or 'none'}"
+        cheapest = ", ".join(list(suitable)[:8]) or "none"
+        others = f"suitable sizes in {self.region}: {cheapest}"
         # The API omits some sizes that the account's tier excludes.
         if size is None or not size["available"] or not size["regions"]:
             raise UsageError(f"--size {slug}: unknown size, or not available to this account; {others}")
         if self.region not in size["regions"]:
-            raise UsageError(f"--region {self.region}: {slug} is available in {', '.join(size['regions'])}; {others}")
+            regions = ", ".join(size["regions"])
+            raise UsageError(f"--region {self.region}: {slug} is available in {regions}; {others}")
         needs = f"{self.required.vcpus} CPUs and {self.required.memory_mib} MiB"
         raise UsageError(f"--size {slug}: the experiment needs {needs}; {others}")
 
     def list_warnings(self, slug: str | None) -> list[str]:
         """Name the size if it is not the article's, unless the experiment itself needs a larger one."""
         size = self.find(slug)
-        needs_more = self.required.vcpus > ARTICLE_NODE.vcpus or self.required.memory_mib > ARTICLE_NODE.memory_mib
-        if size["slug"] == ARTICLE_SIZE or needs_more:
+        needs_more_cpus = self.required.vcpus > ARTICLE_NODE.vcpus
+        needs_more_memory = self.required.memory_mib > ARTICLE_NODE.memory_mib
+        if size["slug"] == ARTICLE_SIZE or needs_more_cpus or needs_more_memory:
             return []
         warning = (
             f"the droplets are {size['slug']} ({size['vcpus']} CPUs, {size['memory']} MiB), not the article's "
@@ -64,9 +69,10 @@ class Catalog:
 
     def _list_suitable(self) -> list[JSON]:
         """List the available sizes that are large enough, cheapest first."""
-        return [
-            size
-            for size in sorted(self.sizes, key=lambda size: (size["price_hourly"], size["slug"]))
-            if size["available"] and self.region in size["regions"]
-            if size["vcpus"] >= self.required.vcpus and size["memory"] >= self.required.memory_mib
-        ]
+        by_price = sorted(self.sizes, key=lambda size: (size["price_hourly"], size["slug"]))
+        return [size for size in by_price if self._is_suitable(size)]
+
+    def _is_suitable(self, size: JSON) -> bool:
+        if not size["available"] or self.region not in size["regions"]:
+            return False
+        return bool(size["vcpus"] >= self.required.vcpus and size["memory"] >= self.required.memory_mib)

@@ -51,13 +51,20 @@ def mirror(apt: Path = Path("/etc/apt"), lists: Path = Path("/var/lib/apt/lists"
         return address
     standard = [apt / "sources.list", apt / "sources.list.d/debian.sources"]
     others = [file for file in sorted(apt.glob("sources.list.d/*")) if file.suffix in (".list", ".sources")]
-    for file in filter(lambda file: os.access(file, os.R_OK), [*standard, *others]):
+    for file in [*standard, *others]:
+        if not os.access(file, os.R_OK):
+            continue
         for index, (address, components) in enumerate(_parse_sources(file)):
             match = re.fullmatch(r"https?://(?:\S*@)?(\S+/debian)/?", address)
             if not match or "main" not in components:
                 continue
-            release = next(lists.glob(f"{match[1].replace('/', '_')}_dists_*Release"), None)
-            if b"Origin: Debian" in release.read_bytes() if release else file in standard and index == 0:
+            prefix = match[1].replace("/", "_")
+            release = next(lists.glob(f"{prefix}_dists_*Release"), None)
+            if release is None:
+                is_debian = file in standard and index == 0
+            else:
+                is_debian = b"Origin: Debian" in release.read_bytes()
+            if is_debian:
                 return address.rstrip("/")
     return PUBLIC_MIRROR
 
@@ -71,9 +78,12 @@ def _parse_sources(file: Path) -> Iterator[tuple[str, list[str]]]:
             yield address, components
         return
     for entry in re.split(r"\n\s*\n", text):
-        fields = {name.lower(): value.split() for name, value in re.findall(r"^([\w-]+):(.*)$", entry, re.MULTILINE)}
-        if fields.get("enabled") != ["no"]:
-            yield from ((address, fields.get("components", [])) for address in fields.get("uris", ()))
+        pairs = re.findall(r"^([\w-]+):(.*)$", entry, re.MULTILINE)
+        fields = {name.lower(): value.split() for name, value in pairs}
+        if fields.get("enabled") == ["no"]:
+            continue
+        for address in fields.get("uris", ()):
+            yield address, fields.get("components", [])
 
 
 def find_snapshot() -> str:
@@ -104,7 +114,8 @@ def run_with_source(argv: Sequence[str], folder: Path, log: Path, progress: Call
     current = mirror()
     if snapshot := find_snapshot():
         try:
-            run_tool([*PROBE, f"{snapshot}/dists/{SUITE}/Release", str(folder.absolute() / "Release")], log)
+            release = folder.absolute() / "Release"
+            run_tool([*PROBE, f"{snapshot}/dists/{SUITE}/Release", str(release)], log)
             run_tool([*argv, format_source(snapshot)], log, cwd=folder)
             return
         except NodeError:
@@ -114,18 +125,20 @@ def run_with_source(argv: Sequence[str], folder: Path, log: Path, progress: Call
 
 def fetch_package(name: str, folder: Path, log: Path, progress: Callable[[str], None] = lambda _: None) -> Path:
     """Download a package into a folder. ``linux-source`` resolves to the newest kernel source package."""
-    run_with_source(["sh", str(Path(__file__).with_name("package.sh")), name], folder, log, progress)
+    script = Path(__file__).with_name("package.sh")
+    run_with_source(["sh", str(script), name], folder, log, progress)
     return next(folder.glob(f"{name}*.deb"))
 
 
 def list_untested(packages: Path) -> list[str]:
     """Describe the differences from the tested versions in a file with the output of ``dpkg-query --show``."""
-    versions = re.findall(r"^(\S+)\t(\S+)$", packages.read_text() if packages.exists() else "", re.MULTILINE)
-    return [
-        f"{name} {version} (tested: {TESTED[name]})"
-        for name, version in versions
-        if version != TESTED.get(name, version)
-    ]
+    if not packages.exists():
+        return []
+    untested = []
+    for name, version in re.findall(r"^(\S+)\t(\S+)$", packages.read_text(), re.MULTILINE):
+        if name in TESTED and version != TESTED[name]:
+            untested.append(f"{name} {version} (tested: {TESTED[name]})")
+    return untested
 
 
 def find_missing_packages(tools: Mapping[str, str]) -> list[str]:
@@ -152,7 +165,8 @@ def run_tool(argv: Sequence[str], log: Path, *, cwd: Path | None = None) -> None
             os.killpg(child.pid, signal.SIGTERM)
             raise
     if status != 0:
-        tail = "\n".join(log.read_text(errors="replace").splitlines()[-15:])
+        lines = log.read_text(errors="replace").splitlines()
+        tail = "\n".join(lines[-15:])
         if "NO_PUBKEY" in tail or "Missing key" in tail:
             tail += f"\n{OLD_KEYRING}: {UPDATE_KEYRING}"
         raise NodeError(f"{argv[0]} failed ({status}); log: {log}\n{tail}")

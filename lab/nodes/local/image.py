@@ -63,7 +63,10 @@ def cached(cache: Path) -> Image:
 
 def find_archive(folder: Path | None) -> Path | None:
     """Return the exported image of the current recipe in an artifacts folder, if any."""
-    return next(folder.glob(ARCHIVE.format(_hash_inputs())), None) if folder else None
+    if folder is None:
+        return None
+    name = ARCHIVE.format(_hash_inputs())
+    return next(folder.glob(name), None)
 
 
 def export(image: Image, folder: Path) -> None:
@@ -97,33 +100,36 @@ def _build(target: Path, progress: Callable[[str], None]) -> None:
     log = target.with_name(f"{target.name}.log")
     log.unlink(missing_ok=True)
     with tempfile.TemporaryDirectory(dir=target.parent) as name:
-        files, root, output = Path(name, "files.tar"), Path(name, "root.tar"), Path(name, "image")
+        files = Path(name, "files.tar")
+        root = Path(name, "root.tar")
+        output = Path(name, "image")
         with tarfile.open(files, "w") as tar:
             tar.add(HERE / "rootfs", ".", filter=_set_root_owner)
-        run_with_source(
-            [
-                "mmdebstrap",
-                "--variant=minbase",
-                # The Release file of a snapshot or a lagging mirror has expired.
-                '--aptopt=Acquire::Check-Valid-Until "false"',
-                *(f"--dpkgopt=path-exclude=/usr/share/{part}/*" for part in ("doc", "man", "locale")),
-                f"--include={','.join(PACKAGES)}",
-                # Unpack before the kernel package is installed, so that its initrd uses this configuration.
-                f"--essential-hook=tar-in {shlex.quote(str(files))} /",
-                '--customize-hook=chroot "$1" sh /usr/local/sbin/lab-setup',
-                f"--customize-hook={STRIP_CREDENTIALS}",
-                SUITE,
-                str(root),
-            ],
-            Path(name),
-            log,
-            progress,
-        )
+        run_with_source(_build_mmdebstrap_argv(files, root), Path(name), log, progress)
         output.mkdir()
         # fakeroot preserves file ownership for an unprivileged user.
         fakeroot = [] if os.geteuid() == 0 else ["fakeroot"]
         run_tool([*fakeroot, "sh", str(HERE / "image.sh"), str(root), str(output)], log)
         output.rename(target)
+
+
+def _build_mmdebstrap_argv(files: Path, root: Path) -> list[str]:
+    """Return the command line that writes the archive ``root``, with the contents of the archive ``files``."""
+    exclusions = [f"--dpkgopt=path-exclude=/usr/share/{part}/*" for part in ("doc", "man", "locale")]
+    return [
+        "mmdebstrap",
+        "--variant=minbase",
+        # The Release file of a snapshot or a lagging mirror has expired.
+        '--aptopt=Acquire::Check-Valid-Until "false"',
+        *exclusions,
+        f"--include={','.join(PACKAGES)}",
+        # Unpack before the kernel package is installed, so that its initrd uses this configuration.
+        f"--essential-hook=tar-in {shlex.quote(str(files))} /",
+        '--customize-hook=chroot "$1" sh /usr/local/sbin/lab-setup',
+        f"--customize-hook={STRIP_CREDENTIALS}",
+        SUITE,
+        str(root),
+    ]
 
 
 def _set_root_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -135,7 +141,9 @@ def _set_root_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
 
 def _hash_inputs() -> str:
     digest = hashlib.sha256(f"{SUITE} {PACKAGES}".encode())
-    for file in [HERE / "image.sh", *sorted((HERE / "rootfs").rglob("*"))]:
+    rootfs = sorted((HERE / "rootfs").rglob("*"))
+    for file in [HERE / "image.sh", *rootfs]:
         if file.is_file():
-            digest.update(f"{file.relative_to(HERE)}\n".encode() + file.read_bytes())
+            digest.update(f"{file.relative_to(HERE)}\n".encode())
+            digest.update(file.read_bytes())
     return digest.hexdigest()[:12]

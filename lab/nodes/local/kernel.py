@@ -23,11 +23,19 @@ from lab.nodes.local.debian import APT_TOOLS, fetch_package, find_missing_packag
 from lab.nodes.local.image import HERE
 
 TOOLS = {
-    "gcc": "gcc", "make": "make", "flex": "flex", "bison": "bison", "bc": "bc", "patch": "patch",
-    "xz": "xz-utils", "/usr/include/stdio.h": "libc6-dev", **APT_TOOLS,
-}  # fmt: skip
+    "gcc": "gcc",
+    "make": "make",
+    "flex": "flex",
+    "bison": "bison",
+    "bc": "bc",
+    "patch": "patch",
+    "xz": "xz-utils",
+    "/usr/include/stdio.h": "libc6-dev",
+    **APT_TOOLS,
+}
 RECIPE = ("kernel.sh", "kernel-cc.sh", "node.config", "kernel.patch")
-BUILT_FILES, BUILD_CPU_S = 1042, 430.0
+BUILT_FILES = 1042
+BUILD_CPU_S = 430.0
 """The number of compiled files and the CPU time of a build, for progress estimates."""
 PROGRESS_S = 30.0
 KUBE_PROXY = "the netfilter modules of kube-proxy"
@@ -36,7 +44,9 @@ KUBE_PROXY = "the netfilter modules of kube-proxy"
 
 def describe_build_time() -> str:
     """Describe the expected build time on an idle machine."""
-    return f"once, in about {max(1, round(BUILD_CPU_S / (os.cpu_count() or 1) / 60))} min"
+    cpus = os.cpu_count() or 1
+    minutes = round(BUILD_CPU_S / cpus / 60)
+    return f"once, in about {max(1, minutes)} min"
 
 
 def read_max_cpus() -> int:
@@ -49,9 +59,12 @@ def list_missing_features(binary: Path) -> tuple[str, ...]:
     result = subprocess.run([binary, "--showconfig"], capture_output=True, text=True, errors="replace", check=False)
     actual = _parse_config(result.stdout)
     missing = []
-    for section in (HERE / "node.config").read_text(encoding="utf-8").split("\n# feature: ")[1:]:
-        name, _, options = section.partition("\n")
-        if any(value == "y" and option not in actual for option, value in _parse_config(options).items()):
+    config = (HERE / "node.config").read_text(encoding="utf-8")
+    _, *features = config.split("\n# feature: ")
+    for feature in features:
+        name, _, options = feature.partition("\n")
+        required = {option for option, value in _parse_config(options).items() if value == "y"}
+        if not required.issubset(actual):
             missing.append(name)
     return tuple(missing)
 
@@ -62,7 +75,8 @@ def find(cache: Path, artifacts: Path | None) -> tuple[Path, Path | None]:
     A local build takes precedence over the artifacts, which may be outdated.
     """
     recipe = b"".join((HERE / name).read_bytes() for name in RECIPE)
-    built = cache / "kernels" / f"linux-{hashlib.sha256(recipe).hexdigest()[:12]}"
+    digest = hashlib.sha256(recipe).hexdigest()
+    built = cache / "kernels" / f"linux-{digest[:12]}"
     prebuilt = sorted(artifacts.glob("uml-v*-linux-amd64.xz")) if artifacts is not None else []
     if prebuilt and not built.exists():
         return cache / "kernels" / prebuilt[-1].stem, prebuilt[-1]
@@ -109,7 +123,8 @@ def _build(target: Path, log: Path, progress: Callable[[str], None]) -> str:
     progress(f"KVM is unavailable: building User-Mode Linux, {describe_build_time()} (log: {log})")
     # The kernel's makefiles do not support spaces or other special characters in paths.
     parent = target.parent.resolve()
-    with tempfile.TemporaryDirectory(dir=parent if re.fullmatch(r"[\w/.@+-]+", str(parent)) else None) as name:
+    is_plain_path = re.fullmatch(r"[\w/.@+-]+", str(parent)) is not None
+    with tempfile.TemporaryDirectory(dir=parent if is_plain_path else None) as name:
         folder = Path(name).resolve()
         package = fetch_package("linux-source", folder, log, progress)
         _run_step(folder, log, "unpack", package)
@@ -147,8 +162,13 @@ def _prepare_patched(folder: Path, log: Path) -> str | None:
 def _configure(folder: Path, log: Path) -> None:
     """Configure the kernel and check the result: Kconfig silently drops renamed options and unmet dependencies."""
     _run_step(folder, log, "configure", HERE / "node.config")
-    wanted, actual = _read_config(HERE / "node.config"), _read_config(folder / "obj" / ".config")
-    if unmet := [f"{option}={value}" for option, value in wanted.items() if actual.get(option, "n") != value]:
+    wanted = _read_config(HERE / "node.config")
+    actual = _read_config(folder / "obj" / ".config")
+    unmet = []
+    for option, value in wanted.items():
+        if actual.get(option, "n") != value:
+            unmet.append(f"{option}={value}")
+    if unmet:
         raise NodeError(
             f"Debian's kernel source does not accept {', '.join(unmet)} from {HERE / 'node.config'}; "
             "update the lab, or set LAB_ARTIFACTS to a folder that contains uml-v*-linux-amd64.xz"
@@ -171,7 +191,8 @@ def _report_progress(log: Path, progress: Callable[[str], None]) -> Iterator[Non
         while not done.wait(PROGRESS_S):
             compiled = log.read_text(errors="replace").count("\n  CC ")
             if compiled:
-                progress(f"building User-Mode Linux: {min(99, 100 * compiled // BUILT_FILES)} %")
+                percent = min(99, 100 * compiled // BUILT_FILES)
+                progress(f"building User-Mode Linux: {percent} %")
 
     watcher = threading.Thread(target=watch)
     watcher.start()

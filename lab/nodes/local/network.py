@@ -12,7 +12,8 @@ from pathlib import Path
 from lab.nodes import artifacts, integrity
 from lab.nodes.host import compute_sha256
 
-CONTROLLER_ADDRESS, NODE_ADDRESS = "10.0.2.2", "10.0.2.15"
+CONTROLLER_ADDRESS = "10.0.2.2"
+NODE_ADDRESS = "10.0.2.15"
 """Addresses in a node's private network, on both engines. The first maps to this machine's loopback."""
 PLUGINS = [f"/usr/lib/x86_64-linux-gnu/vdeplug/libvdeplug_{name}.so" for name in ("seqpacket", "slirp")]
 TOOLS = dict.fromkeys(["vde_plug", *PLUGINS], "vdeplug libvdeplug-slirp")
@@ -22,7 +23,10 @@ LOADER = "ld-linux-x86-64.so.2"
 
 def find_archive(folder: Path | None) -> Path | None:
     """Return the exported archive in an artifacts folder, if any."""
-    return folder / ARCHIVE if folder and (folder / ARCHIVE).exists() else None
+    if folder is None:
+        return None
+    archive = folder / ARCHIVE
+    return archive if archive.exists() else None
 
 
 def ensure(cache: Path, folder: Path | None, progress: Callable[[str], None] = print) -> list[str]:
@@ -51,6 +55,7 @@ def export(source: Path | None, folder: Path) -> None:
             return
         files = [shutil.which("vde_plug") or "vde_plug", *PLUGINS]
         output = subprocess.run(["ldd", *files], capture_output=True, text=True, check=True).stdout
+        libraries = re.findall(r"(/\S+) \(0x", output)
         with tarfile.open(target, "w:gz", dereference=True) as tar:
-            for file in sorted({*files, *re.findall(r"(/\S+) \(0x", output)}):
+            for file in sorted({*files, *libraries}):
                 tar.add(file, Path(file).name)

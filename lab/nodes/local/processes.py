@@ -16,6 +16,10 @@ MARK = "LAB_NODE_FOLDER"
 KILLED_S = 30.0
 HIDDEN_PREFIXES = ("KUBE", "ETCD_")
 """Variables meant for the user's own clusters. etcd, for example, exits if one of them repeats a flag."""
+STAT_STATE = 0
+STAT_GROUP = 2
+STAT_CPU_TICKS = slice(11, 15)
+"""Positions in the result of :func:`_read_stat`."""
 
 _children: dict[Path, list[subprocess.Popen[bytes]]] = {}
 """Child processes by node folder, kept so that they can be reaped."""
@@ -76,8 +80,7 @@ def is_any_stopped(folder: Path) -> bool:
         if child.returncode is not None:
             continue
         with contextlib.suppress(OSError):
-            stat = Path(f"/proc/{child.pid}/stat").read_text(errors="replace")
-            if stat.rpartition(")")[2].startswith(" T "):
+            if _read_stat(Path(f"/proc/{child.pid}"))[STAT_STATE] == "T":
                 return True
     return False
 
@@ -88,7 +91,8 @@ def _find_pids(folder: Path) -> list[int]:
     for proc in Path("/proc").glob("[0-9]*"):
         # The process may have exited or belong to another user. A zombie has no environment.
         with contextlib.suppress(OSError):
-            if marker in (proc / "environ").read_bytes().split(b"\0"):
+            variables = (proc / "environ").read_bytes().split(b"\0")
+            if marker in variables:
                 pids.append(int(proc.name))
     return pids
 
@@ -98,8 +102,14 @@ def read_group_cpu_s(leader: int) -> float:
     ticks = 0
     for proc in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
-            # Skip the PID and the command name, which may contain any character (proc_pid_stat(5)).
-            fields = (proc / "stat").read_text(errors="replace").rpartition(")")[2].split()
-            if int(fields[2]) == leader:
-                ticks += sum(map(int, fields[11:15]))
+            fields = _read_stat(proc)
+            if int(fields[STAT_GROUP]) == leader:
+                ticks += sum(map(int, fields[STAT_CPU_TICKS]))
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _read_stat(proc: Path) -> list[str]:
+    """Return the fields after the PID and the command name, which may contain any character (proc_pid_stat(5))."""
+    stat = (proc / "stat").read_text(errors="replace")
+    _, _, fields = stat.rpartition(")")
+    return fields.split()

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import lzma
 import os
-import secrets
 import shutil
-import signal
-import socket
 import subprocess
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
@@ -15,36 +12,26 @@ from functools import partial
 from pathlib import Path
 
 from lab.core.formatting import count
-from lab.core.model import NodeError, UsageError
+from lab.core.model import UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import artifacts as exported
 from lab.nodes import folders, kernel_parameters
-from lab.nodes.contract import Node, NodeOptions
-from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports, pack, wait_until
-from lab.nodes.local import debian, image, kernel, network, processes, system
+from lab.nodes.contract import Node
+from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
+from lab.nodes.local import debian, image, kernel, kvm, network, processes, system
 from lab.nodes.local.image import Image
+from lab.nodes.local.machine import explain_exit, start_qemu, start_user_mode, wait_booted, write_seed
 from lab.nodes.preflight import Check, check_system, require
 from lab.nodes.ssh import KeyPair, SshHost, known_address
 
-KVM, USER_MODE = "kvm", "user-mode"
+KVM = "kvm"
+USER_MODE = "user-mode"
 TOOLS = {
     KVM: {"qemu-system-x86_64": "qemu-system-x86", "qemu-img": "qemu-utils"},
     USER_MODE: network.TOOLS,
 }
-KERNEL_PARAMETERS = (
-    "net.ifnames=0",
-    "loglevel=4",
-    "systemd.condition_needs_update=0",
-    "systemd.show_status=1",
-    "TERM=dumb",
-)
-NO_HOST_FILES = "hostfs=/dev/null"
-"""Confines hostfs mounts, if the kernel supports them. Unlike a directory, a device cannot be left with ``..``."""
 ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swapon /swap"
 BOOT_S = 180.0
-KVM_PROBE_S = 20.0
-_RUN_ID = secrets.token_hex(8)
-"""Identifies this process and its forks."""
 
 
 class LocalProvider(folders.FolderProvider):
@@ -66,26 +53,32 @@ class LocalProvider(folders.FolderProvider):
         return self.is_exporting or self.engine() == USER_MODE
 
     def _find_problems(self) -> list[Check]:
-        engine = USER_MODE if self._uses_user_mode() else KVM
-        tools: dict[str, str] = {}
-        if engine == KVM or not network.find_archive(self._artifacts):
-            tools |= TOOLS[engine]
-        if engine == USER_MODE and self._lacks_kernel():
-            tools |= kernel.TOOLS
-        if self._lacks_image():
-            tools |= image.build_tools()
-        problems = system.check_tools(tools)
-        if (
-            problems
-            and self._lacks_image()
-            and self._artifacts
-            and any(self._artifacts.glob(image.ARCHIVE.format("*")))
-        ):
+        problems = system.check_tools(self._list_required_tools())
+        if problems and self._has_outdated_image_archive():
             state = f"the image in {self._artifacts} belongs to another version of the lab"
             problems = [Check("artifacts", state, "run `lab fetch VERSIONS --to FOLDER` with this version")]
         if not system.allows_execution(self._cache):
             problems.append(Check("cache", f"{self._cache} is mounted noexec", "set LAB_CACHE to another file system"))
         return problems
+
+    def _list_required_tools(self) -> dict[str, str]:
+        """Return the tools for booting and for the pending builds, mapped to their packages."""
+        tools: dict[str, str] = {}
+        if self._uses_user_mode():
+            if not network.find_archive(self._artifacts):
+                tools |= TOOLS[USER_MODE]
+            if self._lacks_kernel():
+                tools |= kernel.TOOLS
+        else:
+            tools |= TOOLS[KVM]
+        if self._lacks_image():
+            tools |= image.build_tools()
+        return tools
+
+    def _has_outdated_image_archive(self) -> bool:
+        if not self._lacks_image() or self._artifacts is None:
+            return False
+        return any(self._artifacts.glob(image.ARCHIVE.format("*")))
 
     def require_ready(self) -> None:
         """See :class:`lab.nodes.contract.Provider`. Also print the warnings."""
@@ -95,7 +88,10 @@ class LocalProvider(folders.FolderProvider):
 
     def list_missing_features(self) -> tuple[str, ...]:
         """See :class:`lab.nodes.contract.Provider`. A kernel that the lab builds itself lacks nothing."""
-        if not self._uses_user_mode() or kernel.find(self._cache, self._artifacts)[1] is None:
+        if not self._uses_user_mode():
+            return ()
+        _, archive = kernel.find(self._cache, self._artifacts)
+        if archive is None:
             return ()
         return kernel.list_missing_features(self._ensure_kernel())
 
@@ -106,7 +102,8 @@ class LocalProvider(folders.FolderProvider):
                 self._progress(f"warning: {check.name}: {check.state}")
 
     def _lacks_image(self) -> bool:
-        return not image.cached(self._cache).folder.exists() and image.find_archive(self._artifacts) is None
+        is_cached = image.cached(self._cache).folder.exists()
+        return not is_cached and image.find_archive(self._artifacts) is None
 
     def _lacks_kernel(self) -> bool:
         target, archive = kernel.find(self._cache, self._artifacts)
@@ -127,10 +124,11 @@ class LocalProvider(folders.FolderProvider):
         self._warn([self._check_engine()])
         if self._uses_user_mode():
             self._ensure_kernel()
-        self._warn([*self._check_versions(), *self._check_kernel(self.list_missing_features())])
+        self._warn([*self._check_versions(), *self._check_kernel()])
 
-    def _check_kernel(self, missing: Sequence[str]) -> list[Check]:
+    def _check_kernel(self) -> list[Check]:
         """Return a warning if a kernel from the artifacts is older than this version's recipe."""
+        missing = self.list_missing_features()
         if not missing:
             return []
         state = (
@@ -147,12 +145,15 @@ class LocalProvider(folders.FolderProvider):
 
     def export(self, folder: Path) -> None:
         """Add the components of a node to an artifacts folder, including those for machines without KVM."""
-        image.export(image.ensure(self._cache, self._progress, self._artifacts), folder)
+        disk = image.ensure(self._cache, self._progress, self._artifacts)
+        image.export(disk, folder)
         network.export(self._artifacts, folder)
         linux = self._ensure_kernel()
-        release = subprocess.run([linux, "--version"], capture_output=True, text=True, check=True).stdout.split()[-1]
+        result = subprocess.run([linux, "--version"], capture_output=True, text=True, check=True)
+        release = result.stdout.split()[-1]
         # The name is the cache key on the other machine, so it includes the checksum.
-        with exported.add(folder, f"uml-v{release}+lab.{compute_sha256(linux)[:12]}-linux-amd64.xz") as target:
+        name = f"uml-v{release}+lab.{compute_sha256(linux)[:12]}-linux-amd64.xz"
+        with exported.add(folder, name) as target:
             target.write_bytes(lzma.compress(linux.read_bytes(), preset=1))
             for previous in folder.glob("uml-v*+lab.*-linux-amd64.xz"):
                 previous.unlink()
@@ -173,7 +174,7 @@ class LocalProvider(folders.FolderProvider):
         disk = image.ensure(self._cache, self._progress, self._artifacts)
         # Check again: KVM can only be probed once the image exists.
         require(self._find_problems())
-        self._warn([self._check_engine(), *self._check_versions(), *self._check_kernel(self.list_missing_features())])
+        self._warn([self._check_engine(), *self._check_versions(), *self._check_kernel()])
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None
             try:
@@ -189,17 +190,15 @@ class LocalProvider(folders.FolderProvider):
                         _remove(folder)
 
     def _boot(self, folder: Path, disk: Image, files: Mapping[str, Path]) -> Node:
-        engine, options = self.engine(), self._options
-        host_key, login = KeyPair.make(), KeyPair.make()
+        engine = self.engine()
+        options = self._options
+        host_key = KeyPair.make()
+        login = KeyPair.make()
         (port,) = find_free_ports(1)
         write_seed(folder, host_key, login, files)
         size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
-        if engine == KVM:
-            running = [start_qemu(folder, disk, port, options)]
-        else:
-            vde_plug = network.ensure(self._cache, self._artifacts, self._progress)
-            running = start_user_mode(folder, disk, port, options, self._ensure_kernel(), vde_plug)
+        running = self._start_machine(engine, folder, disk, port)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -211,19 +210,31 @@ class LocalProvider(folders.FolderProvider):
             provider=self.name,
             host=host,
             folder=folder,
-            facts={
-                "engine": engine,
-                "vcpus": str(options.vcpus),
-                "memory_mib": str(options.memory_mib),
-                "image": disk.digest,
-                **({"swap_mib": str(options.swap_mib)} if options.swap_mib else {}),
-            },
+            facts=self._build_facts(engine, disk),
             controller_address=network.CONTROLLER_ADDRESS,
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             set_up=partial(_add_swap, host, options.swap_mib),
-            explain_exit=partial(_explain_exit, folder, running),
+            explain_exit=partial(explain_exit, folder, running),
             kernel_lacks=self.list_missing_features(),
         )
+
+    def _start_machine(self, engine: str, folder: Path, disk: Image, port: int) -> list[subprocess.Popen[bytes]]:
+        if engine == KVM:
+            return [start_qemu(folder, disk, port, self._options)]
+        vde_plug = network.ensure(self._cache, self._artifacts, self._progress)
+        linux = self._ensure_kernel()
+        return start_user_mode(folder, disk, port, self._options, linux, vde_plug)
+
+    def _build_facts(self, engine: str, disk: Image) -> dict[str, str]:
+        facts = {
+            "engine": engine,
+            "vcpus": str(self._options.vcpus),
+            "memory_mib": str(self._options.memory_mib),
+            "image": disk.digest,
+        }
+        if self._options.swap_mib:
+            facts["swap_mib"] = str(self._options.swap_mib)
+        return facts
 
     def _has_stopped(self, folder: Path) -> bool:
         """Report whether the machine has exited. The control plane alone is of no use."""
@@ -235,62 +246,56 @@ class LocalProvider(folders.FolderProvider):
 
     def checks(self) -> list[Check]:
         """See :class:`lab.nodes.contract.Provider`."""
-        checks = [
-            self._check_engine(),
-            *(self._find_problems() or [Check("programs", "installed")]),
-            Check("image", "will be built once, in about a minute" if self._lacks_image() else "built"),
-        ]
+        checks = [self._check_engine()]
+        checks += self._find_problems() or [Check("programs", "installed")]
+        checks.append(self._describe_image())
         if self.engine() == USER_MODE:
             checks += self._describe_kernel()
-        return [*checks, *self._check_versions(), system.check_memory(self._options.memory_mib)]
+        checks += self._check_versions()
+        checks.append(system.check_memory(self._options.memory_mib))
+        return checks
+
+    def _describe_image(self) -> Check:
+        if self._lacks_image():
+            return Check("image", "will be built once, in about a minute")
+        return Check("image", "built")
 
     def _describe_kernel(self) -> list[Check]:
         if self._lacks_kernel():
             return [Check("kernel", f"will be built {kernel.describe_build_time()}")]
-        binary = kernel.find(self._cache, self._artifacts)[0]
+        binary, _ = kernel.find(self._cache, self._artifacts)
         # One that is not unpacked yet is checked before the first boot.
-        warnings = self._check_kernel(self.list_missing_features()) if binary.exists() else []
+        warnings = self._check_kernel() if binary.exists() else []
         return warnings or [Check("kernel", "available")]
 
     def _check_engine(self) -> Check:
         disk = image.cached(self._cache)
         if self.engine() == KVM:
-            untested = ", if a guest boots with it (tested after the image is built)"
-            return Check("engine", "KVM" if disk.folder.exists() else f"KVM{untested}")
+            if disk.folder.exists():
+                return Check("engine", "KVM")
+            return Check("engine", "KVM, if a guest boots with it (tested after the image is built)")
         if reason := _explain_skipped_probe():
             return Check("engine", f"User-Mode Linux ({reason})")
-        return Check("engine", f"User-Mode Linux (no guest boots with KVM: {_probe_kvm(disk)})", is_warning=True)
+        error = kvm.find_boot_error(disk)
+        return Check("engine", f"User-Mode Linux (no guest boots with KVM: {error})", is_warning=True)
 
     def _check_versions(self) -> list[Check]:
         """Compare the image and the kernel with the tested versions, once they are built."""
-        files = [image.cached(self._cache).packages]
+        image_packages = image.cached(self._cache).packages
+        untested = debian.list_untested(image_packages)
         if self._uses_user_mode():
-            files.append(kernel.locate_packages(kernel.find(self._cache, self._artifacts)[0]))
-        if untested := [line for file in files for line in debian.list_untested(file)]:
+            binary, _ = kernel.find(self._cache, self._artifacts)
+            untested += debian.list_untested(kernel.locate_packages(binary))
+        if untested:
             return [Check("versions", f"the node has untested packages: {', '.join(untested)}", is_warning=True)]
-        return [Check("versions", "the image has the tested packages")] if files[0].exists() else []
+        if image_packages.exists():
+            return [Check("versions", "the image has the tested packages")]
+        return []
 
 
 def _add_swap(host: SshHost, swap_mib: int) -> None:
     if swap_mib:
         host.run(Command(argv=("sh", "-c", ADD_SWAP.format(mib=swap_mib))))
-
-
-def _explain_exit(folder: Path, running: Sequence[subprocess.Popen[bytes]]) -> str:
-    """Return which of a node's processes has ended, and how; empty if all of them run."""
-    for part, process in zip(("virtual machine", "network process"), running, strict=False):
-        status = process.poll()
-        if status is None:
-            continue
-        if status == -signal.SIGKILL:
-            return f"the {part} of {folder.name} was killed by SIGKILL; check the free memory of this machine"
-        return f"the {part} of {folder.name} exited with status {status}; console output:\n{_read_console_end(folder)}"
-    return ""
-
-
-def _read_console_end(folder: Path) -> str:
-    lines = (folder / "console.log").read_text(errors="replace").splitlines()
-    return "\n".join(line for line in lines[-40:] if line.strip())
 
 
 def _remove(folder: Path) -> None:
@@ -305,133 +310,30 @@ def choose_engine(cache: Path, artifacts: Path | None = None) -> str:
 
     KVM is probed with the image's kernel. Until the image exists, access to /dev/kvm decides.
     """
-    forced = os.environ.get("LAB_ACCEL")
-    if forced and forced not in TOOLS:
-        raise UsageError(f"LAB_ACCEL={forced}: use {' or '.join(TOOLS)}, or unset it")
-    if forced or check_system(is_local=True).fix or system.explain_missing_kvm():
-        return forced or USER_MODE
+    if forced := os.environ.get("LAB_ACCEL"):
+        if forced not in TOOLS:
+            raise UsageError(f"LAB_ACCEL={forced}: use {' or '.join(TOOLS)}, or unset it")
+        return forced
+    if check_system(is_local=True).fix or system.explain_missing_kvm():
+        return USER_MODE
     if debian.find_missing_packages(TOOLS[KVM]):
         # An exported folder needs no installation. Otherwise, installing QEMU is faster than building a kernel.
         return USER_MODE if network.find_archive(artifacts) else KVM
     disk = image.cached(cache)
-    return USER_MODE if disk.folder.exists() and _probe_kvm(disk) else KVM
+    if disk.folder.exists() and kvm.find_boot_error(disk):
+        return USER_MODE
+    return KVM
 
 
 def _explain_skipped_probe() -> str:
     """Return why :func:`choose_engine` selected User-Mode Linux without trying KVM, or an empty string."""
     if os.environ.get("LAB_ACCEL"):
         return "selected by LAB_ACCEL"
-    return system.explain_missing_kvm() or ("KVM needs QEMU" if debian.find_missing_packages(TOOLS[KVM]) else "")
-
-
-def _probe_kvm(disk: Image) -> str:
-    """Return why no guest boots with KVM, or an empty string.
-
-    Success is remembered until the host reboots. A failure is remembered only by the processes of this run, because
-    its cause may be temporary, such as a running VirtualBox machine.
-    """
-    boot_id = Path("/proc/sys/kernel/random/boot_id").read_text().strip()
-    file = disk.folder / "kvm-probe"
-    scope, _, error = (file.read_text() if file.exists() else "").partition(" ")
-    if scope not in (boot_id, _RUN_ID):
-        error = _boot_kernel(disk)
-        file.write_text(f"{_RUN_ID if error else boot_id} {error}")
-    return error
-
-
-def _boot_kernel(disk: Image) -> str:
-    """Boot only the kernel, and return QEMU's error if no banner appears: /dev/kvm can exist if guests cannot run."""
-    argv = [
-        "qemu-system-x86_64", "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "512", "-nographic",
-        "-kernel", str(disk.folder / "vmlinuz"), "-append", "console=ttyS0 panic=-1", "-no-reboot",
-        "-serial", "stdio", "-monitor", "none", "-nodefaults",
-    ]  # fmt: skip
-    try:
-        result = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, timeout=KVM_PROBE_S)
-        out, err, ending = result.stdout, result.stderr, f"QEMU exited with status {result.returncode}"
-    except subprocess.TimeoutExpired as error:
-        out, err, ending = error.stdout or b"", error.stderr or b"", f"no kernel output in {KVM_PROBE_S:g} s"
-    if b"Linux version" in out:
-        return ""
-    # After an internal error of KVM, QEMU dumps all registers.
-    return "; ".join(err.decode(errors="replace").strip().splitlines()[:3]) or ending
-
-
-def write_seed(folder: Path, host_key: KeyPair, login: KeyPair, files: Mapping[str, Path]) -> None:
-    """Write the archive of SSH keys and binaries that the node extracts at boot."""
-    texts = {
-        "/etc/ssh/ssh_host_ed25519_key": (host_key.private, 0o600),
-        "/root/.ssh/authorized_keys": (login.public, 0o600),
-    }
-    seed = folder / "seed.tar"
-    seed.touch(mode=0o600)
-    with seed.open("wb") as out:
-        pack(out, texts, files)
-
-
-def start_qemu(folder: Path, disk: Image, port: int, options: NodeOptions, accel: str = KVM) -> subprocess.Popen[bytes]:
-    """Boot under QEMU, which forwards ``port`` to the node's SSH."""
-    overlay = ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", str(disk.disk), "disk.qcow2"]
-    subprocess.run(overlay, cwd=folder, check=True)
-    parameters = (*KERNEL_PARAMETERS, *options.kernel_parameters)
-    argv = [
-        "qemu-system-x86_64", "-name", folder.name, "-machine", "q35", "-accel", accel, "-cpu", "max",
-        "-smp", str(options.vcpus), "-m", str(options.memory_mib),
-        "-kernel", str(disk.folder / "vmlinuz"), "-initrd", str(disk.folder / "initrd"), "-append",
-        " ".join(["root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "psi=1", "panic=5", *parameters]),
-        # Nothing writes to the backing file, but QEMU takes the read lock of a User-Mode Linux node for a conflict.
-        "-drive", "file=disk.qcow2,format=qcow2,if=virtio,cache=unsafe,backing.file.locking=off",
-        "-drive", "file=seed.tar,format=raw,if=virtio,readonly=on",
-        "-netdev", f"user,id=net0,hostfwd=tcp:127.0.0.1:{port}-:22", "-device", "virtio-net-pci,netdev=net0",
-        "-device", "virtio-rng-pci", "-nographic", "-nodefaults", "-no-reboot", "-serial", "stdio", "-monitor", "none",
-    ]  # fmt: skip
-    return processes.start(argv, folder=folder, log=folder / "console.log")
-
-
-def start_user_mode(
-    folder: Path, disk: Image, port: int, options: NodeOptions, linux: Path, vde_plug: Sequence[str] = ("vde_plug",)
-) -> list[subprocess.Popen[bytes]]:
-    """Boot User-Mode Linux, with ``vde_plug`` providing the same network as QEMU."""
-    # The kernel command line is stored with results, so it must not contain local paths.
-    (folder / "disk.raw").symlink_to(disk.disk.absolute())
-    kernel_end, network_end = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-    with kernel_end, network_end:
-        slirp = f"slirp:///v4/tcpfwd=127.0.0.1:{port}:{network.NODE_ADDRESS}:22"
-        argv = [*vde_plug, f"seqpacket://{network_end.fileno()}", slirp]
-        plug = processes.start(argv, folder=folder, log=folder / "network.log", pass_fds=(network_end.fileno(),))
-        argv = [
-            str(linux), "ubd0=disk.cow,disk.raw", "ubd1r=seed.tar", "uml_dir=.", "root=/dev/ubda", "rw",
-            f"mem={options.memory_mib}M", f"ncpus={options.vcpus}", "seccomp=on", "con=null", "con0=null,fd:1",
-            "ssl=null", f"vec0:transport=fd,fd={kernel_end.fileno()},mac=52:54:00:12:34:56", *KERNEL_PARAMETERS,
-            *options.kernel_parameters,
-            NO_HOST_FILES,
-        ]  # fmt: skip
-        memory = {"TMPDIR": str(_choose_memory_folder(folder, options.memory_mib))}
-        log = folder / "console.log"
-        return [processes.start(argv, folder=folder, log=log, pass_fds=(kernel_end.fileno(),), env=memory), plug]
-
-
-def _choose_memory_folder(folder: Path, memory_mib: int) -> Path:
-    """Back the node's memory with /dev/shm if possible. In a container it may be noexec or have only 64 MiB."""
-    shared = Path("/dev/shm")
-    has_room = shared.is_dir() and shutil.disk_usage(shared).free > memory_mib << 20
-    return shared if has_room and system.allows_execution(shared) else folder
-
-
-def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadline: Deadline) -> None:
-    """Wait until the console shows that sshd has started.
-
-    Polling the forwarded port does not work: it accepts connections immediately, and each costs the node a process.
-    """
-
-    def probe() -> tuple[bool, str]:
-        console = (folder / "console.log").read_text(errors="replace")
-        tail = _read_console_end(folder)
-        if any(process.poll() is not None for process in running):
-            raise NodeError(f"{folder.name} exited during boot; console output:\n{tail}")
-        return "Started ssh.service" in console, f"console output:\n{tail}"
-
-    wait_until(f"{folder.name} to boot", probe, deadline, interval_s=0.05)
+    if reason := system.explain_missing_kvm():
+        return reason
+    if debian.find_missing_packages(TOOLS[KVM]):
+        return "KVM needs QEMU"
+    return ""
 
 
 PROVIDER = LocalProvider

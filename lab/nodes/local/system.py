@@ -49,8 +49,11 @@ def _check_user_namespace() -> list[Check]:
 
 def check_memory(node_mib: int) -> Check:
     """Warn if one node and its control plane do not fit in the available memory."""
-    available_mib = int(MEMINFO.read_text().partition("MemAvailable:")[2].split()[0]) >> 10
-    state, needed_mib = f"{format_gib(available_mib * MIB)} available", node_mib + CONTROL_PLANE_MIB
+    _, _, following = MEMINFO.read_text().partition("MemAvailable:")
+    available_kib = int(following.split()[0])
+    available_mib = available_kib // 1024
+    needed_mib = node_mib + CONTROL_PLANE_MIB
+    state = f"{format_gib(available_mib * MIB)} available"
     if available_mib >= needed_mib:
         return Check("memory", state)
     advice = "close other programs, or swapping may distort the results"
@@ -61,15 +64,22 @@ def _has_subordinate_ids() -> bool:
     import pwd
 
     try:
-        owners = {str(os.geteuid()), pwd.getpwuid(os.geteuid()).pw_name}
-        return all(owners & {line.split(":")[0] for line in file.read_text().split()} for file in SUBORDINATE_IDS)
+        uid = os.geteuid()
+        user = {str(uid), pwd.getpwuid(uid).pw_name}
+        return all(user & _read_owners(file) for file in SUBORDINATE_IDS)
     except (KeyError, FileNotFoundError):
         return False
 
 
+def _read_owners(file: Path) -> set[str]:
+    """Return the names or IDs of the users that have a range in a file like /etc/subuid."""
+    return {line.split(":")[0] for line in file.read_text().split()}
+
+
 def has_virtualization() -> bool:
     """Check the CPU flags: some virtual machines have /dev/kvm but no nested virtualization."""
-    return re.search(r"^flags.* (vmx|svm)\b", Path("/proc/cpuinfo").read_text(), re.MULTILINE) is not None
+    cpuinfo = Path("/proc/cpuinfo").read_text()
+    return re.search(r"^flags.* (vmx|svm)\b", cpuinfo, re.MULTILINE) is not None
 
 
 def explain_missing_kvm() -> str:
