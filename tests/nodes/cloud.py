@@ -33,9 +33,17 @@ NOT_FOUND = 404, {"id": "not_found", "message": "The resource you were accessing
 
 def size(slug: str, vcpus: int, memory: int, price: float, regions: tuple[str, ...] = ("fra1",)) -> JSON:
     return {
-        "slug": slug, "vcpus": vcpus, "memory": memory, "price_hourly": price, "price_monthly": round(price * 672),
-        "regions": list(regions), "available": True, "disk": 25, "transfer": 4.0, "description": "of the tests",
-    }  # fmt: skip
+        "slug": slug,
+        "vcpus": vcpus,
+        "memory": memory,
+        "price_hourly": price,
+        "price_monthly": round(price * 672),
+        "regions": list(regions),
+        "available": True,
+        "disk": 25,
+        "transfer": 4.0,
+        "description": "of the tests",
+    }
 
 
 SIZES = [
@@ -49,7 +57,7 @@ SIZES = [
 
 
 class Cloud:
-    """An account. ``things`` holds its resources by path and ID, including those that the API does not show yet.
+    """An account. ``resources`` holds its resources by path and ID, including those that the API does not show yet.
 
     Each request advances the mock's clock by one, so delays are numbers of requests and tests need not sleep.
     """
@@ -60,6 +68,7 @@ class Cloud:
         self.against_description: list[str] = []
         """Violations of the OpenAPI description."""
         self.limit = 10
+        self.status = "active"
         self.errors: dict[tuple[str, str], list[int]] = {}
         """The statuses of the next responses, by method and path."""
         self.missing_scopes: set[str] = set()
@@ -106,10 +115,15 @@ class Cloud:
         """Return the status and body of the response. ``path`` is relative to /v2/."""
         with self._lock:
             self.calls.append((method, path, body))
-            for entry in [entry for entry in self._scheduled if entry[0] < len(self.calls)]:
-                self._scheduled.remove(entry)
-                entry[1]()
+            self._run_due_actions()
             return deepcopy(self._route(method, path, query, body))
+
+    def _run_due_actions(self) -> None:
+        now = len(self.calls)
+        due = [(time_due, action) for time_due, action in self._scheduled if time_due < now]
+        for time_due, action in due:
+            self._scheduled.remove((time_due, action))
+            action()
 
     def _schedule(self, delay: int, action: Callable[[], object]) -> None:
         self._scheduled.append((len(self.calls) + delay, action))
@@ -121,18 +135,24 @@ class Cloud:
     def _route(self, method: str, path: str, query: dict[str, str], body: JSON) -> tuple[int, Any]:
         collection = next((prefix for prefix in KINDS if path.startswith(prefix)), path)
         key, _, part = path.removeprefix(collection).removeprefix("/").partition("/")
-        action = {"GET": "read", "POST": "update" if part else "create", "DELETE": "delete"}[method]
-        if f"{KINDS.get(part if method == 'GET' and part else collection, path)}:{action}" in self.missing_scopes:
+        if name_scope(method, collection, part) in self.missing_scopes:
             return error(403, "forbidden", "You are not authorized to perform this operation")
         if planned := self.errors.get((method, path)):
             return error(planned.pop(0), "error", "as planned")
         if path == "sizes":
             return 200, {"sizes": SIZES, "meta": {"total": len(SIZES)}, "links": {}}
         if path == "account":
-            return 200, {"account": {
-                "droplet_limit": self.limit, "email": "a@example.com", "email_verified": True, "floating_ip_limit": 3,
-                "status": "active", "status_message": "", "uuid": "1",
-            }}  # fmt: skip
+            return 200, {
+                "account": {
+                    "droplet_limit": self.limit,
+                    "email": "a@example.com",
+                    "email_verified": True,
+                    "floating_ip_limit": 3,
+                    "status": self.status,
+                    "status_message": "",
+                    "uuid": "1",
+                }
+            }
         if key:
             return self._route_resource(method, collection, key, part, body)
         if method == "POST":
@@ -146,16 +166,13 @@ class Cloud:
         if resource is None:
             return NOT_FOUND
         if part == "firewalls":
-            tags = set(resource["tags"] if self.lists_firewalls_by_tag else ())
-            firewalls = self._get_visible(part).values()
-            return paginate(
-                part, [f for f in firewalls if resource["id"] in f["droplet_ids"] or tags & {*f["tags"]}], {}
-            )
+            return paginate(part, self._list_firewalls(resource), {})
         if method == "GET":
             return 200, {KINDS[collection]: resource}
         if part == "droplets":
             for droplet_id in body["droplet_ids"]:
-                if self._get_visible(part).get(str(droplet_id), {}).get("status") != "active":
+                droplet = self._get_visible(part).get(str(droplet_id), {})
+                if droplet.get("status") != "active":
                     return unprocessable("invalid droplet id")
                 resource["droplet_ids"].append(droplet_id)
                 self._apply_firewall(resource, droplet_id)
@@ -168,10 +185,19 @@ class Cloud:
             self._schedule(self.delete_delay, lambda: self._destroy(key))
         return 204, None
 
+    def _list_firewalls(self, droplet: JSON) -> list[JSON]:
+        firewalls = []
+        for firewall in self._get_visible("firewalls").values():
+            shares_tag = bool(set(droplet["tags"]) & set(firewall["tags"]))
+            if droplet["id"] in firewall["droplet_ids"] or (self.lists_firewalls_by_tag and shares_tag):
+                firewalls.append(firewall)
+        return firewalls
+
     def _delete_by_tag(self, tag: str) -> tuple[int, Any]:
         def destroy_tagged() -> None:
-            for key in [key for key, droplet in self.resources["droplets"].items() if tag in droplet["tags"]]:
-                self._destroy(key)
+            for key, droplet in list(self.resources["droplets"].items()):
+                if tag in droplet["tags"]:
+                    self._destroy(key)
 
         if tag not in self._get_visible("tags") and self.unknown_tag_status != 204:
             return error(self.unknown_tag_status, "error", f"tag {tag} does not exist")
@@ -202,12 +228,16 @@ class Cloud:
 
     def _find_objection(self, path: str, body: JSON) -> str:
         """Return the message of the 422 response to a creation, if there is one."""
-        if path == "firewalls" and (unknown := set(body["tags"]) - self._get_visible("tags").keys()):
-            return f"tag {unknown.pop()} does not exist"
+        if path == "firewalls":
+            unknown_tags = set(body["tags"]) - self._get_visible("tags").keys()
+            if unknown_tags:
+                return f"tag {unknown_tags.pop()} does not exist"
         if path != "droplets":
             return ""
-        if unknown := set(map(str, body.get("ssh_keys", []))) - self._get_visible("account/keys").keys():
-            return self.unknown_key_message.format(unknown.pop())
+        keys = {str(key) for key in body.get("ssh_keys", [])}
+        unknown_keys = keys - self._get_visible("account/keys").keys()
+        if unknown_keys:
+            return self.unknown_key_message.format(unknown_keys.pop())
         if body["size"] in self.restricted_sizes:
             return "This size is currently restricted, please open a ticket to increase your account tier."
         if len(self.resources[path]) >= self.limit:
@@ -220,11 +250,24 @@ class Cloud:
         resource = build_resource(path, next(self._ids), body)
         key = str(resource.get("id", body["name"]))
         self.resources[path][key] = resource
-        self._visible_from[path, key] = len(self.calls) + (self.key_lag if path == "account/keys" else self.lag)
+        lag = self.key_lag if path == "account/keys" else self.lag
+        self._visible_from[path, key] = len(self.calls) + lag
         if path == "droplets":
             self._schedule(self.create_delay, lambda: self._activate(resource))
             self.on_droplet_created(resource, body)
-        return (202 if path in ("droplets", "firewalls") else 201), {KINDS[path]: resource, "links": {}}
+        status = 202 if path in ("droplets", "firewalls") else 201
+        return status, {KINDS[path]: resource, "links": {}}
+
+
+def name_scope(method: str, collection: str, part: str) -> str:
+    """Return the scope that a request needs. ``part`` is the rest of the path after the ID of a resource."""
+    if method == "GET":
+        listed = part or collection
+        return f"{KINDS.get(listed, listed)}:read"
+    kind = KINDS.get(collection, collection)
+    if method == "DELETE":
+        return f"{kind}:delete"
+    return f"{kind}:update" if part else f"{kind}:create"
 
 
 def build_resource(path: str, number: int, body: JSON) -> JSON:
@@ -234,20 +277,40 @@ def build_resource(path: str, number: int, body: JSON) -> JSON:
         return {**body, "id": number, "fingerprint": "3b:16"}
     if path == "firewalls":
         return {
-            "droplet_ids": [], **body, "id": f"00000000-0000-4000-8000-{number:012}", "status": "succeeded",
-            "created_at": NOW, "pending_changes": [],
-        }  # fmt: skip
+            "droplet_ids": [],
+            **body,
+            "id": f"00000000-0000-4000-8000-{number:012}",
+            "status": "succeeded",
+            "created_at": NOW,
+            "pending_changes": [],
+        }
     plan = next(entry for entry in SIZES if entry["slug"] == body["size"])
     return {
-        "id": number, "name": body["name"], "tags": body["tags"], "status": "new", "locked": True,
-        "networks": {"v4": [], "v6": []}, "size": plan, "size_slug": body["size"], "vcpus": plan["vcpus"],
-        "memory": plan["memory"], "disk": 25, "region": REGION, "image": IMAGE, "created_at": NOW, "features": [],
-        "backup_ids": [], "snapshot_ids": [], "volume_ids": [], "next_backup_window": None,
-    }  # fmt: skip
+        "id": number,
+        "name": body["name"],
+        "tags": body["tags"],
+        "status": "new",
+        "locked": True,
+        "networks": {"v4": [], "v6": []},
+        "size": plan,
+        "size_slug": body["size"],
+        "vcpus": plan["vcpus"],
+        "memory": plan["memory"],
+        "disk": 25,
+        "region": REGION,
+        "image": IMAGE,
+        "created_at": NOW,
+        "features": [],
+        "backup_ids": [],
+        "snapshot_ids": [],
+        "volume_ids": [],
+        "next_backup_window": None,
+    }
 
 
 def paginate(path: str, resources: list[JSON], query: dict[str, str]) -> tuple[int, Any]:
-    page, per_page = int(query.get("page", 1)), int(query.get("per_page", 20))
+    page = int(query.get("page", 1))
+    per_page = int(query.get("per_page", 20))
     links = {"pages": {"next": "unreachable://elsewhere/?page=2"}} if len(resources) > page * per_page else {}
     page_items = resources[(page - 1) * per_page : page * per_page]
     return 200, {f"{KINDS[path]}s": page_items, "links": links, "meta": {"total": len(resources)}}
@@ -270,7 +333,8 @@ def serving(cloud: Cloud) -> Iterator[str]:
         disable_nagle_algorithm = True
 
         def handle_any(self) -> None:
-            url, text = urlsplit(self.path), self.rfile.read(int(self.headers.get("Content-Length", 0)))
+            url = urlsplit(self.path)
+            text = self.rfile.read(int(self.headers.get("Content-Length", 0)))
             query = {name: values[0] for name, values in parse_qs(url.query).items()}
             path = url.path.removeprefix("/v2/")
             status, data = error(401, "unauthorized", "Unable to authenticate you")
@@ -287,7 +351,8 @@ def serving(cloud: Cloud) -> Iterator[str]:
             if DESCRIPTION:
                 cloud.against_description += validate(self.command, url.path, query, text, status, answer)
             if cloud.proxy_page is not None:
-                status, answer = 200, cloud.proxy_page
+                status = 200
+                answer = cloud.proxy_page
             self.send_response(status)
             if status == 429:
                 self.send_header("Retry-After", "0")
@@ -331,9 +396,14 @@ def validate(method: str, path: str, query: dict[str, str], text: bytes, status:
     from openapi_core.testing import MockRequest, MockResponse
 
     request = MockRequest(
-        "https://api.digitalocean.com", method.lower(), path, args=query, data=text or None,
-        headers={"Authorization": f"Bearer {TOKEN}"}, content_type="application/json",
-    )  # fmt: skip
+        "https://api.digitalocean.com",
+        method.lower(),
+        path,
+        args=query,
+        data=text or None,
+        headers={"Authorization": f"Bearer {TOKEN}"},
+        content_type="application/json",
+    )
     errors = []
     try:
         if status < 400:

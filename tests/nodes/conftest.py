@@ -1,4 +1,4 @@
-"""A node that many tests share."""
+"""A node that many tests share, and a fake SSH server for tests that need no node."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pytest
 
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local.provider import LocalProvider
+from tests.nodes.sshd import serving
 
 
 @pytest.fixture(scope="session")
@@ -20,3 +21,13 @@ def node(provider):
     with provider.node("shared", expires_s=time.time() + 3600, files={}, keep=lambda: False) as shared_node:
         shared_node.set_up()
         yield shared_node
+
+
+@pytest.fixture
+def sshd(tmp_path, monkeypatch):
+    """A fake SSH server. The user has an empty ~/.ssh in ``tmp_path``, and no agent."""
+    (tmp_path / ".ssh").mkdir()
+    monkeypatch.setenv("HOME", str(tmp_path))
+    monkeypatch.delenv("SSH_AUTH_SOCK", raising=False)
+    with serving() as server:
+        yield server

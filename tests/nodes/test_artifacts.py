@@ -46,6 +46,13 @@ def test_a_truncated_copy_is_neither_unpacked_nor_replaced_by_a_build(built, tmp
     assert not image.cached(tmp_path / "cache").folder.exists()
 
 
+def test_a_damaged_image_is_unpacked_again(built, tmp_path):
+    copy = image.ensure(tmp_path / "cache", print, tmp_path / "export")
+    copy.packages.write_text("bad")
+    image.ensure(tmp_path / "cache", print, tmp_path / "export")
+    assert copy.packages.read_text() == "packages"
+
+
 def test_an_archive_cannot_write_outside_its_folder(tmp_path):
     with artifacts.add(tmp_path, "a.tar") as path, tarfile.open(path, "w") as tar:
         tar.addfile(tarfile.TarInfo("../../outside"))

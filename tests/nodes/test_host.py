@@ -47,9 +47,16 @@ def test_a_timeout_kills_the_command_and_its_children():
 
     def probe():
         lines = [file.read_bytes() for file in Path("/proc").glob("[0-9]*/cmdline") if file.exists()]
-        return (None if any(seconds.encode() in line for line in lines) else True), "it still sleeps"
+        is_running = any(seconds.encode() in line for line in lines)
+        return not is_running, "it still sleeps"
 
     wait_until("its end", probe, Deadline.after(20), interval_s=0.05)
+
+
+def test_a_command_does_not_finish_after_its_timeout(tmp_path):
+    with pytest.raises(WaitTimeout):
+        sh(f"sleep 15; touch {tmp_path}/finished", timeout_s=0.05)
+    assert not (tmp_path / "finished").exists()
 
 
 def test_allocated_ports_are_distinct():

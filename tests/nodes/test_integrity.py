@@ -15,7 +15,10 @@ DAMAGE = {
 }
 
 
-@pytest.mark.parametrize(("name", "damage"), [*(("etcd", damage) for damage in DAMAGE), ("origin.json", "truncated")])
+@pytest.mark.parametrize(
+    ("name", "damage"),
+    [("etcd", "truncated"), ("etcd", "overwritten"), ("etcd", "deleted"), ("origin.json", "truncated")],
+)
 def test_a_damaged_binary_is_replaced(tmp_path, name, damage):
     (tmp_path / "etcd-v3.6.0-linux-amd64").write_bytes(b"the binary")
     messages = []

@@ -17,8 +17,11 @@ class OldJournal:
         argv = command.argv
         if "--show-cursor" in argv:
             return SimpleNamespace(stdout=f"{self.entries[-1]}-- cursor: {len(self.entries) - 1}\n")
-        matches = [entry for entry in self.entries[int(argv[-1]) :] if entry.startswith("kernel")]
-        return SimpleNamespace(stdout="".join(matches[argv[-2] == "--after-cursor" :]))
+        *_, flag, cursor = argv
+        matches = [entry for entry in self.entries[int(cursor) :] if entry.startswith("kernel")]
+        if flag == "--after-cursor":
+            matches = matches[1:]
+        return SimpleNamespace(stdout="".join(matches))
 
 
 @pytest.mark.parametrize("newest", ["kernel: Killed process 1\n", "sshd: accepted\n"])

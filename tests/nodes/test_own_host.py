@@ -112,7 +112,8 @@ def test_an_unknown_name_is_a_usage_error(tmp_path, monkeypatch):
 
 
 def test_a_signal_with_broken_output_does_not_stop_the_cleanup(tmp_path, monkeypatch):
-    host, progress = Mock(), Mock()
+    host = Mock()
+    progress = Mock()
     host.run.return_value.stdout = ""
     monkeypatch.setattr(own_host, "_connect", lambda _: host)
     monkeypatch.setattr(own_host, "_read_facts", lambda _: {})

@@ -73,3 +73,8 @@ def test_an_invalid_configuration_is_named(config):
     config.write_text("Port many\n")
     with pytest.raises(UsageError, match="config is invalid"):
         resolve("vm", None)
+
+
+def test_a_missing_identity_is_rejected(config, tmp_path):
+    with pytest.raises(UsageError, match="there is no such file"):
+        resolve("vm", tmp_path / "absent")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import json
 import signal
 import socket
 import time
@@ -11,7 +12,7 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError, WaitTimeout
+from lab.core.model import CleanupError, LabError, NodeError, ProviderRefusal, UsageError, WaitTimeout, mask_secrets
 from lab.core.signals import SIGNALS, interrupt_on_signal
 from lab.nodes import names
 from lab.nodes.digitalocean import api as digitalocean_api
@@ -32,7 +33,11 @@ class Machine:
     answers = True
 
     def __init__(self, address, name):
-        self.address, self.name, self.files, self.commands = address, name, {}, []
+        self.address = address
+        self.name = name
+        self.files = {}
+        self.commands = []
+        self.is_closed = False
 
     def wait_ready(self, deadline, interval_s):
         if not self.answers:
@@ -47,7 +52,7 @@ class Machine:
         self.files = files
 
     def close(self):
-        pass
+        self.is_closed = True
 
 
 @pytest.fixture
@@ -69,6 +74,10 @@ def make(tmp_path, **options):
 
 def open_node(provider, expires_s=None, keep=False):
     return provider.node("v1.36.5", expires_s=expires_s or time.time() + 3600, files={}, keep=lambda: keep)
+
+
+def list_names(resources_by_id):
+    return [resource["name"] for resource in resources_by_id.values()]
 
 
 def is_empty(cloud):
@@ -93,6 +102,51 @@ def test_a_droplet_is_firewalled_before_creation_and_deleted_afterwards(tmp_path
     assert host_keys["ed25519_private"].startswith("-----BEGIN OPENSSH PRIVATE KEY-----\n")
     assert is_empty(cloud)
     assert not node.folder.exists()
+    assert node.host.is_closed
+
+
+def test_a_droplet_has_a_pinned_host_key_and_no_other_way_in(tmp_path, cloud):
+    requests = []
+    cloud.on_droplet_created = lambda _, request: requests.append(request)
+    with open_node(make(tmp_path)) as node:
+        known_hosts = node.host.address.known_hosts.read_text()
+    (request,) = requests
+    config = yaml.safe_load(request["user_data"])
+    assert known_hosts == f"203.0.113.7 {config['ssh_keys']['ed25519_public']}\n"
+    assert config["ssh_pwauth"] is False
+    assert request["with_droplet_agent"] is False
+    assert "unattended-upgrades.service" in config["bootcmd"][0]
+
+
+def test_a_request_is_recorded_before_it_is_answered(tmp_path, cloud):
+    records = []
+
+    def read_record(*_):
+        (file,) = tmp_path.glob("droplets/*/resources.json")
+        records.append(json.loads(file.read_text()))
+
+    cloud.on_droplet_created = read_record
+    with open_node(make(tmp_path)):
+        read_record()
+    assert [record["asked"]["droplets"][0] for record in records] == [None, 104]
+
+
+def test_the_token_is_masked(tmp_path, cloud, monkeypatch):
+    monkeypatch.setenv("DIGITALOCEAN_TOKEN", "dop_v1_that_is_masked")
+    make(tmp_path).checks()
+    assert mask_secrets("Bearer dop_v1_that_is_masked") == "Bearer ***"
+
+
+def test_a_token_that_cannot_find_leftovers_is_rejected(tmp_path, cloud):
+    cloud.missing_scopes = {"firewall:read", "ssh_key:read"}
+    with pytest.raises(UsageError, match="lacks the scopes firewall:read, ssh_key:read"):
+        make(tmp_path).require_ready()
+
+
+def test_a_locked_account_is_rejected(tmp_path, cloud):
+    cloud.status = "locked"
+    with pytest.raises(UsageError, match="account is locked"):
+        make(tmp_path).require_ready()
 
 
 @pytest.mark.parametrize(
@@ -250,7 +304,8 @@ def test_the_wait_for_a_droplet_after_a_server_error_is_bounded(tmp_path, cloud,
 def test_deletion_is_retried_until_the_droplet_is_gone(tmp_path, cloud, settings):
     vars(cloud).update(settings)
     with open_node(make(tmp_path)) as node:
-        assert node.id in next(iter(cloud.resources["droplets"].values()))["name"]
+        (name,) = list_names(cloud.resources["droplets"])
+        assert node.id in name
     assert is_empty(cloud)
     assert not any(cloud.errors.values())
 
@@ -310,15 +365,11 @@ def test_only_expired_resources_of_the_lab_are_garbage(tmp_path, cloud):
     assert {record.id: record.is_left_over for record in provider.list_nodes()} == {old.id: True, recent.id: False}
     provider.delete_node(old.id)
     for path, by_id in cloud.resources.items():
-        assert [resource["name"] for resource in by_id.values() if old.id in resource["name"]] == [], path
-        assert [resource["name"] for resource in by_id.values() if recent.id in resource["name"]], (
-            f"the neighbour lost its {path}"
-        )
+        assert not any(old.id in name for name in list_names(by_id)), path
+        assert any(recent.id in name for name in list_names(by_id)), f"the neighbour lost its {path}"
     provider.delete_node(recent.id)
-    assert [resource["name"] for by_id in cloud.resources.values() for resource in by_id.values()] == [
-        "production",
-        "web",
-    ]
+    remaining = {path: list_names(by_id) for path, by_id in cloud.resources.items() if by_id}
+    assert remaining == {"tags": ["production"], "droplets": ["web"]}
 
 
 @pytest.mark.parametrize("scope", ["firewall:delete", "ssh_key:delete"])

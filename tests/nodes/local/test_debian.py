@@ -11,7 +11,7 @@ from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
-from lab.core.model import UsageError
+from lab.core.model import Interrupted, UsageError
 from lab.nodes.local import debian
 from lab.nodes.local.debian import PUBLIC_MIRROR, mirror
 from tests.conftest import ROOT
@@ -47,20 +47,37 @@ Components: main
         ({}, PUBLIC_MIRROR),
         ({"sources.list.d/vendor.list": GITLAB}, PUBLIC_MIRROR),
         ({"sources.list": f"deb http://archive.ubuntu.com/ubuntu jammy main\n{GITLAB}"}, PUBLIC_MIRROR),
-        ({"sources.list": "# See sources.list.d/ubuntu.sources\n", "sources.list.d/ubuntu.sources": UBUNTU}, PUBLIC_MIRROR),
+        (
+            {"sources.list": "# See sources.list.d/ubuntu.sources\n", "sources.list.d/ubuntu.sources": UBUNTU},
+            PUBLIC_MIRROR,
+        ),
         ({"sources.list": "deb http://archive.ubuntu.com/ubuntu jammy main\n"}, PUBLIC_MIRROR),
         ({"sources.list.d/docker.list": DOCKER}, PUBLIC_MIRROR),
         (
-            {"sources.list.d/a.list": GITLAB, "sources.list.d/debian.sources": OWN, "sources.list.d/docker.list": DOCKER},
+            {
+                "sources.list.d/a.list": GITLAB,
+                "sources.list.d/debian.sources": OWN,
+                "sources.list.d/docker.list": DOCKER,
+            },
             "http://mirror.example.org/debian",
         ),
         ({"sources.list.d/debian.sources": f"Enabled: no\n{OWN.partition(chr(10))[2]}"}, PUBLIC_MIRROR),
-        ({"sources.list": "deb [trusted=yes] http://mirror.example.org/debian trixie main\n"}, "http://mirror.example.org/debian"),
+        (
+            {"sources.list": "deb [trusted=yes] http://mirror.example.org/debian trixie main\n"},
+            "http://mirror.example.org/debian",
+        ),
         # Debian's cloud images refer to a mirror list file.
-        ({"sources.list.d/debian.sources": OWN.replace("http://mirror.example.org/debian/", "mirror+file:///etc/apt/mirrors/debian.list")}, PUBLIC_MIRROR),
+        (
+            {
+                "sources.list.d/debian.sources": OWN.replace(
+                    "http://mirror.example.org/debian/", "mirror+file:///etc/apt/mirrors/debian.list"
+                )
+            },
+            PUBLIC_MIRROR,
+        ),
         ({"sources.list.d/debian.sources.disabled": OWN}, PUBLIC_MIRROR),
     ],
-)  # fmt: skip
+)
 def test_the_mirror_is_that_of_this_machine_or_the_public_one(tmp_path, files, expected):
     (tmp_path / "sources.list.d").mkdir()
     for name, text in files.items():
@@ -94,8 +111,10 @@ def write_archive(folder, version):
     (folder / "demo/DEBIAN/control").write_text(control)
     subprocess.run(["dpkg-deb", "--build", folder / "demo"], check=True)
     package = (folder / "demo.deb").read_bytes()
-    index = f"{control}Filename: demo.deb\nSize: {len(package)}\nSHA256: {hashlib.sha256(package).hexdigest()}\n"
-    suite, name = folder / "dists" / debian.SUITE, "main/binary-amd64/Packages"
+    sha256 = hashlib.sha256(package).hexdigest()
+    index = f"{control}Filename: demo.deb\nSize: {len(package)}\nSHA256: {sha256}\n"
+    suite = folder / "dists" / debian.SUITE
+    name = "main/binary-amd64/Packages"
     (suite / name).parent.mkdir(parents=True)
     (suite / name).write_text(index)
     checksum = f"{hashlib.sha256(index.encode()).hexdigest()} {len(index)} {name}"
@@ -125,7 +144,11 @@ def test_the_snapshot_is_preferred_and_the_mirror_is_the_fallback(tmp_path, monk
             server.shutdown()
 
     assert package.name == f"demo_{version}_all.deb"
-    assert ["using the current archive" in text for text in messages] == [True] * bool(missing)
+    if missing:
+        (message,) = messages
+        assert "using the current archive" in message
+    else:
+        assert messages == []
 
 
 def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
@@ -143,3 +166,16 @@ def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
 def test_the_documentation_lists_the_tested_versions():
     text = (ROOT / "docs/install.md").read_text()
     assert [name for name, version in debian.TESTED.items() if f"`{name}` | {version} |" not in text] == []
+
+
+def test_an_interrupted_tool_is_stopped(tmp_path, monkeypatch):
+    wait = subprocess.Popen.wait
+
+    def interrupt_once(child):
+        monkeypatch.setattr(subprocess.Popen, "wait", wait)
+        raise Interrupted("stopped by SIGTERM")
+
+    monkeypatch.setattr(subprocess.Popen, "wait", interrupt_once)
+    with pytest.raises(Interrupted):
+        debian.run_tool(["sh", "-c", "sleep 15; touch finished"], tmp_path / "log", cwd=tmp_path)
+    assert not (tmp_path / "finished").exists()

@@ -1,11 +1,12 @@
 """Selecting and building the User-Mode Linux kernel. The builds use a miniature source package."""
 
+import re
 import shutil
 import subprocess
 
 import pytest
 
-from lab.core.model import NodeError
+from lab.core.model import NodeError, UsageError
 from lab.nodes.local import debian, kernel
 
 needs_tools = pytest.mark.skipif(
@@ -20,7 +21,8 @@ arch/um/os-Linux/ linux:
 \t$(CC) -o $(O)/linux main.c
 fs/open.o:
 """
-ORIGINAL, PATCHED = "int main() { return 1; }", "int main() { return 2; }"
+ORIGINAL = "int main() { return 1; }"
+PATCHED = "int main() { return 2; }"
 
 
 def write_files(folder, texts):
@@ -65,8 +67,9 @@ def test_an_unusable_patch_is_reported_and_left_out(tmp_path, recipe, old, new, 
     binary = kernel.ensure(tmp_path / "my cache", None, messages.append)
 
     assert subprocess.run([binary], check=False).returncode == status
-    assert [text.split("no longer ")[1].split()[0] for text in messages if "kernel.patch" in text] == problems
-    assert debian.list_untested(kernel.locate_packages(binary))[0].startswith("linux-source 1-1 (tested: ")
+    assert re.findall(r"kernel\.patch no longer (\w+)", "\n".join(messages)) == problems
+    (untested,) = debian.list_untested(kernel.locate_packages(binary))
+    assert untested.startswith("linux-source 1-1 (tested: ")
 
 
 @needs_tools
@@ -105,11 +108,34 @@ def test_the_features_that_a_kernel_lacks_are_named(tmp_path):
     binary = tmp_path / "linux"
 
     def list_missing(*removed):
-        lines = [line for line in (kernel.HERE / "node.config").read_text().splitlines() if not line.endswith("=n")]
-        (tmp_path / "config").write_text("\n".join(line for line in lines if line.partition("=")[0] not in removed))
+        lines = (kernel.HERE / "node.config").read_text().splitlines()
+        enabled = [line for line in lines if not line.endswith("=n")]
+        remaining = [line for line in enabled if line.partition("=")[0] not in removed]
+        (tmp_path / "config").write_text("\n".join(remaining))
         binary.write_text(f'#!/bin/sh\n[ "$1" = --showconfig ] && cat "{tmp_path}/config"')
         binary.chmod(0o755)
         return kernel.list_missing_features(binary)
 
     assert list_missing() == ()
     assert list_missing("CONFIG_IPV6", "CONFIG_IP_NF_TARGET_REJECT") == ("IPv6", kernel.KUBE_PROXY)
+
+
+def test_missing_tools_stop_the_build_before_the_download(tmp_path, monkeypatch):
+    monkeypatch.setattr(kernel, "TOOLS", {str(tmp_path / "gcc"): "gcc"})
+    monkeypatch.setattr(kernel, "fetch_package", lambda *_: pytest.fail("the source was downloaded"))
+    with pytest.raises(UsageError, match="apt-get install gcc"):
+        kernel.ensure(tmp_path, None, print)
+
+
+def test_a_build_starts_a_new_log(tmp_path, monkeypatch):
+    def fail(*_):
+        raise NodeError("no mirror")
+
+    binary, _ = kernel.find(tmp_path, None)
+    log = binary.with_suffix(".log")
+    write_files(log.parent, {log.name: "an earlier failure"})
+    monkeypatch.setattr(kernel, "TOOLS", {})
+    monkeypatch.setattr(kernel, "fetch_package", fail)
+    with pytest.raises(NodeError, match="no mirror"):
+        kernel.ensure(tmp_path, None, print)
+    assert not log.exists()

@@ -30,7 +30,8 @@ def is_running(process):
 
 
 def test_only_the_nodes_orphaned_processes_are_killed_with_it(tmp_path):
-    node_pid, neighbour_pid = start_elsewhere(tmp_path / "node"), start_elsewhere(tmp_path / "node-2")
+    node_pid = start_elsewhere(tmp_path / "node")
+    neighbour_pid = start_elsewhere(tmp_path / "node-2")
     assert is_running(node_pid)
     processes.kill_all(tmp_path / "node")
     assert not is_running(node_pid)

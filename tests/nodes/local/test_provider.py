@@ -14,7 +14,7 @@ from lab.core.model import NodeError, UsageError
 from lab.nodes import hugepages
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Command, Deadline, find_free_ports
-from lab.nodes.local import image, processes
+from lab.nodes.local import image, machine, processes
 from lab.nodes.local import provider as local
 from lab.nodes.ssh import KeyPair, SshHost, known_address
 
@@ -100,13 +100,14 @@ def test_a_kept_node_stays_until_it_expires(provider, cache, artifacts):
 @pytest.mark.e2e
 def test_qemus_command_line_boots_the_same_image(cache, tmp_path):
     """Under emulation, since not every machine that runs tests has KVM: one CPU, about a minute."""
-    host_key, login = KeyPair.make(), KeyPair.make()
-    local.write_seed(tmp_path, host_key, login, {})
+    host_key = KeyPair.make()
+    login = KeyPair.make()
+    machine.write_seed(tmp_path, host_key, login, {})
     (port,) = find_free_ports(1)
     host = SshHost(known_address(tmp_path, "127.0.0.1", port, login, host_key), "emulated")
-    child = local.start_qemu(tmp_path, image.ensure(cache, print), port, NodeOptions(vcpus=1, memory_mib=1024), "tcg")
+    child = machine.start_qemu(tmp_path, image.ensure(cache, print), port, NodeOptions(vcpus=1, memory_mib=1024), "tcg")
     try:
-        local.wait_booted(tmp_path, [child], Deadline.after(600))
+        machine.wait_booted(tmp_path, [child], Deadline.after(600))
         host.connect()
         assert host.run(Command(argv=("systemd-detect-virt",), check=False, timeout_s=60)).stdout == "qemu\n"
         count = Command(argv=("cat", "/proc/sys/vm/nr_hugepages"))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import lzma
 import os
 import re
 from types import SimpleNamespace
@@ -11,7 +12,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import UsageError
 from lab.nodes.contract import NodeOptions
-from lab.nodes.local import debian, image, network, system
+from lab.nodes.local import debian, image, kvm, machine, network, system
 from lab.nodes.local import provider as local
 
 
@@ -69,10 +70,14 @@ def write_program(path, script):
     ("owner", "mmdebstrap", "problem"),
     [
         ("someone-else", "", "needs subordinate IDs"),
-        (os.geteuid(), "echo 'E: unshare syscall failed' >&2; exit 1", "needs a user namespace (E: unshare syscall failed)"),
+        (
+            os.geteuid(),
+            "echo 'E: unshare syscall failed' >&2; exit 1",
+            "needs a user namespace (E: unshare syscall failed)",
+        ),
         (os.geteuid(), "", ""),
     ],
-)  # fmt: skip
+)
 def test_a_rootless_build_needs_a_user_namespace(fedora, tmp_path, monkeypatch, owner, mmdebstrap, problem):
     write_program(tmp_path / "newuidmap", "")
     write_program(tmp_path / "mmdebstrap", mmdebstrap)
@@ -98,19 +103,27 @@ def laptop(fedora, tmp_path, monkeypatch):
 
 
 def test_a_failed_kvm_probe_is_reported_and_lasts_for_one_run(laptop, tmp_path, monkeypatch, capsys):
-    qemu, busy = tmp_path / "qemu-system-x86_64", "echo 'failed to initialize kvm: busy' >&2; exit 1"
+    qemu = tmp_path / "qemu-system-x86_64"
+    busy = "echo 'failed to initialize kvm: busy' >&2; exit 1"
     write_program(qemu, busy)
     laptop.require_ready()
     assert re.search(r"User-Mode Linux .*failed to initialize kvm: busy", capsys.readouterr().out)
     write_program(qemu, "echo Linux version 7")
     assert laptop.engine() == "user-mode"
 
-    monkeypatch.setattr(local, "_RUN_ID", "second")
+    monkeypatch.setattr(kvm, "_RUN_ID", "second")
     assert laptop.engine() == "kvm"
 
-    monkeypatch.setattr(local, "_RUN_ID", "third")
+    monkeypatch.setattr(kvm, "_RUN_ID", "third")
     write_program(qemu, busy)
     assert laptop.engine() == "kvm"
+
+
+def test_an_engine_that_fails_is_named_when_the_node_is_prepared(laptop, tmp_path, capsys):
+    write_program(tmp_path / "qemu-system-x86_64", "exit 1")
+    (tmp_path / "uml-v7-linux-amd64.xz").write_bytes(lzma.compress(b"#!/bin/sh\n", preset=0))
+    laptop.prepare()
+    assert "no guest boots with KVM: QEMU exited with status 1" in capsys.readouterr().out
 
 
 def test_untested_packages_are_named_once(laptop, tmp_path, capsys):
@@ -136,6 +149,6 @@ def test_little_memory_is_a_warning(laptop, tmp_path, monkeypatch, capsys, avail
 def test_noexec_rules_out_shared_memory_and_the_cache(fedora, tmp_path, monkeypatch):
     stats = SimpleNamespace(f_flag=os.ST_NOEXEC, f_bavail=1 << 30, f_blocks=1 << 30, f_bfree=1 << 30, f_frsize=4096)
     monkeypatch.setattr(os, "statvfs", lambda _: stats)
-    assert local._choose_memory_folder(tmp_path, 1) == tmp_path
+    assert machine._choose_memory_folder(tmp_path, 1) == tmp_path
     with pytest.raises(UsageError, match="noexec; set LAB_CACHE"):
         fedora.require_ready()

@@ -1,0 +1,99 @@
+"""The checks and the cleanup of a user's own host, against a fake SSH server."""
+
+from __future__ import annotations
+
+import time
+
+import pytest
+
+from lab.core.model import CleanupError, LabError, ProviderRefusal, UsageError
+from lab.nodes import own_host
+from lab.nodes.own_host import HostOptions, OwnHostProvider
+from tests.nodes.sshd import Answer
+
+HEALTHY = {
+    "id": Answer("0\n"),
+    "uname": Answer("Linux x86_64\n"),
+    "stat": Answer("4096 10000000 9000000\n"),
+    "sed": Answer("4005000\n"),
+    "getconf": Answer("2\n"),
+}
+
+
+@pytest.fixture
+def provider(sshd, tmp_path):
+    (tmp_path / ".ssh" / "known_hosts").write_text(f"[127.0.0.1]:{sshd.port} {sshd.host_key.public}\n")
+    (tmp_path / ".ssh" / "id_ed25519").write_text(sshd.login.private)
+    sshd.answers = dict(HEALTHY)
+    return OwnHostProvider(tmp_path / "cache", None, HostOptions(host=f"me@127.0.0.1:{sshd.port}"), print)
+
+
+def open_node(provider, keep=False):
+    return provider.node("mine", expires_s=time.time() + 3600, files={}, keep=lambda: keep)
+
+
+def is_uninstalled(sshd):
+    script = own_host.UNINSTALL_SCRIPT.read_bytes()
+    return any(command.stdin == script for command in sshd.received)
+
+
+def test_a_healthy_host_is_inspected_through_sudo_and_left_alone(provider, sshd):
+    provider.require_ready()
+    assert provider.describe_node()["memory_class"] == "4096 MiB"
+    assert all(command.line.startswith("sudo -n -- ") for command in sshd.received)
+    sshd.wait_disconnected()
+
+
+@pytest.mark.parametrize(
+    ("program", "stdout", "message"),
+    [
+        ("id", "", "needs passwordless sudo"),
+        ("uname", "Darwin arm64", "use Linux"),
+        ("sh", "curl\ntar\n", "install curl, tar"),
+        ("ls", "/etc/kubernetes", "already installed"),
+        ("stat", "4096 10000000 1000", "3 MiB free"),
+    ],
+    ids=["sudo", "system", "tools", "kubernetes", "disk"],
+)
+def test_an_unsuitable_host_is_rejected(provider, sshd, program, stdout, message):
+    sshd.answers[program] = Answer(stdout)
+    with pytest.raises(LabError, match=message):
+        provider.require_ready()
+    sshd.wait_disconnected()
+
+
+def test_kubernetes_that_was_installed_after_the_preflight_is_not_touched(provider, sshd):
+    sshd.answers["ls"] = Answer("/etc/kubernetes")
+    with pytest.raises(ProviderRefusal, match="already installed"), open_node(provider):
+        pytest.fail("the host must be rejected")
+    assert not is_uninstalled(sshd)
+    sshd.wait_disconnected()
+
+
+def test_the_host_is_cleaned_up_after_an_error(provider, sshd):
+    with pytest.raises(RuntimeError), open_node(provider) as node:
+        raise RuntimeError
+    assert is_uninstalled(sshd)
+    assert not node.folder.exists()
+    sshd.wait_disconnected()
+
+
+def test_a_kept_host_is_cleaned_up_when_it_is_deleted(provider, sshd):
+    with open_node(provider, keep=True) as node:
+        pass
+    assert not is_uninstalled(sshd)
+    assert [record.is_left_over for record in provider.list_nodes()] == [False]
+    provider.delete_node(node.id)
+    assert is_uninstalled(sshd)
+
+
+def test_a_failed_cleanup_is_reported_and_can_be_repeated(provider, sshd):
+    sshd.answers["sh"] = Answer("could not remove: /opt/lab", status=1)
+    with pytest.raises(CleanupError, match=r"could not remove.*lab down mine-"), open_node(provider):
+        pass
+    assert [record.is_left_over for record in provider.list_nodes()] == [True]
+
+
+def test_the_commands_of_an_experiment_need_consent(provider):
+    with pytest.raises(UsageError, match="--allow-node-commands"):
+        provider.check_commands_allowed(["reboot"])
