@@ -71,7 +71,8 @@ class Sshd(paramiko.ServerInterface):
         _, _, _, _, program, *_ = words[words.index("timeout") :]
         self.received.append(Received(line, program, stdin))
         answer = self.answers.get(program, Answer())
-        if answer.fault == "hang":
+        # The event is set when the connection closes. A client that never gives up gets its answer.
+        if answer.fault == "hang" and channel.status_event.wait(15):
             return
         channel.sendall(answer.stdout.encode())
         channel.send_exit_status(answer.status)

@@ -338,7 +338,8 @@ def test_no_droplet_is_created_with_a_token_that_cannot_delete_it(tmp_path, clou
     with pytest.raises(NodeError, match=r"DELETE droplets: .*not authorized"), open_node(make(tmp_path)):
         pytest.fail("the node must not start")
     assert is_empty(cloud)
-    assert ("POST", "droplets") not in [call[:2] for call in cloud.calls]
+    requests = [(method, path) for method, path, _ in cloud.calls]
+    assert requests == [("GET", "sizes"), ("DELETE", "droplets")], "nothing is created, or searched for in the cleanup"
 
 
 def test_a_cleanup_error_is_reported_after_the_original_error(tmp_path, cloud):
