@@ -1,6 +1,6 @@
 """A mock of DigitalOcean's API on loopback. It creates no machines.
 
-It follows the sources in docs/digitalocean.md, and takes the inconvenient choice where they leave a behaviour open.
+It follows the sources in lab.nodes.digitalocean, and takes the inconvenient choice where they leave a behaviour open.
 If ``LAB_TEST_OPENAPI`` names DigitalOcean's OpenAPI description, requests and responses are validated.
 """
 
