@@ -40,7 +40,7 @@ def record_checksums(entry: Path) -> None:
     """Store the checksums of a new entry, which is a file or a folder of files."""
     if entry.is_dir():
         # The result of the KVM probe is stored with the image, and changes.
-        files = sorted(file for file in entry.iterdir() if not file.name.startswith("engine"))
+        files = sorted(file for file in entry.iterdir() if not file.name.startswith(("engine", "kvm-probe")))
     else:
         files = [entry]
     checksums = {str(file.relative_to(entry.parent)): compute_checksum(file) for file in files}
