@@ -100,12 +100,16 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
         console.show(printable(f"{title}: no limit was tested: {search.rounds[0].pods[pod].problem}"), "bold red")
         return EXIT_UNKNOWN
     found = [name for name, candidate in candidates.items() if candidate.state is State.FOUND]
-    changes = {name: change for name, change in list_changes(search, pod).items() if name in found}
+    changes = list_changes(search, pod)
     for name in found:
         text = _describe_found(candidates[name], search.duration_s, is_changed=name in changes)
         console.show(printable(f"{title}: {_name_target(name)} {text}"), "green")
-    if changes:
-        _show_yaml(search, pod, changes, workload)
+    unfound = changes.keys() & (candidates.keys() - set(found))
+    recommended = {name: change for name, change in changes.items() if name not in unfound}
+    if recommended and POD_LEVEL in unfound:
+        console.show("That was under a higher pod-level limit, so there is no change to paste.", "yellow")
+    elif recommended.keys() & set(found):
+        _show_yaml(search, pod, recommended, workload)
     for name, candidate in candidates.items():
         if name not in found:
             text = _explain_no_limit(candidate)
@@ -116,7 +120,8 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
 def _describe_found(candidate: Candidate, duration_s: float, *, is_changed: bool) -> str:
     last = candidate.trials[-1]
     limit = _format_limit(last.limit_mib)
-    survived = f"survived {duration_s:g} s with a memory limit of {limit} and a peak of {_format_peak(last)}"
+    outcome = "completed" if last.has_completed else f"survived {duration_s:g} s"
+    survived = f"{outcome} with a memory limit of {limit} and a peak of {_format_peak(last)}"
     need = find_need(candidate.trials)
     is_raised_for_others = is_changed and candidate.limit_mib == candidate.trials[0].limit_mib
     if is_raised_for_others:
@@ -155,7 +160,8 @@ def _explain_no_limit(candidate: Candidate) -> str:
         return f"{trial.detail}. If this is a slow start-up and no leak, use a longer --duration."
     if candidate.state is State.BROKEN:
         detail = trial.detail or "it ran out of heap without a limit"
-        return f"{detail.rstrip('. ')}."
+        advice = " A slow start-up needs a longer --duration." if trial.is_slow else ""
+        return f"{detail.rstrip('. ')}.{advice}"
     failure = "was OOM-killed" if trial.outcome is Outcome.KILLED else "ran out of memory"
     under = "without a limit" if trial.limit_mib == NO_LIMIT else f"with {_format_limit(trial.limit_mib)}"
     if candidate.state is State.AT_LIMIT_RANGE:
@@ -181,6 +187,10 @@ def _show_yaml(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]
         else:
             key = "containers" if containers[name].kind == CONTAINER else "initContainers"
             spec.setdefault(key, []).append({"name": name, "resources": resources})
+    old_class = search.rounds[0].pods[pod].qos
+    new_class = search.rounds[-1].pods[pod].qos
+    if new_class and new_class != old_class:
+        console.show(f"With the tested limits, the QoS class is {new_class} instead of {old_class}.", "yellow")
     if workload.get_context("ResourceQuota"):
         console.show("The quota has judged only the limits as written: run `lab try` again after the change.", "yellow")
     console.show(f"In the pod spec of {printable(workload.origin)}, write:")

@@ -47,6 +47,10 @@ class Trial:
     peak_mib: float | None = None
     run_s: float | None = None
     detail: str = ""
+    has_started: bool = True
+    has_completed: bool = False
+    is_slow: bool = False
+    """Whether it is not ready, although nothing in its pod has failed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

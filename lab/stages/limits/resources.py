@@ -23,21 +23,28 @@ def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
             continue
         if candidate.limit_mib != read_limit_mib(first, target):
             changes[target.container] = _build_change(first, target, candidate.limit_mib)
+    if pod_change := _build_pod_change(search, pod, changes):
+        changes[POD_LEVEL] = pod_change
+    return changes
+
+
+def _build_pod_change(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+    """Return the pod-level values that change. They must leave the containers the room that they had."""
+    first = search.rounds[0]
     whole = Target(pod, POD_LEVEL)
-    if whole not in search.candidates:
-        return changes
-    # The pod's values must leave the containers the room that they had.
-    written_mib = read_limit_mib(first, whole)
-    needed_mib = written_mib + _sum_increases(first, pod, changes, "limits")
-    limit_mib = max(search.candidates[whole].limit_mib, needed_mib)
-    if limit_mib == written_mib:
-        return changes
-    change = _build_change(first, whole, limit_mib)
+    change = {}
+    if whole in search.candidates:
+        written_mib = read_limit_mib(first, whole)
+        needed_mib = written_mib + _sum_increases(first, pod, changes, "limits")
+        limit_mib = max(search.candidates[whole].limit_mib, needed_mib)
+        if limit_mib != written_mib:
+            change = _build_change(first, whole, limit_mib)
+    follows_limit = bool(change) and change["requests"] == change["limits"]
+    request_mib = read_mib(first, whole, "requests")
     added_mib = _sum_increases(first, pod, changes, "requests")
-    if added_mib and change["requests"] != change["limits"]:
-        request_mib = read_mib(first, whole, "requests") or 0
+    if request_mib and added_mib and not follows_limit:
         change["requests"] = f"{math.ceil(request_mib + added_mib)}Mi"
-    return {**changes, POD_LEVEL: change}
+    return change
 
 
 def _sum_increases(first: Round, pod: str, changes: Mapping[str, Mapping[str, str]], kind: str) -> float:

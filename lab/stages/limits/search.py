@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from lab.core.model import Raw
-from lab.stages.limits.choice import NO_LIMIT, Outcome, Trial, choose_limit
+from lab.stages.limits.choice import NO_LIMIT, STEP_MIB, Outcome, Trial, choose_limit
 from lab.stages.limits.rounds import POD_LEVEL, Round, parse_round, split_raw
 from lab.stages.limits.trials import Target, read_limit_mib, read_mib, read_trial
 
@@ -88,30 +88,22 @@ class Search:
         active = [target for target, candidate in self.candidates.items() if not candidate.is_given_up]
         has_shortage = any(trials[target].outcome.is_out_of_memory for target in active)
         for target, trial in trials.items():
+            candidate = self.candidates[target]
             is_in_doubt = watch.was_cut or (has_shortage and trial.outcome is Outcome.BROKEN)
             if is_in_doubt and not trial.outcome.is_out_of_memory:
-                self.candidates[target].trials.append(replace(trial, outcome=Outcome.UNDECIDED))
+                candidate.trials.append(replace(trial, outcome=Outcome.UNDECIDED))
             else:
-                self.candidates[target].trials.append(trial)
+                candidate.trials.append(_compare_with_earlier(trial, candidate.trials, watch.duration_s))
         for target in active:
             candidate = self.candidates[target]
             candidate.deciding = candidate.trials[-1]
             candidate.state = self._advance(target)
 
     def _read_trial(self, watch: Round, target: Target) -> Trial:
-        """Return a trial in the light of the earlier ones."""
-        candidate = self.candidates[target]
-        trial = read_trial(watch, target, has_pod_limit=target.pod in self.bounds.pod_level)
+        has_pod_limit = Target(target.pod, POD_LEVEL) in self.candidates
+        trial = read_trial(watch, target, has_pod_limit=has_pod_limit)
         if target.pod not in watch.stored:
-            trial = replace(trial, limit_mib=candidate.limit_mib)
-        survived = [earlier.limit_mib for earlier in candidate.trials if earlier.outcome is Outcome.SURVIVED]
-        if trial.outcome is Outcome.BROKEN and trial.limit_mib < max(survived, default=0):
-            return replace(trial, outcome=Outcome.STARVED)
-        lasted_s = _find_longest_heap_failure(candidate.trials)
-        if trial.outcome is Outcome.SURVIVED and lasted_s * EXTENSION > watch.duration_s:
-            # The samples do not show a leak inside a heap that the runtime allocated at its start.
-            detail = f"it ran out of heap only after {lasted_s:.0f} s, and a larger heap may just last longer"
-            return replace(trial, outcome=Outcome.UNSETTLED, detail=detail)
+            return replace(trial, limit_mib=self.candidates[target].limit_mib)
         return trial
 
     def _advance(self, target: Target) -> State:
@@ -121,30 +113,35 @@ class Search:
         if trial.outcome is Outcome.UNDECIDED:
             return State.OPEN
         if trial.outcome is Outcome.BROKEN:
-            return State.BROKEN
+            return State.OPEN if trial.is_slow and self._extend_duration() else State.BROKEN
         if trial.outcome is Outcome.UNSETTLED:
-            return self._extend_duration()
+            return State.OPEN if self._extend_duration() else State.UNSETTLED
         if trial.outcome.is_out_of_memory and trial.limit_mib == NO_LIMIT:
             return State.AT_NODE_SIZE if trial.outcome is Outcome.KILLED else State.BROKEN
         room_mib = self._compute_room(target)
         allowed_mib = NO_LIMIT
         if target.container != POD_LEVEL:
             allowed_mib = self.bounds.container_max_mib.get(target.pod, NO_LIMIT)
-        request_mib = read_mib(self.rounds[0], target, "requests") or 0
-        limit_mib = choose_limit(candidate.trials, request_mib, min(room_mib, allowed_mib))
-        if limit_mib != trial.limit_mib:
+        limit_mib = choose_limit(candidate.trials, self._compute_least(target), min(room_mib, allowed_mib))
+        # A pod's limit can be higher than the one that was chosen for it, to make room for its containers.
+        if limit_mib not in (trial.limit_mib, candidate.limit_mib):
             candidate.limit_mib = limit_mib
             return State.OPEN
         if trial.outcome is Outcome.SURVIVED:
             return State.FOUND
         return State.AT_LIMIT_RANGE if allowed_mib < room_mib else State.AT_NODE_SIZE
 
-    def _extend_duration(self) -> State:
-        """Give a slow start-up one longer watch. Memory that rises after that counts as a leak."""
+    def _extend_duration(self) -> bool:
+        """Give a slow start-up a longer watch, unless the last round already was one. Return whether it gets it."""
         if self.rounds[-1].duration_s > self.rounds[0].duration_s:
-            return State.UNSETTLED
+            return False
         self.duration_s = self.rounds[0].duration_s * EXTENSION
-        return State.OPEN
+        return True
+
+    def _compute_least(self, target: Target) -> float:
+        """Return the lowest limit to choose. One that equals the request could make the pod Guaranteed."""
+        request_mib = read_mib(self.rounds[0], target, "requests")
+        return request_mib + STEP_MIB if request_mib else 0
 
     def _compute_room(self, target: Target) -> float:
         """Return the memory of the node that the other targets leave."""
@@ -166,7 +163,8 @@ def _list_targets(first: Round, bounds: Bounds) -> list[Target]:
     """Under a pod-level limit, a container has a search only if it has a limit of its own."""
     targets = []
     for name, pod in first.pods.items():
-        has_pod_limit = name in bounds.pod_level
+        # The API server drops the limit if pod-level resources are disabled.
+        has_pod_limit = name in bounds.pod_level and read_mib(first, Target(name, POD_LEVEL), "limits")
         if has_pod_limit:
             targets.append(Target(name, POD_LEVEL))
         for container in pod.containers:
@@ -174,6 +172,19 @@ def _list_targets(first: Round, bounds: Bounds) -> list[Target]:
             if not has_pod_limit or read_mib(first, target, "limits"):
                 targets.append(target)
     return targets
+
+
+def _compare_with_earlier(trial: Trial, earlier: Sequence[Trial], duration_s: float) -> Trial:
+    """Return a trial with the outcome that it has in the light of the earlier ones."""
+    survived = [other.limit_mib for other in earlier if other.outcome is Outcome.SURVIVED]
+    if trial.outcome is Outcome.BROKEN and trial.has_started and trial.limit_mib < max(survived, default=0):
+        return replace(trial, outcome=Outcome.STARVED)
+    lasted_s = _find_longest_heap_failure(earlier)
+    if trial.outcome is Outcome.SURVIVED and not trial.has_completed and lasted_s * EXTENSION > duration_s:
+        # The samples do not show a leak inside a heap that the runtime allocated at its start.
+        detail = f"it ran out of heap only after {lasted_s:.0f} s, and a larger heap may just last longer"
+        return replace(trial, outcome=Outcome.UNSETTLED, detail=detail)
+    return trial
 
 
 def _find_longest_heap_failure(trials: Sequence[Trial]) -> float:

@@ -58,20 +58,24 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
     else:
         names = [target.container]
         usage = pod.containers[target.container].usage
+    containers = [pod.containers[name] for name in names]
     trial = Trial(
         limit_mib=read_limit_mib(watch, target),
         outcome=Outcome.SURVIVED,
         peak_mib=estimate_peak(usage.peak_mib, watch.list_samples(*target)),
+        has_started=any(container.was_created for container in containers),
+        has_completed=all(container.state == "Terminated" for container in containers),
     )
     is_pod_target = target.container == POD_LEVEL
-    for name in names:
-        container = pod.containers[name]
+    for container in containers:
         shortage = _find_shortage(pod, container, trial.limit_mib)
         is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, container)
         if shortage and is_at_pod_level == is_pod_target:
             return replace(trial, outcome=shortage, run_s=container.run_s)
-    if pod.problem or not all(_is_healthy(pod.containers[name]) for name in names):
-        return replace(trial, outcome=Outcome.BROKEN, detail=describe_outcome(pod))
+    if pod.problem or not all(map(_is_healthy, containers)):
+        has_failure = any(container.has_failed for container in pod.containers.values())
+        is_slow = not pod.problem and not has_failure
+        return replace(trial, outcome=Outcome.BROKEN, detail=describe_outcome(pod), is_slow=is_slow)
     if detail := _explain_unsettled(watch, target.pod, names):
         return replace(trial, outcome=Outcome.UNSETTLED, detail=detail)
     return trial

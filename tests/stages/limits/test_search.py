@@ -168,3 +168,46 @@ def test_containers_that_share_resources_through_an_anchor_change_separately():
     spec = {"containers": [{"name": "a", "resources": RESOURCES}, {"name": "b", "resources": RESOURCES}]}
     changed = apply_changes(spec, {"a": {"limits": "1Gi"}})
     assert [container["resources"]["limits"]["memory"] for container in changed["containers"]] == ["1Gi", "128Mi"]
+
+
+def test_a_pod_level_request_without_a_limit_grows_too():
+    raw = read_rounds("cache", 1)
+    fields = {
+        "spec.resources": {"requests": {"memory": "128Mi"}},
+        "spec.containers.0.resources.requests.memory": "128Mi",
+    }
+    edit_pod(raw, "pods-1.json", "api-1", fields)
+    assert list_changes(Search.replay(raw), "api-1")[POD_LEVEL] == {"requests": "256Mi"}
+
+
+def test_a_pod_level_limit_that_the_api_server_dropped_is_not_searched():
+    raw = read_rounds("cache", 1)
+    set_bounds(raw, pod_level=["api-1"])
+    assert list(Search.replay(raw).candidates) == [API]
+
+
+def test_a_container_that_is_not_ready_yet_gets_one_longer_round():
+    raw = read_rounds("cache", 2)
+    edit_pod(raw, "round-2-pods-1.json", "api-1", {"status.containerStatuses.0.ready": False})
+    search = Search.replay(raw)
+    assert search.needs_round
+    assert search.duration_s == 90
+
+
+def test_a_container_is_not_blamed_for_being_unready_when_another_ends_the_round():
+    raw = read_rounds("jvm", 4)
+    edit_pod(raw, "round-4-pods-1.json", "jvm-75-2", {"status.containerStatuses.0.ready": False})
+    assert Search.replay(raw).candidates[Target("jvm-75-2", "app")].trials[-1].outcome is Outcome.UNDECIDED
+
+
+def test_a_rejected_pod_is_not_taken_for_one_that_ran_out_of_memory():
+    raw = read_rounds("jvm", 3)
+    raw["round-3-pods-1.json"] = json.dumps({"items": []})
+    raw["round-3-round.json"] = json.dumps({"duration_s": 30, "was_cut": False})
+    assert {candidate.state for candidate in Search.replay(raw).candidates.values()} == {State.BROKEN}
+
+
+def test_a_change_of_the_class_is_named(show):
+    raw = read_rounds("cache", 3)
+    edit_pod(raw, "pods-1.json", "api-1", {"status.qosClass": "BestEffort"})
+    assert "the QoS class is Burstable instead of BestEffort" in get_last_paragraph(show(try_limit, raw)[1])
