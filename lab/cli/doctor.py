@@ -7,8 +7,8 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.cli import console, installed
-from lab.cli.provider_options import NodeFlags, with_provider_options
+from lab.cli import console, installed, provider_options
+from lab.cli.provider_options import NodeFlags, format_flag
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
 from lab.nodes import load_provider
@@ -21,39 +21,62 @@ NOT_READY = "`lab scan`, `lab why` and `lab cure` already work. To boot nodes:"
 FIRST_RUN = "lab run --versions 1.36,1.37 --quick"
 
 
-@with_provider_options
-def doctor(*, nodes: NodeFlags, as_json: console.JsonOption = False) -> int:
+def doctor(
+    *,
+    as_json: console.JsonOption = False,
+    provider: provider_options.ProviderOption = None,
+    host: provider_options.HostOption = None,
+    identity: provider_options.IdentityOption = None,
+    allow_node_commands: provider_options.AllowNodeCommandsOption = None,
+    size: provider_options.SizeOption = None,
+    region: provider_options.RegionOption = None,
+    image: provider_options.ImageOption = None,
+    allow_from: provider_options.AllowFromOption = None,
+) -> int:
     """Check the prerequisites of `lab run` with the same options, and suggest a fix for each problem."""
-    artifacts = Path(path) if (path := os.environ.get("LAB_ARTIFACTS")) else None
+    nodes = NodeFlags.from_arguments(locals())
+    folder = os.environ.get("LAB_ARTIFACTS")
+    artifacts = Path(folder) if folder else None
     cls = nodes.choose()
-    provider = cls(get_cache_folder(), artifacts, nodes.options(cls), console.say)
-    checks = [Check(*installed.check())]
-    # The checks of remote providers need the packages of the `run` extra.
-    if provider.is_local or not checks[0].fix:
-        checks += provider.run_preflight()
-    if provider.is_local and nodes.provider is None:
-        checks.append(Check("cloud", "no token: nodes are local"))
+    chosen = cls(get_cache_folder(), artifacts, nodes.options(cls), console.say)
+    checks = _run_checks(chosen, nodes)
     failed = [check for check in checks if check.fix]
     if as_json:
         # "name" is a legacy alias of "what".
         console.show_json([{"what": row.name, "name": row.name, "state": row.state, "fix": row.fix} for row in checks])
     else:
-        rows = [
-            ["fix" if check.fix else "note" if check.is_warning else "ok", check.name, check.state] for check in checks
-        ]
+        rows = [[_describe_status(check), check.name, check.state] for check in checks]
         console.show_table(["", "check", "state"], rows)
-        console.show(NOT_READY if failed else _suggest_command(provider, nodes, artifacts))
+        console.show(NOT_READY if failed else _suggest_command(chosen, nodes, artifacts))
         for check in failed:
             console.show_line(f"  {check.name}: {check.fix}")
     return NodeError.exit_code if failed else EXIT_OK
 
 
+def _run_checks(provider: Provider, nodes: NodeFlags) -> list[Check]:
+    installation = Check(*installed.check())
+    checks = [installation]
+    # The checks of remote providers need the packages of the `run` extra.
+    if provider.is_local or not installation.fix:
+        checks += provider.run_preflight()
+    if provider.is_local and nodes.provider is None:
+        checks.append(Check("cloud", "no token: nodes are local"))
+    return checks
+
+
+def _describe_status(check: Check) -> str:
+    if check.fix:
+        return "fix"
+    return "note" if check.is_warning else "ok"
+
+
 def _suggest_command(provider: Provider, nodes: NodeFlags, artifacts: Path | None) -> str:
     """Suggest a first command whose checks passed: with the given flags, or else a free one if possible."""
     options = {"provider": nodes.provider, **nodes.given}
-    flags = "".join(
-        f" --{name.replace('_', '-')} {shlex.quote(str(value))}" for name, value in options.items() if value
-    )
+    flags = ""
+    for name, value in options.items():
+        if value:
+            flags += f" {format_flag(name)} {shlex.quote(str(value))}"
     price = provider.hourly_price()
     if not price:
         return f"Ready: {FIRST_RUN}{flags}"

@@ -45,8 +45,11 @@ def fetch(
         kubernetes.prepare(cell, "local")
     with_addons = [cell for cell in cells if not kubernetes.prepare_addons(cell).problem]
     provider.prepare()
-    console.show(f"Cached: {', '.join(cell.label for cell in cells)}.")
-    for problem in sorted({kubernetes.prepare_addons(cell).problem for cell in cells} - {""}):
+    labels = ", ".join(cell.label for cell in cells)
+    console.show(f"Cached: {labels}.")
+    problems = {kubernetes.prepare_addons(cell).problem for cell in cells}
+    problems.discard("")
+    for problem in sorted(problems):
         console.show(f"Not cached: {problem}, so a kept cluster will have no Services or DNS.", "yellow")
     if to:
         console.say(f"exporting to {to}")

@@ -39,8 +39,11 @@ def find_pip_url() -> str:
     url = urlsplit(origin.get("url", ""))
     if url.scheme != "https":
         return ""
-    address = f"https://{url.netloc.rpartition('@')[2]}{url.path}"
-    return f"git+{address}@{origin['vcs_info']['commit_id']}" if "vcs_info" in origin else address
+    _, _, host = url.netloc.rpartition("@")
+    address = f"https://{host}{url.path}"
+    if "vcs_info" in origin:
+        return f"git+{address}@{origin['vcs_info']['commit_id']}"
+    return address
 
 
 def _read_origin() -> dict[str, Any]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 
 from lab.core.model import UsageError
 
@@ -63,25 +64,39 @@ REMOVED_ARGUMENTS: Mapping[str, str] = {
 def translate(argv: Sequence[str]) -> list[str]:
     """Translate legacy arguments. Raise UsageError for removed ones."""
     # Options before the subcommand take no values.
-    start = next((index for index, arg in enumerate(argv) if not arg.startswith("-")), len(argv))
-    subcommand, rest = "".join(argv[start : start + 1]), list(argv[start + 1 :])
+    rest = list(argv)
+    translated = []
+    while rest and rest[0].startswith("-"):
+        translated.append(rest.pop(0))
+    subcommand = rest.pop(0) if rest else ""
     _reject_removed(subcommand, subcommand)
+    translated += TRANSLATIONS.get(subcommand, subcommand).split()
+
     prefix = "run" if subcommand == "plan" else subcommand
-    translated = [*argv[:start], *TRANSLATIONS.get(subcommand, subcommand).split()]
     while rest and rest[0] != "--":
         arg = rest.pop(0)
         option, equals, value = arg.partition("=")
-        if equals and any(key.split(" ")[:2] == [prefix, option] for key in [*TRANSLATIONS, *REMOVED_ARGUMENTS]):
-            arg, rest = option, [value, *rest]
+        if equals and _is_legacy_option(prefix, option):
+            arg = option
+            rest.insert(0, value)
         key = f"{prefix} {arg}"
         _reject_removed(key, f"{subcommand} {arg}")
         if key == BARE_HTML and (not rest or rest[0].startswith("-")):
-            translated += [arg, f"{_get_option(argv, '--results') or 'results'}/summary.html"]
+            folder = _get_option(argv, "--results") or "results"
+            translated += [arg, f"{folder}/summary.html"]
         elif rest and f"{key} {rest[0]}" in TRANSLATIONS:
-            translated += TRANSLATIONS[f"{key} {rest.pop(0)}"].split()
+            value = rest.pop(0)
+            translated += TRANSLATIONS[f"{key} {value}"].split()
+        elif key in TRANSLATIONS:
+            translated += TRANSLATIONS[key].split()
         else:
-            translated += TRANSLATIONS[key].split() if key in TRANSLATIONS else [arg]
-    return [*translated, *rest]
+            translated.append(arg)
+    return translated + rest
+
+
+def _is_legacy_option(subcommand: str, option: str) -> bool:
+    keys = [*TRANSLATIONS, *REMOVED_ARGUMENTS]
+    return any(key.split(" ")[:2] == [subcommand, option] for key in keys)
 
 
 def _reject_removed(key: str, typed: str) -> None:
@@ -90,6 +105,7 @@ def _reject_removed(key: str, typed: str) -> None:
 
 
 def _get_option(argv: Sequence[str], option: str) -> str:
-    values = [arg.removeprefix(f"{option}=") for arg in argv if arg.startswith(f"{option}=")]
-    values += [argv[index + 1] for index, arg in enumerate(argv[:-1]) if arg == option]
-    return "".join(values[-1:])
+    prefix = f"{option}="
+    values = [arg.removeprefix(prefix) for arg in argv if arg.startswith(prefix)]
+    values += [value for arg, value in pairwise(argv) if arg == option]
+    return values[-1] if values else ""

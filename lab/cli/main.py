@@ -77,10 +77,14 @@ def build_app(subcommand: str = "") -> typer.Typer:
                 continue
             # Arguments after the node name belong to the remote command: `lab ssh NODE df -h`.
             settings = {"allow_interspersed_args": name != "ssh"}
-            module, _, function = target.partition(":")
-            command = getattr(import_module(f"lab.cli.{module}"), function)
-            app.command(name, cls=WarningCommand, rich_help_panel=panel, context_settings=settings)(command)
+            register = app.command(name, cls=WarningCommand, rich_help_panel=panel, context_settings=settings)
+            register(_import_command(target))
     return app
+
+
+def _import_command(target: str) -> Any:
+    module, _, function = target.partition(":")
+    return getattr(import_module(f"lab.cli.{module}"), function)
 
 
 def _print_version(requested: bool) -> None:
@@ -130,8 +134,8 @@ def _run_command(args: list[str]) -> int:
         args = [*args[1:], "--help"]
     try:
         translated = legacy.translate(args)
-        subcommand = next((arg for arg in translated if not arg.startswith("-")), "")
-        code: Any = build_app(subcommand)(args=translated, standalone_mode=False)
+        app = build_app(_find_subcommand(translated))
+        code: Any = app(args=translated, standalone_mode=False)
     except TyperException as error:
         # An empty message means that the help was already printed.
         if text := error.format_message():
@@ -152,22 +156,31 @@ def _run_command(args: list[str]) -> int:
         # Shell completion exits with 0. Any other code means a broken pipe, as in `lab … | head`.
         return EXIT_BROKEN_PIPE if error.code else EXIT_OK
     except Exception as error:
-        from lab.cli import installed
-
         if isinstance(error, ModuleNotFoundError) and not str(error.name).startswith("lab"):
-            if error.name in ("dask", "distributed"):
-                console.print_error(f"--dask needs Dask. Install it: {installed.format_install_command('run,dask')}")
-                return EXIT_USAGE
-            subcommand = next((arg for arg in args if not arg.startswith("-")), "")
-            console.print_error(
-                f"`lab {subcommand}` needs the `run` extra. Install it: {installed.format_install_command()}"
-            )
+            _report_missing_extra(error, _find_subcommand(args))
             return EXIT_USAGE
         console.print_error(traceback.format_exc())
-        console.print_error(installed.format_bug_notice())
-        return EXIT_BUG
+        code = EXIT_BUG
     if code == EXIT_BUG:
         from lab.cli import installed
 
         console.print_error(installed.format_bug_notice())
     return code if isinstance(code, int) else EXIT_OK
+
+
+def _find_subcommand(args: list[str]) -> str:
+    for arg in args:
+        if not arg.startswith("-"):
+            return arg
+    return ""
+
+
+def _report_missing_extra(error: ModuleNotFoundError, subcommand: str) -> None:
+    from lab.cli import installed
+
+    if error.name in ("dask", "distributed"):
+        command = installed.format_install_command("run,dask")
+        console.print_error(f"--dask needs Dask. Install it: {command}")
+    else:
+        command = installed.format_install_command()
+        console.print_error(f"`lab {subcommand}` needs the `run` extra. Install it: {command}")

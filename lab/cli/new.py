@@ -45,6 +45,7 @@ spec:
         requests: {cpu: 100m, memory: 64Mi}
         limits: {cpu: 500m, memory: 128Mi}
 """
+NEW_FILES = {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}
 
 
 def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one without an experiment.")]) -> None:
@@ -56,7 +57,7 @@ def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one withou
         (folder / "manifests").mkdir(parents=True)
     except OSError as error:
         raise UsageError(f"cannot create an experiment in {folder}: {error.strerror}; name another folder") from None
-    for name, text in {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}.items():
+    for name, text in NEW_FILES.items():
         try:
             with (folder / name).open("x", encoding="utf-8", newline="\n") as file:
                 file.write(text)

@@ -28,13 +28,16 @@ def _find_provider(node: str) -> Provider:
     if errors:
         # The node may belong to the provider that could not be listed.
         raise errors[0]
-    raise UsageError(f"node {node!r} not found; known nodes: {', '.join(known) or 'none'}")
+    names = ", ".join(known) or "none"
+    raise UsageError(f"node {node!r} not found; known nodes: {names}")
 
 
 def _list_nodes() -> tuple[list[tuple[Provider, NodeRecord]], list[LabError]]:
     """List every node with its provider, and the errors: one failing provider does not hide the nodes of others."""
-    records, errors = [], []
-    for cls in map(load_provider, PROVIDERS):
+    records = []
+    errors = []
+    for name in PROVIDERS:
+        cls = load_provider(name)
         provider = cls(get_cache_folder(), None, cls.options(), console.say)
         try:
             records += [(provider, record) for record in provider.list_nodes()]
@@ -75,13 +78,16 @@ def ssh(
     node: NodeArgument, command: Annotated[list[str] | None, typer.Argument(help="Command to run on the node.")] = None
 ) -> None:
     """Open a shell or run a command on a node."""
-    argv = [*_find_provider(node).ssh_argv(node), *(command or ())]
+    argv = list(_find_provider(node).ssh_argv(node))
+    if command:
+        argv += command
     os.execvp(argv[0], argv)
 
 
 def down(names: Annotated[list[str], typer.Argument(metavar="NODE…", help="Names from `lab nodes`.")]) -> int:
     """Delete nodes."""
-    removed, errors = [], []
+    removed = []
+    errors = []
     for name in names:
         try:
             _find_provider(name).delete_node(name)
@@ -111,6 +117,8 @@ def gc(
             errors.append(error)
     code = _report_errors(errors)
     action = "Would remove" if dry_run else "Removed"
-    if removed or code == EXIT_OK:
-        console.show(f"{action}: {', '.join(removed)}." if removed else "Nothing was left behind.")
+    if removed:
+        console.show(f"{action}: {', '.join(removed)}.")
+    elif code == EXIT_OK:
+        console.show("Nothing was left behind.")
     return code

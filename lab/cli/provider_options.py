@@ -1,12 +1,14 @@
-"""Adds `--provider` and each provider's :class:`lab.nodes.contract.NodeOptions` to a subcommand as flags."""
+"""`--provider` and the flags of each provider's :class:`lab.nodes.contract.NodeOptions`.
+
+Every subcommand that starts nodes lists all of these options, and passes its arguments to :class:`NodeFlags`.
+"""
 
 from __future__ import annotations
 
-import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, fields
-from functools import wraps
-from typing import Annotated, Any, Literal, TypeVar, get_args, get_origin, get_type_hints
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, Any, Literal, get_args, get_origin, get_type_hints
 
 import typer
 
@@ -14,7 +16,52 @@ from lab.core.model import UsageError
 from lab.nodes import PROVIDERS, load_provider
 from lab.nodes.contract import NodeOptions, Provider
 
-T = TypeVar("T")
+
+def format_flag(name: str) -> str:
+    """Return the flag of a parameter."""
+    return "--" + name.replace("_", "-")
+
+
+def _read_help(options: type[NodeOptions]) -> dict[str, str]:
+    """Return the help texts of the fields that are flags, by name."""
+    texts = {}
+    hints = get_type_hints(options, include_extras=True)
+    for field in fields(options):
+        if get_origin(hints[field.name]) is Annotated:
+            _, text = get_args(hints[field.name])
+            if field.default is not None:
+                text = f"{text.removesuffix('.')} (default: {field.default})."
+            texts[field.name] = text
+    return texts
+
+
+def _collect_help() -> dict[str, str]:
+    texts = {"provider": "Node provider (default: local; except for `lab try`, digitalocean if a token is set)."}
+    for name in PROVIDERS:
+        texts.update(_read_help(load_provider(name).options))
+    return texts
+
+
+_HELP = _collect_help()
+
+
+def _build_option(name: str) -> Any:
+    return typer.Option(format_flag(name), help=_HELP[name], rich_help_panel="Nodes")
+
+
+if TYPE_CHECKING:
+    ProviderName = str
+else:
+    ProviderName = Literal[tuple(PROVIDERS)]
+
+ProviderOption = Annotated[ProviderName | None, _build_option("provider")]
+HostOption = Annotated[str | None, _build_option("host")]
+IdentityOption = Annotated[Path | None, _build_option("identity")]
+AllowNodeCommandsOption = Annotated[bool | None, _build_option("allow_node_commands")]
+SizeOption = Annotated[str | None, _build_option("size")]
+RegionOption = Annotated[str | None, _build_option("region")]
+ImageOption = Annotated[str | None, _build_option("image")]
+AllowFromOption = Annotated[str | None, _build_option("allow_from")]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -24,19 +71,30 @@ class NodeFlags:
     provider: str | None
     given: Mapping[str, Any]
 
-    def list_flags(self) -> dict[str, bool]:
+    @classmethod
+    def from_arguments(cls, arguments: Mapping[str, Any]) -> NodeFlags:
+        """Select the provider options among the arguments of a subcommand."""
+        given = {name: arguments[name] for name in _HELP if arguments[name] is not None}
+        provider = given.pop("provider", None)
+        return cls(provider=provider, given=given)
+
+    def list_flags(self) -> list[str]:
         """Return the flags that were given, as the user would remove them."""
-        provider = [f"--provider {self.provider}"] if self.provider else []
-        return dict.fromkeys([*provider, *(f"--{name.replace('_', '-')}" for name in self.given)], True)
+        flags = [format_flag(name) for name in self.given]
+        if self.provider:
+            flags.insert(0, f"--provider {self.provider}")
+        return flags
 
     def choose(self, default: str = "") -> type[Provider]:
         """Select the provider: by `--provider`, a provider-specific flag, ``default`` or the environment."""
         providers = [load_provider(name) for name in PROVIDERS]
         implied = [cls for cls in providers if cls.needs in self.given]
         if self.provider is None:
-            return next(iter(implied), None) or next(
-                cls for cls in providers if (cls.name == default if default else cls.is_default())
-            )
+            if implied:
+                return implied[0]
+            if default:
+                return load_provider(default)
+            return next(cls for cls in providers if cls.is_default())
         chosen = load_provider(self.provider)
         if chosen.needs and chosen not in implied:
             raise UsageError(f"--provider {chosen.name} needs --{chosen.needs}")
@@ -47,56 +105,10 @@ class NodeFlags:
     def options(self, chosen: type[Provider], **requirements: Any) -> NodeOptions:
         """Combine the experiment's requirements with the flags. Raise UsageError for a flag of another provider."""
         for name in self.given:
-            if name not in _build_flags(chosen.options):
-                owner = next(other for other in PROVIDERS if name in _build_flags(load_provider(other).options))
+            if name not in _read_help(chosen.options):
+                owner = next(other for other in PROVIDERS if name in _read_help(load_provider(other).options))
+                flag = format_flag(name)
                 raise UsageError(
-                    f"--{name.replace('_', '-')} has no effect with provider {chosen.name}: "
-                    f"remove it, or use --provider {owner}"
+                    f"{flag} has no effect with provider {chosen.name}: remove it, or use --provider {owner}"
                 )
         return chosen.options(**requirements, **self.given)
-
-
-def with_provider_options(command: Callable[..., T]) -> Callable[..., T]:
-    """Add `--provider` and the flags of all providers to a command, which receives them as ``nodes``."""
-    classes = map(load_provider, PROVIDERS)
-    flags = {name: flag for cls in classes for name, flag in _build_flags(cls.options).items()}
-    help_text = "Node provider (default: local; except for `lab try`, digitalocean if a token is set)."
-    names = Literal[tuple(PROVIDERS)]  # type: ignore[valid-type]
-    flags = {"provider": _build_flag("provider", names, help_text), **flags}
-
-    @wraps(command)
-    def wrapper(*args: Any, **kwargs: Any) -> T:
-        values = {name: kwargs.pop(name, None) for name in flags}
-        provider = values.pop("provider")
-        given = {name: value for name, value in values.items() if value is not None}
-        return command(*args, **kwargs, nodes=NodeFlags(provider=provider, given=given))
-
-    # typer reads both the signature and the annotations, and needs the annotations resolved.
-    signature, hints = inspect.signature(command), get_type_hints(command, include_extras=True)
-    parameters = [
-        parameter.replace(annotation=hints.get(name, parameter.annotation))
-        for name, parameter in signature.parameters.items()
-        if name != "nodes"
-    ]
-    wrapper.__signature__ = signature.replace(parameters=[*parameters, *flags.values()])  # type: ignore[attr-defined]
-    wrapper.__annotations__ = {**hints, **{name: flag.annotation for name, flag in flags.items()}}
-    return wrapper
-
-
-def _build_flags(options: type[NodeOptions]) -> dict[str, inspect.Parameter]:
-    flags = {}
-    hints = get_type_hints(options, include_extras=True)
-    for field in fields(options):
-        if get_origin(hints[field.name]) is Annotated:
-            kind, help_text = get_args(hints[field.name])
-            if field.default is not None:
-                help_text = f"{help_text.removesuffix('.')} (default: {field.default})."
-            flags[field.name] = _build_flag(field.name, kind, help_text)
-    return flags
-
-
-def _build_flag(name: str, kind: Any, help_text: str) -> inspect.Parameter:
-    option = typer.Option(f"--{name.replace('_', '-')}", help=help_text, rich_help_panel="Nodes")
-    return inspect.Parameter(
-        name, inspect.Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[kind | None, option]
-    )

@@ -19,9 +19,11 @@ class WarningCommand(TyperCommand):
         if ctx.resilient_parsing:
             return rest
         for flag, values in self._collect_values(ctx, args).items():
-            ignored = [value for value in dict.fromkeys(values) if value != values[-1]]
+            used = values[-1]
+            distinct = dict.fromkeys(values)
+            ignored = [value for value in distinct if value != used]
             if ignored:
-                console.warn(f"{flag} takes one value: using {values[-1]}, ignoring {' and '.join(ignored)}")
+                console.warn(f"{flag} takes one value: using {used}, ignoring {' and '.join(ignored)}")
         if ctx.params.get("all_namespaces") and ctx.params.get("namespace"):
             console.warn(f"--all-namespaces overrides --namespace: ignoring {ctx.params['namespace']}")
         return rest

@@ -22,82 +22,12 @@ if TYPE_CHECKING:
     from lab.results.reading import Reading
     from lab.results.store import Store
 
-ResultsOption = Annotated[Path | None, typer.Option("--results", help="Results folder (default: the experiment's).")]
-JunitOption = Annotated[
-    Path | None, typer.Option("--junit", metavar="FILE", help="Also write the verdicts as JUnit XML.")
-]
+RESULTS_HELP = "Results folder (default: the experiment's)."
+JUNIT_HELP = "Also write the verdicts as JUnit XML."
+ResultsOption = Annotated[Path | None, typer.Option("--results", help=RESULTS_HELP)]
+JunitOption = Annotated[Path | None, typer.Option("--junit", metavar="FILE", help=JUNIT_HELP)]
 FolderArgument = Annotated[Path | None, typer.Argument(help="The experiment: a folder with CLAIM.md and manifests/.")]
 FolderOption = Annotated[Path | None, typer.Option("--experiment", help="Experiment folder (default: current folder).")]
-
-
-def write_summary(experiment: Experiment, store: Store) -> list[Finding]:
-    """Write ``summary.md`` and return its findings."""
-    from lab.cli.reader import Reader
-
-    findings, selection = Reader(experiment, is_validated=True).read_findings(store, migrate=True)
-    _write_reports(experiment, store, findings, selection)
-    return findings
-
-
-def _write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> str:
-    """Return the conclusion."""
-    from lab.report import summary_check
-    from lab.report.chart_files import update_charts
-    from lab.report.finding import format_conclusion
-    from lab.report.runs import sort_newest_first
-
-    findings = sort_newest_first(findings)
-    if findings:
-        update_charts(store.root, findings[0])
-    if upgrade := format_upgrades(selection.attempts, experiment):
-        write_atomically(store.root / "upgrade.md", upgrade)
-    write_atomically(store.root / "summary.md", summary_check.render_marked(findings, selection, _read_notes(store)))
-    lines = [format_conclusion(findings[0]) if findings else "No results yet."]
-    for other in findings[1:]:
-        origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
-        lines.append(f"{origin} {other.count()}.")
-    return "\n".join(lines) + f" More: {store.root / 'summary.md'}"
-
-
-def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
-    """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
-    from lab.stages.steps import upgrade
-
-    text = ""
-    for attempt in attempts:
-        table = upgrade.format_upgrade_table(attempt.observation, experiment.labels) if attempt.stage == "steps" else ""
-        if table:
-            text += f"{table}From {attempt.cell.label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
-    return text
-
-
-def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
-    """Return all verdicts as JSON objects."""
-    return [
-        {
-            "cell": attempt.cell.label,
-            "stage": attempt.stage,
-            "claim": verdict.claim,
-            "outcome": verdict.outcome.value,
-            "reason": verdict.reason,
-            "warning": verdict.warning,
-            "claim_digest": verdict.claim_digest,
-            "run": attempt.run_id,
-        }
-        for attempt in attempts
-        for verdict in attempt.verdicts
-    ]
-
-
-def _mention_quick(store: Store) -> str:
-    if not store.attempts(quick=True):
-        return ""
-    return f"quick runs, whose output is in {store.root / '_smoke'}, do not count: repeat the run without --quick"
-
-
-def _read_notes(store: Store) -> str:
-    notes = store.root / "notes.md"
-    return read_text(notes) if notes.is_file() else ""
 
 
 def summary(
@@ -120,6 +50,7 @@ def summary(
     from lab.cli.reader import open_results
     from lab.report import ci
     from lab.report.runs import sort_newest_first
+    from lab.report.summary_files import read_notes, write_reports
 
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
@@ -130,24 +61,26 @@ def summary(
     if check:
         return _check_summary(store, findings, selection)
     if not findings:
-        raise UsageError(f"{store.root} has no valid results; {_mention_quick(store) or 'run `lab run` first'}")
+        advice = _mention_quick(store) or "run `lab run` first"
+        raise UsageError(f"{store.root} has no valid results; {advice}")
     # The page and the pictures need pandas and matplotlib, which take a second to import.
     if html:
         from lab.report import page
 
-        write_atomically(html, page.render(findings, selection, _read_notes(store)))
+        write_atomically(html, page.render(findings, selection, read_notes(store)))
     if plots:
         from lab.report import pictures
 
-        for name, data in pictures.render_files(sort_newest_first(findings)[0]).items():
+        newest = sort_newest_first(findings)[0]
+        for name, data in pictures.render_files(newest).items():
             write_atomically(plots / name, data)
     if junit:
         write_atomically(junit, ci.render_junit(findings))
-    result = _write_reports(reader.experiment, store, findings, selection)
+    write_reports(reader.experiment, store, findings, selection)
     if as_json:
         console.show_json(serialize_verdicts(selection.attempts))
     else:
-        console.show(result)
+        _show_conclusion(findings, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
@@ -155,12 +88,51 @@ def summary(
 
 def _check_summary(store: Store, findings: Sequence[Finding], selection: Selection) -> int:
     from lab.report import summary_check
+    from lab.report.summary_files import read_notes
 
     path = store.root / "summary.md"
     text = read_text(path) if path.is_file() else ""
-    answer = summary_check.check(text, findings, selection, _read_notes(store))
+    answer = summary_check.check(text, findings, selection, read_notes(store))
     console.show(f"{path} {answer.text}.")
     return EXIT_OK if answer.is_current else EXIT_FALSIFIED
+
+
+def _show_conclusion(findings: Sequence[Finding], store: Store) -> None:
+    from lab.report.finding import format_conclusion
+    from lab.report.runs import sort_newest_first
+
+    findings = sort_newest_first(findings)
+    lines = [format_conclusion(findings[0]) if findings else "No results yet."]
+    for other in findings[1:]:
+        origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
+        lines.append(f"{origin} {other.count()}.")
+    console.show("\n".join(lines) + f" More: {store.root / 'summary.md'}")
+
+
+def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
+    """Return all verdicts as JSON objects."""
+    objects = []
+    for attempt in attempts:
+        for verdict in attempt.verdicts:
+            objects.append(
+                {
+                    "cell": attempt.cell.label,
+                    "stage": attempt.stage,
+                    "claim": verdict.claim,
+                    "outcome": verdict.outcome.value,
+                    "reason": verdict.reason,
+                    "warning": verdict.warning,
+                    "claim_digest": verdict.claim_digest,
+                    "run": attempt.run_id,
+                }
+            )
+    return objects
+
+
+def _mention_quick(store: Store) -> str:
+    if not store.attempts(quick=True):
+        return ""
+    return f"quick runs, whose output is in {store.root / '_smoke'}, do not count: repeat the run without --quick"
 
 
 def diff(
@@ -186,24 +158,36 @@ def diff(
 
     @functools.cache
     def read(root: Path) -> Sequence[Finding]:
-        return reader.read_findings(Store(root))[0]
+        findings, _ = reader.read_findings(Store(root))
+        return findings
 
-    # Published numbers ship with the experiment, even if --results points elsewhere.
-    candidates = [root / "published.toml" for root in (store.root, experiment.folder / "results")]
-    published = next(filter(Path.exists, candidates), candidates[0])
+    published = _locate_published(store, experiment)
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
     try:
-        differences = comparison.compare(*(comparison.load_side(name, store.root, read) for name in names))
+        sides = [comparison.load_side(name, store.root, read) for name in names]
+        differences = comparison.compare(*sides)
     except UsageError as error:
-        raise UsageError("; ".join(filter(None, [str(error), _mention_quick(store)]))) from error
+        reasons = [text for text in (str(error), _mention_quick(store)) if text]
+        raise UsageError("; ".join(reasons)) from error
     if as_json or output == "json":
         console.show_json(differences.as_json())
         return
     text = comparison.render(differences, experiment.labels)
     if output is None:
         console.output().print(Markdown(text))
+    elif output == "html":
+        sys.stdout.write(page.render_markdown(differences.summarize(), text))
     else:
-        sys.stdout.write(page.render_markdown(differences.summarize(), text) if output == "html" else text)
+        sys.stdout.write(text)
+
+
+def _locate_published(store: Store, experiment: Experiment) -> Path:
+    """Published numbers ship with the experiment, even if --results points elsewhere."""
+    in_results = store.root / "published.toml"
+    shipped = experiment.folder / "results" / "published.toml"
+    if not in_results.exists() and shipped.exists():
+        return shipped
+    return in_results
 
 
 def export(
@@ -230,18 +214,20 @@ def judge(
 ) -> int:
     """Judge all stored results against the current claims. Exit code 4 if a stored file was changed."""
     from lab.cli.reader import open_results
+    from lab.report.summary_files import write_reports
 
     reader, store = open_results(folder, results)
     file, readings = reader.read_attempts(store, migrate=not dry_run)
-    rows = [
-        [verdict.outcome.value, reading.place, f"{verdict.claim}: {verdict.reason}"]
-        for reading in readings
-        for verdict in reading.verdicts
-    ]
+    rows = []
+    for reading in readings:
+        for verdict in reading.verdicts:
+            rows.append([verdict.outcome.value, reading.place, f"{verdict.claim}: {verdict.reason}"])
     if rows:
         console.show_table(["verdict", "attempt", "claim"], rows)
     if dry_run:
         console.show(f"{len(readings)} attempts are intact.")
     else:
-        console.show(_write_reports(reader.experiment, store, *reader.select(file, readings)))
+        findings, selection = reader.select(file, readings)
+        write_reports(reader.experiment, store, findings, selection)
+        _show_conclusion(findings, store)
     return EXIT_OK

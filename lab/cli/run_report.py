@@ -9,7 +9,8 @@ from pathlib import Path
 import typer
 
 from lab.cli import console
-from lab.cli.results import format_upgrades, serialize_verdicts, write_summary
+from lab.cli.reader import Reader
+from lab.cli.results import serialize_verdicts
 from lab.cli.setup import is_verbose
 from lab.core.bundled import BUNDLED
 from lab.core.files import explain_os_error, write_atomically
@@ -21,11 +22,13 @@ from lab.report.ci import render_junit
 from lab.report.finding import Finding, build_findings, format_answer
 from lab.report.selection import group_attempts
 from lab.report.summary import list_notes
+from lab.report.summary_files import format_upgrades, write_reports
 from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
 from lab.results.reading import Reading
 from lab.results.store import Attempt
-from lab.runner.execute import read_results
-from lab.runner.records import Lab, Plan
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.runner.run import read_results
 
 MAX_WARNINGS = 12
 
@@ -65,7 +68,8 @@ class RunReport:
         lab = self.lab
         if self.as_json:
             console.show_json(serialize_verdicts(readings))
-        findings = build_findings(group_attempts(readings, lab.experiment), lab.claims.claims, lab.experiment)
+        groups = group_attempts(readings, lab.experiment)
+        findings = build_findings(groups, lab.claims.claims, lab.experiment)
         write_junit(findings, self.plan, self.junit)
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in lab.claims.claims if claim.stage in stages]
@@ -99,7 +103,8 @@ class RunReport:
         if not readings:
             self._say("Nothing was measured.")
             return
-        for cell, stages in group_pairs(_list_unmeasured(readings, self.plan)).items():
+        unmeasured = _list_unmeasured(readings, self.plan)
+        for cell, stages in group_pairs(unmeasured).items():
             self._say(f"Not measured on {cell.label}: {', '.join(stages)}.")
         if len(reused) == len(readings):
             self._say("Nothing was measured: all these results are from earlier runs.")
@@ -109,9 +114,9 @@ class RunReport:
         if self.plan.options.quick:
             self._say(f"A quick run does not count. Raw output: {store.root / '_smoke'}")
             return
-        for reason in dict.fromkeys(reason for reading in readings for reason in reading.uncountable_reasons):
+        for reason in _list_uncountable_reasons(readings):
             self._say(f"Not counted: {reason}.")
-        for finding in write_summary(self.lab.experiment, store):
+        for finding in update_summary(self.lab):
             if finding.group.is_superseded:
                 self._say(finding.describe_release())
         if any(reading.countable for reading in readings):
@@ -134,17 +139,41 @@ class RunReport:
         return self.lab.claims.text == read_text(BUNDLED / "CLAIM.md")
 
 
+def update_summary(lab: Lab) -> list[Finding]:
+    """Read all stored results, print the warnings about them and write the reports. Return their findings."""
+    reader = Reader(lab.experiment, is_validated=True)
+    findings, selection = reader.read_findings(lab.store, migrate=True)
+    write_reports(lab.experiment, lab.store, findings, selection)
+    return findings
+
+
 def write_junit(findings: Sequence[Finding], plan: Plan, file: Path | None) -> None:
     """Write the verdicts of a run, and an error for every stage of its plan that has no result."""
-    if file:
-        attempts = [attempt for finding in findings for attempt in finding.group.attempts]
-        write_atomically(file, render_junit(findings, _list_unmeasured(attempts, plan)))
+    if not file:
+        return
+    attempts: list[Reading] = []
+    for finding in findings:
+        attempts += finding.group.attempts
+    write_atomically(file, render_junit(findings, _list_unmeasured(attempts, plan)))
 
 
 def _list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell, str]]:
     stored = {(attempt.cell, attempt.stage) for attempt in attempts}
-    planned = [(cell, stage.name) for cell in plan.cells for stage in plan.stages]
-    return [pair for pair in planned if pair not in stored]
+    unmeasured = []
+    for cell in plan.cells:
+        for stage in plan.stages:
+            if (cell, stage.name) not in stored:
+                unmeasured.append((cell, stage.name))
+    return unmeasured
+
+
+def _list_uncountable_reasons(readings: Sequence[Reading]) -> list[str]:
+    reasons = []
+    for reading in readings:
+        for reason in reading.uncountable_reasons:
+            if reason not in reasons:
+                reasons.append(reason)
+    return reasons
 
 
 def _show_stage(finding: Finding, stage: str) -> None:

@@ -21,10 +21,11 @@ if TYPE_CHECKING:
     from lab.experiment import Experiment
     from lab.kubernetes.releases import Releases
     from lab.nodes.contract import NodeOptions
-    from lab.runner.run import Lab
+    from lab.runner.lab import Lab
 
 Distro = Literal["upstream", "k3s"]
-VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help="Log every command; show all values after a run.")]
+VERBOSE_HELP = "Log every command; show all values after a run."
+VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help=VERBOSE_HELP)]
 
 
 def set_verbose(verbose: bool) -> None:
@@ -74,15 +75,18 @@ def make_lab(
     from lab.nodes import load_provider
     from lab.results.store import Store
     from lab.runner.claim_check import drop_retired
-    from lab.runner.run import Lab
+    from lab.runner.lab import Lab
 
-    cache, path = get_cache_folder(), experiment.folder / "CLAIM.md"
-    folder = BUNDLED / "node-scripts"
-    scripts = {path.name: path.read_text(encoding="utf-8") for path in sorted(folder.iterdir()) if path.is_file()}
+    cache = get_cache_folder()
+    scripts = _read_node_scripts()
     nodes = replace(nodes, kernel_parameters=tuple(experiment.node.kernel_parameters))
     backend = load_provider(provider)(cache, artifacts, nodes, console.say)
-    # `lab try` has no claims.
-    claims = history.read(path) if path.exists() else history.ClaimFile(path=path, text="", claims=(), state="clean")
+    path = experiment.folder / "CLAIM.md"
+    if path.exists():
+        claims = history.read(path)
+    else:
+        # `lab try` has no claims.
+        claims = history.ClaimFile(path=path, text="", claims=(), state="clean")
     return Lab(
         provider=backend,
         kubernetes=Kubernetes(
@@ -100,6 +104,11 @@ def make_lab(
         log=console.say,
         display=console.progress_display,
     )
+
+
+def _read_node_scripts() -> dict[str, str]:
+    paths = sorted((BUNDLED / "node-scripts").iterdir())
+    return {path.name: path.read_text(encoding="utf-8") for path in paths if path.is_file()}
 
 
 def open_releases() -> Releases:

@@ -20,8 +20,9 @@ from lab.manifest.workloads import SERVICE, Object, Workload, drop_nulls, get_ma
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_memory_bytes
 from lab.runner import namespaces, sizing
+from lab.runner.lab import Lab
 from lab.runner.namespaces import ADMITTING, get_name
-from lab.runner.records import Lab, Plan, new_run_id
+from lab.runner.plan import Plan, new_run_id
 from lab.runner.schedule import set_parallel
 from lab.stages import by_name, kernel, select
 from lab.stages.common.contract import Options
@@ -45,25 +46,34 @@ def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON
         cases |= _build_services(namespace)
         home = ""
         if admitting := workload.get_context(*ADMITTING):
-            key = workload.namespace or get_namespace(admitting[0]), *map(id, admitting)
-            home = homes.setdefault(key, f"{NAMESPACE}-home-{len(homes) + 1}")
-            cases.setdefault(f"{home}.objects", _build_namespace(home, workload.get_context("LimitRange", *ADMITTING)))
-        pod = build_pod(workload)
-        if namespace.wanted:
-            pod["metadata"]["annotations"] = {**get_mapping(pod["metadata"], "annotations"), MEASURED: "true"}
-        name = make_pod_name(workload)
-        is_counted = bool(workload.get_context("ResourceQuota")) and not has_controller_among(workload, workloads)
-        cases[name] = Case(
-            name=name,
-            namespace=namespace.name,
-            spec=pod["spec"],
-            metadata=select_metadata(pod),
-            origin=workload.origin,
-            home=home,
-            replicas=workload.parallel_pods if is_counted else 0,
-            rollout=select_rollout(workload) if is_counted else None,
-        )
+            own_namespace = workload.namespace or get_namespace(admitting[0])
+            object_ids = tuple(id(obj) for obj in admitting)
+            home = homes.setdefault((own_namespace, object_ids), f"{NAMESPACE}-home-{len(homes) + 1}")
+            home_objects = workload.get_context("LimitRange", *ADMITTING)
+            cases.setdefault(f"{home}.objects", _build_namespace(home, home_objects))
+        cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, home, workloads)
     return Experiment.from_cases(folder, tables, cases)
+
+
+def _build_pod_case(
+    workload: Workload, namespace: namespaces.Namespace, home: str, workloads: Sequence[Workload]
+) -> Case:
+    pod = build_pod(workload)
+    if namespace.wanted:
+        annotations = get_mapping(pod["metadata"], "annotations")
+        pod["metadata"]["annotations"] = {**annotations, MEASURED: "true"}
+    has_quota = bool(workload.get_context("ResourceQuota"))
+    is_counted = has_quota and not has_controller_among(workload, workloads)
+    return Case(
+        name=make_pod_name(workload),
+        namespace=namespace.name,
+        spec=pod["spec"],
+        metadata=select_metadata(pod),
+        origin=workload.origin,
+        home=home,
+        replicas=workload.parallel_pods if is_counted else 0,
+        rollout=select_rollout(workload) if is_counted else None,
+    )
 
 
 def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
@@ -77,7 +87,10 @@ def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
 
 def _build_namespace(name: str, context: Sequence[Object]) -> Case:
     """Return a namespace with the Pod Security labels and the other objects of a context."""
-    labels = {k: v for obj in context if obj["kind"] == "Namespace" for k, v in select_security_labels(obj).items()}
+    labels: JSON = {}
+    for obj in context:
+        if obj["kind"] == "Namespace":
+            labels.update(select_security_labels(obj))
     objects: list[JSON] = [
         {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels or None}}
     ]
@@ -92,7 +105,8 @@ def _build_services(namespace: namespaces.Namespace) -> dict[str, Case]:
     cases = {}
     for number, obj in enumerate(namespace.objects):
         if obj["kind"] == SERVICE:
-            service = drop_nulls(_strip_object(namespaces.prepare_service(obj), number))
+            prepared = namespaces.prepare_service(obj)
+            service = drop_nulls(_strip_object(prepared, number))
             name = f"{namespace.name}.service.{service['metadata']['name']}"
             cases[name] = Case(
                 template="", namespace=namespace.name, objects=(service,), origin=cite(obj), is_optional=True
@@ -118,7 +132,9 @@ def add_archives(
             raise UsageError(f"--image-archive cannot replace the lab's own image {name}: choose another name")
         if reference in used or not keep:
             own[name] = Path(path)
-        elif others.setdefault(reference, Path(path)) != Path(path):
+        elif reference not in others:
+            others[reference] = Path(path)
+        elif others[reference] != Path(path):
             raise UsageError(f"two archives are given for the image {reference}; remove one")
     return replace(experiment, images=own), others
 
@@ -130,27 +146,37 @@ def fit_node(
     if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
         raise UsageError("--cpu needs pods with the same LimitRanges: select one namespace with -n")
     limits = sizing.measure_limits(workloads) if experiment.node.real_images else sizing.Size()
-    required = max(compute_required_cpus(experiment).values()) if cpu else 1
-    least = limits._replace(cpus=max(required, min(limits.cpus, user_mode_cpus or limits.cpus)))
+    required_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
+    usable_cpus = min(limits.cpus, user_mode_cpus or limits.cpus)
+    least = sizing.Size(max(required_cpus, usable_cpus), limits.memory_mib)
     cpus, memory_mib = sizing.size_node(workloads, user_mode_cpus, least, chosen)
     pages = {} if user_mode_cpus else sizing.count_huge_pages(workloads)
     if not chosen.memory_mib:
-        memory_mib += sum(count * parse_memory_bytes(size) for size, count in pages.items()) >> 20
-    return replace(experiment, node=structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages))
+        pages_bytes = sum(count * parse_memory_bytes(size) for size, count in pages.items())
+        memory_mib += pages_bytes >> 20
+    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages)
+    return replace(experiment, node=node)
 
 
 def build_plan(lab: Lab, workloads: Sequence[Workload], cells: Sequence[Cell], *, cpu: bool, keep: bool) -> Plan:
     """Return a quick run that reads the cgroups of the pods, or watches their own images."""
-    real_images = lab.experiment.node.real_images
+    used_mib = USED_MIB
+    if lab.experiment.node.real_images:
+        stages = select(None, lab.experiment)
+        used_mib += sizing.measure_limits(workloads).memory_mib
+    elif cpu:
+        stages = (kernel.TRY_STAGE, by_name["cpu"])
+    else:
+        stages = (kernel.TRY_STAGE,)
     plan = Plan(
         run_id=new_run_id(),
         cells=tuple(cells),
-        stages=select(None, lab.experiment) if real_images else (kernel.TRY_STAGE, *[by_name["cpu"]] * cpu),
+        stages=stages,
         options=Options(quick=True, reps=1),
         seed=0,
         keep="always" if keep else "never",
     )
-    return set_parallel(plan, lab, None, USED_MIB + sizing.measure_limits(workloads).memory_mib * real_images)
+    return set_parallel(plan, lab, None, used_mib)
 
 
 def is_usable(reading: Reading, experiment: Experiment) -> bool:

@@ -24,24 +24,33 @@ class Change:
 
 def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> Change | None:
     """Find where the verdict changes, skipping UNKNOWN releases. Return None if both ends have the same verdict."""
-    first, last = judge(releases[0]), judge(releases[-1])
+    first = judge(releases[0])
+    last = judge(releases[-1])
     for release, outcome in ((releases[0], first), (releases[-1], last)):
         if outcome is Outcome.UNKNOWN:
             raise UsageError(f"the claim is UNKNOWN on {release}: choose a first and last release that have a verdict")
     if first is last:
         return None
-    low, high, unknown = 0, len(releases) - 1, set[int]()
-    while candidates := [index for index in range(low + 1, high) if index not in unknown]:
-        middle = min(candidates, key=lambda index: abs(2 * index - low - high))
+    low = 0
+    high = len(releases) - 1
+    unknown: set[int] = set()
+    while (middle := _choose_middle(low, high, unknown)) is not None:
         outcome = judge(releases[middle])
         if outcome is Outcome.UNKNOWN:
             unknown.add(middle)
         elif outcome is first:
             low = middle
         else:
-            high, last = middle, outcome
+            high = middle
+            last = outcome
     between = tuple(releases[low + 1 : high])
     return Change(before=releases[low], after=releases[high], outcomes=(first, last), between=between)
+
+
+def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
+    """Return the index closest to the middle between two others that is not ``unknown``, if there is one."""
+    candidates = [index for index in range(low + 1, high) if index not in unknown]
+    return min(candidates, key=lambda index: abs(2 * index - low - high), default=None)
 
 
 def count_steps(releases: int) -> int:
@@ -54,25 +63,37 @@ def list_releases(first: str, last: str, artifacts: Path | None) -> tuple[list[s
 
     An artifacts folder disables downloads. Otherwise the source is Kubernetes, with the Go module proxy as a fallback.
     """
-    ends = Version.parse(first), Version.parse(last)
-    if not ends[0] < ends[1]:
+    oldest = Version.parse(first)
+    newest = Version.parse(last)
+    if not oldest < newest:
         raise UsageError(f"{first} is not older than {last}: name the older release first")
     if artifacts:
-        releases = {match[0] for path in artifacts.iterdir() if (match := RELEASE.search(path.name))}
+        releases = _list_in_folder(artifacts)
         origin = str(artifacts)
     else:
         try:
-            releases, origin = _list_published(ends[0].minor, ends[1].minor), "Kubernetes"
+            releases = _list_published(oldest.minor, newest.minor)
+            origin = "Kubernetes"
         except UsageError:
-            releases, origin = _list_on_proxy(), "the Go module proxy"
-    inside = {release for release in releases if ends[0] < Version.parse(release) < ends[1]}
+            releases = _list_on_proxy()
+            origin = "the Go module proxy"
+    inside = {release for release in releases if oldest < Version.parse(release) < newest}
     return sorted({first, last, *inside}, key=Version.parse), origin
+
+
+def _list_in_folder(folder: Path) -> set[str]:
+    matches = [RELEASE.search(path.name) for path in folder.iterdir()]
+    return {match[0] for match in matches if match}
 
 
 def _list_published(first: int, last: int) -> set[str]:
     """Return all patch releases of these minor versions; patch numbers have no gaps."""
-    newest = {minor: int(fetch_newest_patch(f"v1.{minor}").rpartition(".")[2]) for minor in range(first, last + 1)}
-    return {f"v1.{minor}.{patch}" for minor, patches in newest.items() for patch in range(patches + 1)}
+    releases = set()
+    for minor in range(first, last + 1):
+        _, _, newest_patch = fetch_newest_patch(f"v1.{minor}").rpartition(".")
+        for patch in range(int(newest_patch) + 1):
+            releases.add(f"v1.{minor}.{patch}")
+    return releases
 
 
 def _list_on_proxy() -> set[str]:

@@ -12,7 +12,8 @@ from lab.core.model import Cell, mask_secrets
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
 from lab.results.store import read_text
-from lab.runner.records import Lab, Plan
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
 
 CREDENTIALS = re.compile(
     # A private key, also with a prefix on each line as in a journal, or cut off.

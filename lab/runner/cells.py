@@ -17,7 +17,8 @@ def make_cells(
     """Return the cells for the given flags, in order."""
 
     def make_cell(version: str, overrides: Sequence[str] = ()) -> Cell:
-        merged = _merge_gates([*map(Gate.parse, gates)], [*map(Gate.parse, overrides)])
+        common = [Gate.parse(text) for text in gates]
+        merged = _merge_gates(common, [Gate.parse(text) for text in overrides])
         return Cell(distro=distro, version=releases.version(version, distro), gates=merged)
 
     cells = [make_cell(version) for version in versions.replace(",", " ").split()]
@@ -27,10 +28,12 @@ def make_cells(
             raise UsageError(f"--gate-leg {leg!r} is not VERSION:NAME=false")
         cells.append(make_cell(version, leg_gates.split(",")))
     if not cells:
-        raise UsageError(f"no version given; for example: --versions {','.join(KNOWN['upstream'][-2:])}")
+        newest = ",".join(KNOWN["upstream"][-2:])
+        raise UsageError(f"no version given; for example: --versions {newest}")
     for cell in cells:
         distro_named(cell.distro).check_gates(cell)
-    return tuple({cell.name: cell for cell in cells}.values())
+    by_name = {cell.name: cell for cell in cells}
+    return tuple(by_name.values())
 
 
 def _merge_gates(common: Sequence[Gate], overrides: Sequence[Gate]) -> tuple[Gate, ...]:
@@ -47,7 +50,10 @@ def apply_path(
     gate, _, values = path.rpartition("=")
     if gate:
         aliases = {"on": "true", "off": "false"}
-        stops = [str(Gate.parse(f"{gate}={aliases.get(value, value)}")) for value in values.split(",")]
+        stops = []
+        for value in values.split(","):
+            setting = Gate.parse(f"{gate}={aliases.get(value, value)}")
+            stops.append(str(setting))
         return upgrade.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
     if versions:
         raise UsageError("--path already sets the versions: remove --versions")

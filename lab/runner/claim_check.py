@@ -23,7 +23,8 @@ def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str
             errors = find_unknown_names(claim, describe_view(claim.stage, experiment))
         else:
             errors = [f"unknown stage {claim.stage}; available: {', '.join(by_name)}"]
-        yield from (f"CLAIM.md line {claim.line}: claim {claim.id}: {error}" for error in errors)
+        for error in errors:
+            yield f"CLAIM.md line {claim.line}: claim {claim.id}: {error}"
 
 
 def drop_retired(file: ClaimFile, experiment: Experiment) -> ClaimFile:
@@ -55,14 +56,18 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
     warnings = []
     for claim in claims:
         measured = {name: pods[name] for name in _list_pods(claim.stage, experiment) if name in pods}
-        if measured and (text := write_warning(claim, by_name[claim.stage], measured, experiment.step_tables)):
+        if not measured:
+            continue
+        if text := write_warning(claim, by_name[claim.stage], measured, experiment.step_tables):
             warnings.append(f"claim {claim.id}: {text}")
     return warnings
 
 
 def _list_pods(stage: str, experiment: Experiment) -> tuple[str, ...]:
     """Return the pods of a stage, or none if the experiment cannot run it."""
+    if stage not in by_name:
+        return ()
     try:
-        return by_name[stage].pods(experiment) if stage in by_name else ()
+        return by_name[stage].pods(experiment)
     except UsageError:
         return ()

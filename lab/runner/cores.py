@@ -25,12 +25,15 @@ class Turns:
     @contextmanager
     def take(self) -> Iterator[None]:
         """Wait for a turn and hold it for the block."""
-        semaphore = self._semaphore if self._semaphore and self._semaphore.acquire(timeout=TURN_S) else None
+        if self._semaphore is None:
+            yield
+            return
+        has_turn = self._semaphore.acquire(timeout=TURN_S)
         try:
             yield
         finally:
-            if semaphore:
-                semaphore.release()
+            if has_turn:
+                self._semaphore.release()
 
 
 def share(vcpus: int, nodes: int) -> Turns:
@@ -44,13 +47,20 @@ def list_cores() -> list[Cpus]:
     cores: dict[str, set[int]] = {}
     for cpu in sorted(os.sched_getaffinity(0)):
         file = Path(f"/sys/devices/system/cpu/cpu{cpu}/topology/thread_siblings_list")
-        cores.setdefault(file.read_text() if file.exists() else str(cpu), set()).add(cpu)
-    return list(map(frozenset, cores.values()))
+        siblings = file.read_text() if file.exists() else str(cpu)
+        cores.setdefault(siblings, set()).add(cpu)
+    return [frozenset(cpus) for cpus in cores.values()]
 
 
 def divide(cores: Sequence[Cpus], vcpus: int, nodes: int, *, keeps_spare: bool) -> tuple[Cpus, ...]:
     """Return disjoint sets of one core per virtual CPU for up to ``nodes`` nodes; none unless two fit."""
-    usable = cores[math.ceil(len(cores) * SPARE_FRACTION) :] if keeps_spare else cores
+    spare = math.ceil(len(cores) * SPARE_FRACTION) if keeps_spare else 0
+    usable = cores[spare:]
     count = min(nodes, len(usable) // vcpus)
-    sets = (Cpus().union(*usable[index * vcpus : (index + 1) * vcpus]) for index in range(count))
-    return tuple(sets) if count > 1 else ()
+    if count < 2:
+        return ()
+    sets = []
+    for index in range(count):
+        own_cores = usable[index * vcpus : (index + 1) * vcpus]
+        sets.append(Cpus().union(*own_cores))
+    return tuple(sets)

@@ -11,7 +11,7 @@ from lab.experiment import NAMESPACE
 from lab.kubernetes import admission_policy
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
-from lab.runner.records import Lab
+from lab.runner.lab import Lab
 
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
@@ -41,7 +41,8 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
         lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")
     if is_isolated:
         lacking.append("access from pods to the node, the API and other networks")
-    return f"This cluster lacks {'; '.join([*lacking, ALWAYS_LACKING])}."
+    lacking.append(ALWAYS_LACKING)
+    return f"This cluster lacks {'; '.join(lacking)}."
 
 
 def describe_failed_hand_over(lab: Lab) -> str:
@@ -90,5 +91,6 @@ def _describe_access(cluster: Cluster) -> list[str]:
         return [f"  lab ssh {node.id} {shlex.join(kubectl.argv)} --kubeconfig={kubectl.kubeconfig} get pods -A"]
     lines = [f"  export KUBECONFIG={shlex.quote(kubectl.kubeconfig)}"]
     if shutil.which("kubectl") is None:
-        lines.append(f"  alias kubectl={shlex.quote(shlex.quote(kubectl.argv[0]))}")
+        command = shlex.quote(kubectl.argv[0])
+        lines.append(f"  alias kubectl={shlex.quote(command)}")
     return lines

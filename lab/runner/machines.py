@@ -9,12 +9,14 @@ import tarfile
 import tempfile
 from collections.abc import Sequence
 from pathlib import Path
+from typing import Any
 
 from filelock import FileLock
 
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.importing import import_results
-from lab.runner.records import Lab, Plan
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
 from lab.runner.schedule import select_pending
 from lab.stages.common.contract import Stage
 
@@ -23,44 +25,56 @@ def build_args(cell: Cell, plan: Plan, stages: Sequence[Stage]) -> list[str]:
     """Return the `lab run` arguments that measure one cell of a plan."""
     options = plan.options
     args = [*cell.flags, "--stages", ",".join(stage.name for stage in stages)]
-    args += ["--order", options.order, *(["--seed", str(plan.seed)] if options.order == "random" else [])]
-    return [*args, *(["--quick"] if options.quick else ["--reps", str(options.reps)])]
+    args += ["--order", options.order]
+    if options.order == "random":
+        args += ["--seed", str(plan.seed)]
+    if options.quick:
+        args.append("--quick")
+    else:
+        args += ["--reps", str(options.reps)]
+    return args
 
 
 def run_on_dask(address: str, plan: Plan, lab: Lab) -> int:
     """Measure the cells on Dask workers and import their results."""
     from dask.distributed import Client, as_completed
 
-    program = lab.experiment.program
-    experiment = _pack(lab.experiment.folder, "CLAIM.md", "manifests", *([program.name] if program else []))
-    codes = []
+    names = ["CLAIM.md", "manifests"]
+    if lab.experiment.program:
+        names.append(lab.experiment.program.name)
+    experiment = _pack(lab.experiment.folder, *names)
+    codes = [EXIT_OK]
     try:
         cluster = Client(address)  # type: ignore[no-untyped-call]
     except (OSError, ValueError) as error:
         raise NodeError(f"--dask {address}: cannot connect to the scheduler: {error}") from error
     with cluster as client:
-        tasks = {
-            client.submit(measure_on_worker, experiment, build_args(cell, plan, stages), pure=False, retries=1): cell
-            for cell in plan.cells
-            if (stages := select_pending(cell, plan, lab))
-        }
-        for task in as_completed(tasks):  # type: ignore[no-untyped-call]
-            if task.status != "finished":
-                lost = "the connection to the scheduler was lost"
-                lab.display.report_error(f"{tasks[task].label}: {task.exception() if task.status == 'error' else lost}")
-                codes.append(NodeError.exit_code)
-                continue
-            results, left_behind = task.result()
-            with tempfile.TemporaryDirectory() as folder:
-                _unpack(results, Path(folder))
-                import_results(Path(folder), lab.store, lab.claims, plan.run_id)
-            lab.log(f"{tasks[task].label}: results received")
-            if left_behind:
-                lab.display.report_error(
-                    f"{tasks[task].label}: resources were left behind on the worker: {left_behind}"
-                )
-                codes.append(CleanupError.exit_code)
-    return combine_exit_codes([EXIT_OK, *codes])
+        cells_by_task = {}
+        for cell in plan.cells:
+            if stages := select_pending(cell, plan, lab):
+                args = build_args(cell, plan, stages)
+                task = client.submit(measure_on_worker, experiment, args, pure=False, retries=1)
+                cells_by_task[task] = cell
+        for task in as_completed(cells_by_task):  # type: ignore[no-untyped-call]
+            codes.append(_receive_results(task, cells_by_task[task], plan, lab))
+    return combine_exit_codes(codes)
+
+
+def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
+    """Import the results of a task that has ended, and return the exit code of its cell."""
+    if task.status != "finished":
+        cause = task.exception() if task.status == "error" else "the connection to the scheduler was lost"
+        lab.display.report_error(f"{cell.label}: {cause}")
+        return NodeError.exit_code
+    results, left_behind = task.result()
+    with tempfile.TemporaryDirectory() as folder:
+        _unpack(results, Path(folder))
+        import_results(Path(folder), lab.store, lab.claims, plan.run_id)
+    lab.log(f"{cell.label}: results received")
+    if left_behind:
+        lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
+        return CleanupError.exit_code
+    return EXIT_OK
 
 
 def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
@@ -78,7 +92,8 @@ def measure_on_worker(experiment: bytes, args: list[str]) -> tuple[bytes, str]:
         log_tail = result.stderr.strip()[-1000:]
         if result.returncode in (NodeError.exit_code, EXIT_BUG) or not (folder / "results").exists():
             raise NodeError(f"`lab run` exited with status {result.returncode}: {log_tail}")
-        return _pack(folder / "results", "."), log_tail if result.returncode == CleanupError.exit_code else ""
+        left_behind = log_tail if result.returncode == CleanupError.exit_code else ""
+        return _pack(folder / "results", "."), left_behind
 
 
 def _pack(folder: Path, *names: str) -> bytes:

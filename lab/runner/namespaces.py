@@ -91,8 +91,12 @@ def _select_objects(workloads: Sequence[Workload]) -> list[list[Object]]:
 
 def _find_own_name(workload: Workload) -> str:
     """A workload without a namespace is in that of the Services that reach it, or else where kubectl would put it."""
-    names = [workload.namespace, *map(get_namespace, workload.get_context(SERVICE))]
-    return next(filter(None, names), "default")
+    if workload.namespace:
+        return workload.namespace
+    for service in workload.get_context(SERVICE):
+        if name := get_namespace(service):
+            return name
+    return "default"
 
 
 def _join_equal(namespaces: list[Namespace], objects: list[Object]) -> Namespace:

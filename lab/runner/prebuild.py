@@ -53,8 +53,10 @@ def build_missing(
 
 def _show_build(display: Display, name: str, builds: Sequence[tuple[str, float]]) -> AbstractContextManager[None]:
     """Return the progress row of some builds. They share the CPUs with the other process."""
+    if not builds:
+        return nullcontext()
     cpus = max(1, (os.cpu_count() or 1) // 2)
-    return display.build(name, sum(cpu_s for _, cpu_s in builds) / cpus) if builds else nullcontext()
+    return display.build(name, sum(cpu_s for _, cpu_s in builds) / cpus)
 
 
 def _prepare(provider: Provider, display: Display) -> None:

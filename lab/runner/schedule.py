@@ -1,26 +1,21 @@
-"""Decide which stages still need measuring, assign them to nodes, and estimate their duration."""
+"""Decide which stages still need measuring, and assign them to nodes."""
 
 from __future__ import annotations
 
 import os
-import platform
-from collections.abc import Iterable
-from dataclasses import asdict, replace
-from pathlib import Path
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
-from lab.core.model import Cell, sha256_json
-from lab.kubernetes import distro
+from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
 from lab.results.identity import Difference, compare, identify
 from lab.results.reading import read
 from lab.results.store import Attempt
 from lab.runner import cores
-from lab.runner.records import Lab, Plan
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
 from lab.stages.common.contract import Stage
 
-LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
-REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}
-"""The approximate seconds outside the stages. Booting includes the upload of the binaries."""
 LOWEST_LIMIT = 3
 """The droplet limit that is assumed if the token may not read the account."""
 
@@ -32,7 +27,8 @@ def compare_newest(
     valid = [attempt for attempt in attempts if attempt.countable and attempt.cell.distro == cell.distro]
     if not valid:
         return []
-    planned, newest = lab.identify_plan(stage, cell, plan.options), {}
+    planned = lab.identify_plan(stage, cell, plan.options)
+    newest = {}
     for attempt in sorted(valid, key=lambda attempt: (attempt.started, attempt.number)):
         difference = compare(identify(attempt, lab.experiment), planned)
         if not difference.environment:
@@ -42,7 +38,9 @@ def compare_newest(
 
 def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Attempt | None:
     """With ``--missing``, return the newest valid attempt on such a node, if it is current and complete."""
-    stored = lab.store.attempts(cell=cell, stage=stage.name) if plan.only_missing else []
+    if not plan.only_missing:
+        return None
+    stored = lab.store.attempts(cell=cell, stage=stage.name)
     for attempt, difference in compare_newest(stored, cell, stage, plan, lab):
         if difference.release and not plan.reuses_other_releases:
             continue
@@ -56,12 +54,35 @@ def select_pending(cell: Cell, plan: Plan, lab: Lab) -> tuple[Stage, ...]:
     return tuple(stage for stage in plan.stages if find_reusable_attempt(cell, stage, plan, lab) is None)
 
 
+def find_reusable(plan: Plan, lab: Lab) -> list[Attempt]:
+    """Return the stored attempts that ``--missing`` uses instead of measuring again."""
+    attempts = []
+    for cell in plan.cells:
+        for stage in plan.stages:
+            attempt = find_reusable_attempt(cell, stage, plan, lab)
+            if attempt is not None:
+                attempts.append(attempt)
+    return attempts
+
+
+def drop_measured(plan: Plan, reused: Sequence[Attempt]) -> Plan:
+    """Return the plan without the cells that need no node."""
+    done = {(attempt.cell.name, attempt.stage) for attempt in reused}
+    cells = []
+    for cell in plan.cells:
+        if any((cell.name, stage.name) not in done for stage in plan.stages):
+            cells.append(cell)
+    return replace(plan, cells=tuple(cells))
+
+
 def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | None = None) -> Plan:
     """Return the plan with as many nodes at a time as were requested, or else as the machine or account allows.
 
     ``used_mib`` is the memory that a local node takes, if it does not use all that it has.
     """
-    wanted = min(requested or len(plan.cells), len(plan.cells)) if lab.provider.several else 1
+    if not lab.provider.several:
+        return plan
+    wanted = min(requested or len(plan.cells), len(plan.cells))
     if wanted == 1:
         return plan
     if lab.provider.is_local:
@@ -71,7 +92,10 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
         return replace(plan, parallel=parallel, cpu_sets=sets)
     # The preflight checks report an account that is full.
     available = lab.provider.count_available()
-    limit = (requested or LOWEST_LIMIT) if available is None else available or 1
+    if available is None:
+        limit = requested or LOWEST_LIMIT
+    else:
+        limit = available or 1
     if requested and limit < wanted:
         lab.log(f"--parallel {requested} is reduced to {limit} to stay within the account's limit")
     return replace(plan, parallel=min(wanted, limit))
@@ -81,7 +105,8 @@ def count_parallel_nodes(memory_mib: int) -> int:
     """Return how many local nodes fit in parallel: one per CPU, if memory allows."""
     import psutil
 
-    by_memory = int(psutil.virtual_memory().available >> 20) // (memory_mib + CONTROL_PLANE_MIB)
+    available_mib = int(psutil.virtual_memory().available >> 20)
+    by_memory = available_mib // (memory_mib + CONTROL_PLANE_MIB)
     return max(1, min(by_memory, len(os.sched_getaffinity(0))))
 
 
@@ -100,39 +125,3 @@ def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:
     shared = replace(plan, stages=others, parallel=parallel, cpu_sets=())
     exclusive = replace(plan, stages=quiet, parallel=len(plan.cpu_sets) or 1)
     return [batch for batch in (shared, exclusive) if batch.stages]
-
-
-def describe_conditions(plan: Plan, lab: Lab) -> str:
-    """Return a hash of what durations depend on, so that the records of other machines are not used for estimates."""
-    machine = Path("/etc/machine-id").read_text() if Path("/etc/machine-id").exists() else ""
-    node = lab.experiment.node
-    facts = [machine, platform.node(), lab.provider.name, lab.provider.engine(), node.cpus, plan.parallel]
-    return sha256_json([*facts, lab.experiment.source_digest])[:16]
-
-
-def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
-    """Estimate the seconds of each phase of a cell: as in the last such run on this machine, else a default."""
-    stages = select_pending(cell, plan, lab)
-    if not stages:
-        return {}
-    previous: dict[str, float] = {}
-    wanted = {"options": asdict(plan.options), "cell": cell.as_json(), "conditions": describe_conditions(plan, lab)}
-    for record in lab.store.records():
-        if all(record.get(key) == value for key, value in wanted.items()):
-            previous |= record["seconds"]
-    slowdown = distro(cell.distro).slowdown
-    defaults = dict(LOCAL_PHASES if lab.provider.is_local else REMOTE_PHASES)
-    for stage in stages:
-        defaults[stage.name] = stage.seconds(lab.experiment, plan.options) * slowdown.get(stage.name, 1.0)
-    return {phase: previous.get(phase, seconds) for phase, seconds in defaults.items()}
-
-
-def estimate_duration(plan: Plan, lab: Lab) -> float:
-    """Estimate the wall-clock seconds of a plan."""
-    total = 0.0
-    for batch in split_into_batches(plan, lab):
-        lanes = [0.0] * batch.parallel
-        for cell in batch.cells:
-            lanes[lanes.index(min(lanes))] += sum(estimate_phases(cell, batch, lab).values())
-        total += max(lanes)
-    return total

@@ -43,24 +43,33 @@ ANY = Size()
 def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size = ANY, chosen: Size = ANY) -> Size:
     """Return the ``chosen`` size, or else one that fits all workloads. Raise UsageError if a node cannot have it."""
     cpus = sum(_iter_requests(workloads, "cpu"))
-    memory = sum(_iter_requests(workloads, "memory")) / MIB
+    requested_mib = sum(_iter_requests(workloads, "memory")) / MIB
     # Under User-Mode Linux, lock contention makes a second CPU a net loss.
-    vcpus = chosen.cpus or max(2 if most_cpus is None else 1, math.ceil(cpus), least.cpus)
-    memory_mib = chosen.memory_mib or max(4096, max(math.ceil(memory * 11 / 10), least.memory_mib) + SYSTEM_MIB)
-    subject = f"{len(workloads)} pods together request" if len(workloads) > 1 else f"{workloads[0].title} requests"
+    default_cpus = 2 if most_cpus is None else 1
+    vcpus = chosen.cpus or max(default_cpus, math.ceil(cpus), least.cpus)
+    pods_mib = max(math.ceil(requested_mib * 11 / 10), least.memory_mib)
+    memory_mib = chosen.memory_mib or max(4096, pods_mib + SYSTEM_MIB)
+    most_mib = MAX_OVERCOMMIT * _read_host_mib()
+
+    if len(workloads) > 1:
+        subject = f"{len(workloads)} pods together request"
+    else:
+        subject = f"{workloads[0].title} requests"
     advice = "lower the requests, or use `lab why`, which needs no node"
-    errors, most_mib = [], MAX_OVERCOMMIT * _read_host_mib()
+    errors = []
     if most_cpus is not None and vcpus > most_cpus:
         limit = f"without KVM a node has {most_cpus} at most"
-        errors.append(
-            f"--node-cpus {vcpus}: {limit}" if chosen.cpus else f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}"
-        )
+        if chosen.cpus:
+            errors.append(f"--node-cpus {vcpus}: {limit}")
+        else:
+            errors.append(f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}")
     if not LEAST_MIB <= memory_mib <= most_mib:
-        errors.append(
-            f"--node-memory {memory_mib}Mi: a node on this machine has from {LEAST_MIB}Mi to {most_mib >> 10}Gi"
-            if chosen.memory_mib
-            else f"{subject} {float(memory / 1024):g} GiB of memory, too much for a node here: {advice}"
-        )
+        if chosen.memory_mib:
+            limit = f"a node on this machine has from {LEAST_MIB}Mi to {most_mib >> 10}Gi"
+            errors.append(f"--node-memory {memory_mib}Mi: {limit}")
+        else:
+            requested_gib = float(requested_mib / 1024)
+            errors.append(f"{subject} {requested_gib:g} GiB of memory, too much for a node here: {advice}")
     if errors:
         raise UsageError("\n".join(errors))
     return Size(vcpus, memory_mib)
@@ -78,20 +87,27 @@ def add_room_to_grow(experiment: Experiment, workloads: Sequence[Workload]) -> E
 
 def measure_limits(workloads: Sequence[Workload]) -> Size:
     """Return what real programs may use within their limits, up to the size of this machine."""
-    cpus = memory = Fraction(0)
+    cpus = Fraction(0)
+    memory = Fraction(0)
     for pod, _ in _iter_pods(workloads):
-        limits = {**aggregate(pod, "limits"), **(pod.block.limits if pod.block else {})}
-        cpus, memory = max(cpus, limits.get("cpu", cpus)), memory + limits.get("memory", 0)
-    return Size(min(math.ceil(cpus), os.cpu_count() or 1), min(math.ceil(memory / MIB), _read_host_mib()))
+        limits = dict(aggregate(pod, "limits"))
+        if pod.block:
+            limits.update(pod.block.limits)
+        cpus = max(cpus, limits.get("cpu", cpus))
+        memory += limits.get("memory", 0)
+    return Size(
+        cpus=min(math.ceil(cpus), os.cpu_count() or 1),
+        memory_mib=min(math.ceil(memory / MIB), _read_host_mib()),
+    )
 
 
 def count_huge_pages(workloads: Sequence[Workload]) -> dict[str, int]:
     """Return the number of huge pages that the workloads need, by the page sizes of x86-64."""
-    pages = Counter[str]()
+    pages: Counter[str] = Counter()
     for size in ("2Mi", "1Gi"):
         for request in _iter_requests(workloads, f"hugepages-{size}"):
             pages[size] += math.ceil(request / parse_memory_bytes(size))
-    return dict(+pages)
+    return {size: count for size, count in pages.items() if count > 0}
 
 
 def _iter_requests(workloads: Sequence[Workload], resource: str) -> Iterator[Fraction]:

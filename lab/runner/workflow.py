@@ -13,8 +13,10 @@ from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.nodes.local import image, kernel, network
 from lab.runner.machines import build_args
-from lab.runner.records import Plan
+from lab.runner.plan import Plan
 
+RUNNER = "ubuntu-latest"
+CONTAINER = "debian:13"
 ARTIFACTS = "/opt/lab-artifacts"
 APT_INSTALL = "apt-get install -y --no-install-recommends"
 REQUIRE_SOURCE = ': "${LAB_SOURCE:?set the repository variable LAB_SOURCE to the pip URL of the lab, git+https://...}"'
@@ -27,71 +29,120 @@ def render_workflow(plan: Plan, experiment: Experiment, source: str) -> str:
 
     ``source`` is the URL that pip installs the lab from, if known. The repository variable LAB_SOURCE overrides it.
     """
-    root = _find_repository(Path.cwd() if experiment.is_fallback else experiment.folder.resolve())
-    folder = Path() if experiment.is_fallback else experiment.folder.resolve().relative_to(root)
-    argument = "" if experiment.is_fallback else f" {shlex.quote(str(folder))}"
-    source = "." if root == BUNDLED.resolve() else source
-    versions = ",".join(dict.fromkeys(cell.version for cell in plan.cells))
-    fetch = f"lab fetch {versions} --distro {plan.cells[0].distro} --to {ARTIFACTS}"
-    packages = " ".join(sorted({*(image.BUILD_TOOLS | kernel.TOOLS | network.TOOLS).values()}))
-    cells = [shlex.join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
-    machine = {"runs-on": "ubuntu-latest", "container": "debian:13"}
-    key, index = "${{ steps.key.outputs.key }}", "${{ strategy.job-index }}"
-    jobs = {
-        "prepare": {
-            **machine,
-            # mmdebstrap must mount /proc in the image: systemd does not support installation without it.
-            "container": {"image": machine["container"], "options": "--privileged"},
-            "outputs": {"key": key},
-            "steps": [
-                *_build_setup_steps(),
-                {"id": "key", "run": f"hash=$({{ echo {fetch}; {HASH_RECIPES}; }} | sha256sum | cut -c1-16)"
-                                     ' && echo "key=node-lab-$hash" >>"$GITHUB_OUTPUT"'},
-                {"id": "cache", "uses": "actions/cache@v5", "with": {"path": ARTIFACTS, "key": key}},
-                {"if": "steps.cache.outputs.cache-hit != 'true'", "run": f"{APT_INSTALL} {packages} && {fetch}"},
-            ],
+    if experiment.is_fallback:
+        root = _find_repository(Path.cwd())
+        folder = Path()
+        argument = ""
+    else:
+        root = _find_repository(experiment.folder.resolve())
+        folder = experiment.folder.resolve().relative_to(root)
+        argument = f" {shlex.quote(str(folder))}"
+    if root == BUNDLED.resolve():
+        source = "."
+    if source:
+        notice = ""
+        lab_source = f"${{{{ vars.LAB_SOURCE || '{source}' }}}}"
+    else:
+        notice = "# Set the repository variable LAB_SOURCE to the lab's pip URL: git+https://...@COMMIT\n"
+        lab_source = "${{ vars.LAB_SOURCE }}"
+    workflow = {
+        "name": "node lab",
+        "on": "workflow_dispatch",
+        "permissions": {"contents": "read"},
+        "env": {"LAB_SOURCE": lab_source},
+        "jobs": {
+            "prepare": _build_prepare_job(plan),
+            "measure": _build_measure_job(plan, argument),
+            "join": _build_join_job(folder / "results", argument),
         },
-        "measure": {
-            **machine,
-            "needs": "prepare",
-            "strategy": {"fail-fast": False, "matrix": {"cell": cells}},
-            "steps": [
-                *_build_setup_steps(),
-                {"uses": "actions/cache/restore@v5",
-                 "with": {"path": ARTIFACTS, "key": "${{ needs.prepare.outputs.key }}", "fail-on-cache-miss": True}},
-                {"run": f"lab run{argument} ${{{{ matrix.cell }}}} --provider local --results /tmp/cells/{index}",
-                 "env": {"LAB_ARTIFACTS": ARTIFACTS}},
-                {"if": "always()", "uses": "actions/upload-artifact@v7",
-                 "with": {"name": f"cell-{index}", "path": "/tmp/cells"}},
-            ],
-        },
-        "join": {
-            **machine,
-            "needs": "measure",
-            "if": "always() && needs.measure.result != 'skipped'",
-            "steps": [
-                *_build_setup_steps(),
-                {"uses": "actions/download-artifact@v8",
-                 "with": {"pattern": "cell-*", "path": "/tmp/cells", "merge-multiple": True}},
-                {"run": f"printf -- '--add %s\\n' /tmp/cells/* | xargs lab summary{argument}"},
-                {"run": f'cat {shlex.quote(str(folder / "results/summary.md"))} >>"$GITHUB_STEP_SUMMARY"'},
-                {"if": "always()", "uses": "actions/upload-artifact@v7",
-                 "with": {"name": "results", "path": str(folder / "results")}},
-            ],
-        },
-    }  # fmt: skip
-    head = {"name": "node lab", "on": "workflow_dispatch", "permissions": {"contents": "read"}}
-    env = {"LAB_SOURCE": f"${{{{ vars.LAB_SOURCE || '{source}' }}}}" if source else "${{ vars.LAB_SOURCE }}"}
-    notice = "" if source else "# Set the repository variable LAB_SOURCE to the lab's pip URL: git+https://...@COMMIT\n"
-    return notice + yaml.safe_dump({**head, "env": env, "jobs": jobs}, sort_keys=False, width=300)
+    }
+    return notice + yaml.safe_dump(workflow, sort_keys=False, width=300)
 
 
 def _find_repository(folder: Path) -> Path:
     """Return the root of the folder's repository. Without one, assume that the working directory will become it."""
-    root = next((path for path in (folder, *folder.parents) if (path / ".git").exists()), Path.cwd())
+    for path in (folder, *folder.parents):
+        if (path / ".git").exists():
+            return path
+    root = Path.cwd()
     if not folder.is_relative_to(root):
         raise UsageError(f"--github: {folder} is not in a git repository; move it into the one that runs the workflow")
     return root
+
+
+def _build_prepare_job(plan: Plan) -> dict[str, Any]:
+    """Return the job that fills the cache with the node components."""
+    versions = ",".join(dict.fromkeys(cell.version for cell in plan.cells))
+    fetch = f"lab fetch {versions} --distro {plan.cells[0].distro} --to {ARTIFACTS}"
+    tools = image.BUILD_TOOLS | kernel.TOOLS | network.TOOLS
+    packages = " ".join(sorted(set(tools.values())))
+    compute_hash = f"hash=$({{ echo {fetch}; {HASH_RECIPES}; }} | sha256sum | cut -c1-16)"
+    key = "${{ steps.key.outputs.key }}"
+    return {
+        "runs-on": RUNNER,
+        # mmdebstrap must mount /proc in the image: systemd does not support installation without it.
+        "container": {"image": CONTAINER, "options": "--privileged"},
+        "outputs": {"key": key},
+        "steps": [
+            *_build_setup_steps(),
+            {"id": "key", "run": f'{compute_hash} && echo "key=node-lab-$hash" >>"$GITHUB_OUTPUT"'},
+            {"id": "cache", "uses": "actions/cache@v5", "with": {"path": ARTIFACTS, "key": key}},
+            {"if": "steps.cache.outputs.cache-hit != 'true'", "run": f"{APT_INSTALL} {packages} && {fetch}"},
+        ],
+    }
+
+
+def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
+    """Return the job that runs once per cell. ``argument`` names the experiment, after a space."""
+    cells = [shlex.join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
+    index = "${{ strategy.job-index }}"
+    return {
+        "runs-on": RUNNER,
+        "container": CONTAINER,
+        "needs": "prepare",
+        "strategy": {"fail-fast": False, "matrix": {"cell": cells}},
+        "steps": [
+            *_build_setup_steps(),
+            {
+                "uses": "actions/cache/restore@v5",
+                "with": {"path": ARTIFACTS, "key": "${{ needs.prepare.outputs.key }}", "fail-on-cache-miss": True},
+            },
+            {
+                "run": f"lab run{argument} ${{{{ matrix.cell }}}} --provider local --results /tmp/cells/{index}",
+                "env": {"LAB_ARTIFACTS": ARTIFACTS},
+            },
+            {
+                "if": "always()",
+                "uses": "actions/upload-artifact@v7",
+                "with": {"name": f"cell-{index}", "path": "/tmp/cells"},
+            },
+        ],
+    }
+
+
+def _build_join_job(results: Path, argument: str) -> dict[str, Any]:
+    """Return the job that merges the results of all cells."""
+    summary = shlex.quote(str(results / "summary.md"))
+    return {
+        "runs-on": RUNNER,
+        "container": CONTAINER,
+        "needs": "measure",
+        "if": "always() && needs.measure.result != 'skipped'",
+        "steps": [
+            *_build_setup_steps(),
+            {
+                "uses": "actions/download-artifact@v8",
+                "with": {"pattern": "cell-*", "path": "/tmp/cells", "merge-multiple": True},
+            },
+            {"run": f"printf -- '--add %s\\n' /tmp/cells/* | xargs lab summary{argument}"},
+            {"run": f'cat {summary} >>"$GITHUB_STEP_SUMMARY"'},
+            {
+                "if": "always()",
+                "uses": "actions/upload-artifact@v7",
+                "with": {"name": "results", "path": str(results)},
+            },
+        ],
+    }
 
 
 def _build_setup_steps() -> list[dict[str, Any]]:

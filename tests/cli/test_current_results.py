@@ -179,7 +179,8 @@ def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags)
 
 def test_a_failed_stage_without_claims_is_unknown_and_measured_again(experiment, node):
     experiment.write(CLAIM.replace('"True"', "minor < 37"))
-    texts, node.texts = node.texts, {name: text for name, text in node.texts.items() if name != "cgroups.jsonl"}
+    texts = node.texts
+    node.texts = {name: text for name, text in node.texts.items() if name != "cgroups.jsonl"}
     assert main([*RUN, "v1.37.1", "--junit", "claims.xml"]) == 3
     assert "error" in read_junit().values()
     assert "class failed on v1.37.1" in read_summary()

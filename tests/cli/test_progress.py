@@ -39,7 +39,8 @@ sys.exit(6 + child.process.exitcode)
 
 @pytest.fixture(params=["linux", "mac"])
 def start(request):
-    argv, env = [sys.executable, "-c", PROGRAM, request.param], {"TERM": "xterm", **simulate(request.param)}
+    argv = [sys.executable, "-c", PROGRAM, request.param]
+    env = {"TERM": "xterm", **simulate(request.param)}
     return lambda stderr: subprocess.Popen(argv, cwd=ROOT, stderr=stderr, env=env)
 
 
@@ -56,7 +57,8 @@ def test_a_pipe_gets_plain_lines(start):
 
 def test_a_terminal_gets_rows_from_child_processes(start):
     reader, terminal = pty.openpty()
-    process, output = start(terminal), b""
+    process = start(terminal)
+    output = b""
     os.close(terminal)
     with suppress(OSError):
         while chunk := os.read(reader, 4096):
@@ -79,12 +81,14 @@ def test_a_closed_pipe_changes_no_exit_code(start):
 
 
 def test_a_silent_stage_repeats_its_status_in_a_pipe(monkeypatch):
-    lines, display = queue.Queue(), progress.TerminalDisplay()
+    lines = queue.Queue()
+    display = progress.TerminalDisplay()
     monkeypatch.setattr(progress, "HEARTBEAT_S", 0.01)
     monkeypatch.setattr(progress, "write_stderr", lines.put)
     with display.heartbeat():
         display.update("v1.37.1", "eviction", 3599)
-        first, second = lines.get(timeout=60), lines.get(timeout=60)
+        first = lines.get(timeout=60)
+        second = lines.get(timeout=60)
     display.quiet = True
     assert first.endswith("v1.37.1: eviction\n")
     assert re.search(r"v1.37.1: eviction, 59:\d\d left$", second)

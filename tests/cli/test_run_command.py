@@ -22,7 +22,7 @@ from lab.core.model import (
     NodeError,
 )
 from lab.runner.machines import build_args
-from lab.runner.records import Plan
+from lab.runner.plan import Plan
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.cli.conftest import CLAIM, UNFIXED_TEXTS
@@ -231,9 +231,28 @@ def test_an_upgrade_path_warns_that_it_replaces_the_steps(experiment, node, capf
 
 @pytest.mark.parametrize("options", [Options(reps=5), Options(quick=True), Options(order="random")])
 def test_the_command_of_a_remote_worker_gets_no_warning(experiment, node, capfd, options):
-    cell, stages = Cell(distro="upstream", version="v1.37.1"), (by_name["class"],)
+    cell = Cell(distro="upstream", version="v1.37.1")
+    stages = (by_name["class"],)
     args = build_args(cell, Plan(run_id="a", cells=(cell,), stages=stages, options=options, seed=7), stages)
 
     assert main(["plan", *args]) == EXIT_OK
     assert "warning" not in capfd.readouterr().err
     assert ("7" in args, "5" in args) == (options.order == "random", options.reps == 5)
+
+
+@pytest.mark.parametrize("args", ["run --versions 1.37 --quick --keep always", "try manifests/pods.yaml --keep"])
+def test_a_kept_node_is_announced_even_if_reading_the_results_is_interrupted(
+    experiment, node, capfd, monkeypatch, args
+):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    def fail(*_, **__):
+        raise NodeError("no etcd")
+
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setattr("lab.runner.run.read_all", interrupt)
+    node.install = fail
+
+    assert main(args.split()) == 130
+    assert "Delete it:    lab down v1.37.1" in capfd.readouterr().out

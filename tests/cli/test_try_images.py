@@ -34,7 +34,8 @@ def test_invalid_flags(flags, message, capsys):
 
 def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
-    image, results = build_shell_image(tmp_path / "shell.tar"), tmp_path / "results"
+    image = build_shell_image(tmp_path / "shell.tar")
+    results = tmp_path / "results"
     flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
 
     code = main(["try", MANIFEST, "--real-images", "--duration=12", "--versions", NEWEST, *flags])
@@ -47,7 +48,8 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
-    web, hog = pods["web-1"]["containers"], pods["hog-2"]["containers"]["app"]
+    web = pods["web-1"]["containers"]
+    hog = pods["hog-2"]["containers"]["app"]
     assert (web["app"]["ready"], web["app"]["log"]) == (True, {"workers": 7, "password": None})
     assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)
     assert 30 < hog["peak_mib"] < 33

@@ -29,8 +29,10 @@ class ControlPlane(ThreadingTCPServer):
 
     def __init__(self, folder: Path, releases: Releases, version: str) -> None:
         super().__init__(("127.0.0.1", 0), Handler)
-        self.folder, self.version = folder, version
-        self.binaries, self.etcd = releases.get(KUBERNETES, version), releases.get(ETCD, KNOWN["etcd"])["etcd"]
+        self.folder = folder
+        self.version = version
+        self.binaries = releases.get(KUBERNETES, version)
+        self.etcd = releases.get(ETCD, KNOWN["etcd"])["etcd"]
         Thread(target=self.serve_forever, daemon=True).start()
 
     def close(self) -> None:
@@ -52,7 +54,8 @@ class ControlPlane(ThreadingTCPServer):
         self.folder.mkdir()
         (port,) = find_free_ports(1)
         # k3s signs servers and clients with different CAs.
-        server, client = Pki.make(CONTROLLER_ADDRESS).texts, Pki.make().texts
+        server = Pki.make(CONTROLLER_ADDRESS).texts
+        client = Pki.make().texts
         access = Pki({**client, "ca.crt": server["ca.crt"]})
         files = {
             "server-ca.crt": server["ca.crt"],

@@ -56,7 +56,10 @@ class BootingCloud(Cloud):
 
     def __init__(self, folder: Path, disk: image.Image, linux: Path, releases: Releases) -> None:
         super().__init__()
-        self.folder, self.disk, self.linux, self.releases = folder, disk, linux, releases
+        self.folder = folder
+        self.disk = disk
+        self.linux = linux
+        self.releases = releases
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}

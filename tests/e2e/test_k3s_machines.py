@@ -24,7 +24,8 @@ from tests.platform_helper import run_lab
 
 pytestmark = pytest.mark.e2e
 
-AFFECTED, FIXED = "v1.34.12", "v1.37.1"
+AFFECTED = "v1.34.12"
+FIXED = "v1.37.1"
 FIVE_STAGES = {"class", "kernel", "quota", "cpu", "eviction"}
 
 
@@ -126,7 +127,8 @@ def test_the_full_droplet_run_gives_the_findings_of_the_article(account, run):
     # The two droplets share this machine's cores.
     readings = run("--versions", f"{AFFECTED},{FIXED}", "--allow-from", "127.0.0.1", "--parallel", "1")
 
-    affected, fixed = collect_outcomes(readings, AFFECTED), collect_outcomes(readings, FIXED)
+    affected = collect_outcomes(readings, AFFECTED)
+    fixed = collect_outcomes(readings, FIXED)
     assert affected.pop("cpu-starved") in ("HELD", "MISSED"), "the article missed its prediction too"
     assert {*affected.values(), *fixed.values()} == {"HELD"}
     assert affected.keys() >= {"class-empty-block", "kernel-empty-block", "quota-empty-block", "eviction-order"}

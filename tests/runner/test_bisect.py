@@ -8,7 +8,9 @@ from lab.core.model import Outcome, UsageError
 from lab.runner.bisect import count_steps, list_releases, search
 
 RELEASES = [f"v1.35.{patch}" for patch in range(16)]
-OLD, NEW, UNKNOWN = Outcome.FALSIFIED, Outcome.HELD, Outcome.UNKNOWN
+OLD = Outcome.FALSIFIED
+NEW = Outcome.HELD
+UNKNOWN = Outcome.UNKNOWN
 
 
 @pytest.mark.parametrize("changed", range(1, 16))

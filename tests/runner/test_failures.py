@@ -21,8 +21,8 @@ from lab.core.model import (
 from lab.kubernetes.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
-from lab.runner import run as lifecycle
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, usual_signals  # noqa: F401
+from lab.runner.lifecycle import measure_cell
+from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
 # ruff: noqa: F811
 PHASES = ["set-up", "install", "stage"]
@@ -49,47 +49,50 @@ def read_bug_report(lab):
 @pytest.mark.parametrize("keep", ["never", "failed", "always"])
 @pytest.mark.parametrize("error", [NodeError("the cause"), ZeroDivisionError("the cause")], ids=repr)
 def test_a_failure_saves_the_logs_and_a_kept_node_is_announced(lab, notes, phase, keep, error):
+    kept = []
     lab.provider.price = Decimal("0.03571")
-    lifecycle.run(plan(act_during(phase, raising(error), lab), keep=keep), lab)
+    run(plan(act_during(phase, raising(error), lab), keep=keep), lab, kept.append)
 
     files = read_bug_report(lab)
     assert "the cause" in files["error.txt"]
     assert files["journal.log"] == "the node's journal"
     if keep == "never":
-        assert (notes.read(), lab.kept) == (["made", "gone"], [])
+        assert (notes.read(), kept) == (["made", "gone"], [])
     else:
         assert notes.read() == ["made", "kept"]
-        assert "lab down v1.34.12" in lab.kept[0]
-        assert "$0.036 an hour" in lab.kept[0]
+        assert "lab down v1.34.12" in kept[0]
+        assert "$0.036 an hour" in kept[0]
 
 
 @pytest.mark.parametrize("error", [NodeError("stored"), TransportError("not stored")], ids=str)
 def test_the_folder_has_the_raw_output_of_the_failed_stage(lab, error):
-    lifecycle.run(plan(replaying("class", raising(error))), lab)
+    run(plan(replaying("class", raising(error))), lab)
     assert "node-facts.txt" in read_bug_report(lab)
 
 
 def test_a_run_without_a_failure_leaves_no_folder(lab):
-    lifecycle.run(plan(replaying("class")), lab)
+    run(plan(replaying("class")), lab)
     assert not (lab.logs / "run").exists()
 
 
 @pytest.mark.parametrize(("phase", "end"), [("set-up", "gone"), ("install", "gone"), ("stage", "kept")])
 def test_ctrl_c_keeps_only_a_node_that_was_ready(lab, notes, phase, end):
-    assert lifecycle.run(plan(act_during(phase, interrupt, lab), keep="always"), lab) == EXIT_INTERRUPTED
+    kept = []
+    assert run(plan(act_during(phase, interrupt, lab), keep="always"), lab, kept.append) == EXIT_INTERRUPTED
     assert notes.read() == ["made", end]
-    assert bool(lab.kept) == (end == "kept")
+    assert bool(kept) == (end == "kept")
 
 
 def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
+    kept = []
     install = lab.kubernetes.install
     fail = Mock(side_effect=NodeError("no controllers"))
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=fail)
 
-    assert lifecycle.run(plan(replaying("class"), keep="always"), lab) == EXIT_NODE
+    assert run(plan(replaying("class"), keep="always"), lab, kept.append) == EXIT_NODE
     assert notes.read() == ["made", "kept"]
-    assert "lab down" in lab.kept[0]
-    assert "could not be prepared" in lab.kept[0]
+    assert "lab down" in kept[0]
+    assert "could not be prepared" in kept[0]
 
 
 @pytest.mark.parametrize(
@@ -102,44 +105,49 @@ def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
     ],
 )
 def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_lacks, reason):
+    kept = []
     install = lab.kubernetes.install
     extend = Mock()
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
     lab.kubernetes.prepare_addons = Mock(return_value=Addons(problem=problem))
     lab.provider.node_changes = {"kernel_lacks": kernel_lacks}
 
-    lifecycle.measure(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab)
+    measure_cell(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab, kept.append)
 
     extend.assert_called_once_with(with_services=not reason, disk_thresholds=keep == "always")
-    assert ("lacks Services, DNS" in lab.kept[0]) == bool(reason)
-    assert reason in lab.kept[0]
+    assert ("lacks Services, DNS" in kept[0]) == bool(reason)
+    assert reason in kept[0]
     assert lab.kubernetes.prepare_addons.called == (keep == "always" and not kernel_lacks)
 
 
 def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):
+    kept = []
     install = lab.kubernetes.install
     extend = Mock(side_effect=NodeError("no route"))
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
 
     with pytest.raises(NodeFault, match="the kubelet exited"):
-        lifecycle.measure(NEW, plan(replaying("class", raising(NodeFault("the kubelet exited"))), keep="always"), lab)
+        measure_cell(
+            NEW, plan(replaying("class", raising(NodeFault("the kubelet exited"))), keep="always"), lab, kept.append
+        )
 
     extend.assert_called_once_with(with_services=False, disk_thresholds=False)
-    assert "could not be prepared" in lab.kept[0]
+    assert "could not be prepared" in kept[0]
 
 
 @pytest.mark.parametrize("keep", ["never", "failed"])
 def test_a_measuring_run_needs_neither_kube_proxy_nor_coredns(lab, keep):
     lab.kubernetes.prepare_addons = lab.kubernetes.list_addon_builds = raising(AssertionError("not needed"))
-    assert lifecycle.run(plan(replaying("class"), keep=keep), lab) == EXIT_OK
+    assert run(plan(replaying("class"), keep=keep), lab) == EXIT_OK
 
 
 def test_keep_always_keeps_one_node_per_cell_with_all_its_stages(lab, notes):
+    kept = []
     stages = replaying("class"), replaying("kernel", quiet=True)
-    lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=2, keep="always"), lab)
+    run(plan(*stages, cells=(OLD, NEW), parallel=2, keep="always"), lab, kept.append)
 
     assert notes.read() == ["made", "kept"] * 2
-    assert len(lab.kept) == 2
+    assert len(kept) == 2
     assert len(lab.store.attempts()) == 4
 
 
@@ -147,13 +155,13 @@ def test_a_node_that_could_not_be_deleted_is_reported_with_its_price(lab, capfd)
     lab.provider.price = Decimal("0.03571")
     lab.provider.removing = raising(CleanupError("droplet 104"))
 
-    assert lifecycle.run(plan(replaying("class")), lab) == EXIT_LEFT_BEHIND
+    assert run(plan(replaying("class")), lab) == EXIT_LEFT_BEHIND
     assert "$0.036 an hour" in capfd.readouterr().err
 
 
 def test_a_machine_that_exited_is_the_cause_of_a_lost_connection(lab, capfd):
     lab.provider.node_changes["explain_exit"] = lambda: "the machine was killed"
-    lifecycle.run(plan(replaying("class", raising(TransportError("Connection refused")))), lab)
+    run(plan(replaying("class", raising(TransportError("Connection refused")))), lab)
 
     assert capfd.readouterr().err == "v1.34.12: the machine was killed\n"
 
@@ -170,7 +178,7 @@ def test_the_folder_holds_no_token_or_key(lab):
     cut_off = "\n".join(key_lines[:-2])
     lab.kubernetes.collect_logs = lambda *_: [("journal.log", journal), ("cut-off.log", cut_off)]
 
-    lifecycle.run(plan(replaying("class", raising(NodeError(tokens[0])))), lab)
+    run(plan(replaying("class", raising(NodeError(tokens[0])))), lab)
 
     files = read_bug_report(lab)
     assert files["journal.log"].endswith("the last line\n")

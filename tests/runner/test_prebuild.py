@@ -31,7 +31,9 @@ class FakeBuilder:
     is_local = True
 
     def __init__(self, folder: Path, needed=(("Linux", 1200.0),), fails=False) -> None:
-        self.folder, self.needed, self.fails = folder, needed, fails
+        self.folder = folder
+        self.needed = needed
+        self.fails = fails
 
     def builds(self, *_):
         return list(self.needed)

@@ -44,13 +44,16 @@ from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
 from lab.runner import adhoc
-from lab.runner import run as lifecycle
+from lab.runner.lab import Lab
 from lab.runner.pauses import PauseDetector
+from lab.runner.plan import Plan
+from lab.runner.run import run_batches
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
 
-OLD, NEW = cell_of("v1.34.12"), cell_of("v1.37.1")
+OLD = cell_of("v1.34.12")
+NEW = cell_of("v1.37.1")
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
 
 
@@ -177,7 +180,7 @@ def notes(tmp_path):
 @pytest.fixture
 def lab(tmp_path, notes):
     committed = ClaimFile(path=ROOT / "CLAIM.md", text="", claims=claims(), state="clean")
-    return lifecycle.Lab(
+    return Lab(
         provider=Provider(notes), kubernetes=Kubernetes(), experiment=EXPERIMENT, scripts=SCRIPTS, claims=committed,
         store=Store(tmp_path / "results"), logs=tmp_path / "logs", log=print,
     )  # fmt: skip
@@ -185,7 +188,11 @@ def lab(tmp_path, notes):
 
 def plan(*stages, cells=(OLD,), **changes):
     options = Options(order="random")
-    return lifecycle.Plan(run_id="run", cells=cells, stages=stages, options=options, seed=1, **changes)
+    return Plan(run_id="run", cells=cells, stages=stages, options=options, seed=1, **changes)
+
+
+def run(plan, lab, on_kept=print):
+    return run_batches(plan, lab, on_kept)
 
 
 def outcomes(lab):
@@ -199,7 +206,7 @@ def outcomes(lab):
 def test_a_failed_stage_is_unknown_and_the_next_stage_runs(lab, notes):
     stages = replaying("class", raising(NodeError("no pod came up"))), replaying("kernel")
 
-    assert lifecycle.run(plan(*stages, keep="failed"), lab) == EXIT_OK
+    assert run(plan(*stages, keep="failed"), lab) == EXIT_OK
     assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
     assert lab.store.attempts(stage="class")[0].raw()["problem.txt"].startswith("no pod came up")
     assert notes.read() == ["made", "kept"]
@@ -216,7 +223,7 @@ def test_a_failed_stage_is_unknown_and_the_next_stage_runs(lab, notes):
     ids=["lost", "fault", "SIGTERM", "SIGHUP"],
 )
 def test_every_exit_path_deletes_the_node_and_discards_partial_attempts(lab, notes, failure, code):
-    assert lifecycle.run(plan(replaying("class", failure), replaying("kernel")), lab) == code
+    assert run(plan(replaying("class", failure), replaying("kernel")), lab) == code
     assert notes.read() == ["made", "gone"]
     assert lab.store.attempts() == []
     assert not list(lab.store.root.rglob("*.partial"))
@@ -225,7 +232,7 @@ def test_every_exit_path_deletes_the_node_and_discards_partial_attempts(lab, not
 
 @pytest.mark.parametrize("symptom", [lambda: None, raising(NodeError("timed out"))], ids=["unnoticed", "timeout"])
 def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab, notes, symptom, capfd):
-    lifecycle.run(plan(replaying("class")), lab)
+    run(plan(replaying("class")), lab)
     install = lab.kubernetes.install
 
     def check_node(experiment, is_fresh=False):
@@ -234,7 +241,7 @@ def test_a_node_fault_during_a_stage_stores_nothing_and_replaces_no_verdict(lab,
 
     lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), check_node=check_node)
 
-    assert lifecycle.run(plan(replaying("class", symptom), replaying("kernel")), lab) == EXIT_NODE
+    assert run(plan(replaying("class", symptom), replaying("kernel")), lab) == EXIT_NODE
     assert len(lab.store.attempts()) == 1
     assert outcomes(lab) == {(OLD, "class"): {"HELD"}}
     assert "scheduler exited" in capfd.readouterr().err
@@ -248,7 +255,7 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
     node.host.run.return_value.stdout = "line\n" * 500 + "probe output: hunter2"
     lab.kubernetes.collect_logs = lambda *_: collect_logs(node, None)
 
-    lifecycle.run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)
+    run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)
 
     assert next(lab.logs.rglob("journal.log")).read_text().endswith("probe output: ***")
     assert "the kubelet logged ***\n" in lab.store.attempts()[0].raw().values()
@@ -257,7 +264,7 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
 def test_a_signal_does_not_interrupt_node_deletion(lab, notes):
     lab.provider.removing = lambda: os.kill(os.getpid(), signal.SIGINT)
 
-    assert lifecycle.run(plan(replaying("class")), lab) == EXIT_OK
+    assert run(plan(replaying("class")), lab) == EXIT_OK
     assert notes.read() == ["made", "gone"]
 
 
@@ -270,7 +277,7 @@ def test_a_refusal_starts_no_further_cell(lab, notes, parallel):
     lab.provider.node = refuse
     stages = replaying("class"), replaying("kernel", quiet=True)
     with pytest.raises(ProviderRefusal, match="restricted"):
-        lifecycle.run(plan(*stages, cells=(OLD, NEW, cell_of("v1.36.5")), parallel=parallel), lab)
+        run(plan(*stages, cells=(OLD, NEW, cell_of("v1.36.5")), parallel=parallel), lab)
     assert notes.read() == ["requested"] * parallel
 
 
@@ -280,32 +287,36 @@ def test_a_refusal_does_not_hide_a_leaked_node(lab, notes):
         raise CleanupError("droplet 104") if len(notes.read()) == 1 else ProviderRefusal("over the limit")
 
     lab.provider.node = fail
-    assert lifecycle.run(plan(replaying("class"), cells=(OLD, NEW)), lab) == EXIT_LEFT_BEHIND
+    assert run(plan(replaying("class"), cells=(OLD, NEW)), lab) == EXIT_LEFT_BEHIND
 
 
 def test_a_killed_cell_is_reported(lab, capfd):
-    assert lifecycle.run(plan(replaying("class", lambda: os.kill(os.getpid(), signal.SIGKILL))), lab) == EXIT_NODE
+    assert run(plan(replaying("class", lambda: os.kill(os.getpid(), signal.SIGKILL))), lab) == EXIT_NODE
     assert "lab gc" in capfd.readouterr().err
 
 
 def test_missing_measures_only_stages_without_results(lab, notes):
-    works, fails = replaying("class"), replaying("kernel", raising(NodeError("once")))
+    works = replaying("class")
+    fails = replaying("kernel", raising(NodeError("once")))
     again = [replaying(name, lambda name=name: notes.add(name)) for name in ("class", "kernel")]
 
-    def run(*stages):
+    def list_events(*stages):
         before = len(notes.read())
-        lifecycle.run(plan(*stages, only_missing=True), lab)
+        run(plan(*stages, only_missing=True), lab)
         return notes.read()[before:]
 
-    measured = [run(works, fails), run(*again), run(*again), run(replace(again[0], manifests=lambda _: {}), again[1])]
-    assert measured == [["made", "gone"], ["made", "kernel", "gone"], [], ["made", "class", "gone"]]
+    assert list_events(works, fails) == ["made", "gone"]
+    assert list_events(*again) == ["made", "kernel", "gone"]
+    assert list_events(*again) == []
+    edited = replace(again[0], manifests=lambda _: {})
+    assert list_events(edited, again[1]) == ["made", "class", "gone"]
 
 
 def test_missing_repeats_attempts_from_another_kind_of_node(lab, notes):
     work = plan(replaying("class"), only_missing=True)
-    lifecycle.run(work, lab)
+    run(work, lab)
     lab.provider.engine_name = "kvm"
-    lifecycle.run(work, lab)
+    run(work, lab)
     assert notes.read() == ["made", "gone"] * 2
 
 
@@ -320,13 +331,13 @@ def test_a_distributions_script_is_only_in_its_own_stamp(lab):
 
 
 def test_a_quick_run_is_never_valid(lab):
-    lifecycle.run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
+    run(replace(plan(replaying("class")), options=Options(quick=True)), lab)
     assert lab.store.attempts() == []
     assert [attempt.countable for attempt in lab.store.attempts(quick=True)] == [False]
 
 
 def test_results_are_invalid_if_their_claims_cannot_be_dated(lab):
-    lifecycle.run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
+    run(plan(replaying("class")), replace(lab, claims=replace(lab.claims, state="untracked")))
     assert [attempt.countable for attempt in lab.store.attempts()] == [False]
 
 
@@ -337,7 +348,7 @@ def test_cells_run_in_parallel_except_in_quiet_stages(lab, notes):
 
     stages = replaying("class", together), replaying("kernel", lambda: notes.add("quiet"), quiet=True)
 
-    assert lifecycle.run(plan(*stages, cells=(OLD, NEW), parallel=2), lab) == EXIT_OK
+    assert run(plan(*stages, cells=(OLD, NEW), parallel=2), lab) == EXIT_OK
     assert notes.read()[-6:] == ["made", "quiet", "gone"] * 2
     assert Counter(notes.read()) == {"made": 4, "gone": 4, "shared": 2, "quiet": 2}
     assert set(outcomes(lab)) == {(cell, stage) for cell in (OLD, NEW) for stage in ("class", "kernel")}
@@ -363,7 +374,7 @@ def test_a_signal_to_the_run_lets_every_cell_clean_up(lab, notes, number, removi
     def start():
         with interrupt_on_signal():
             try:
-                lifecycle.run(plan(replaying("class", hang), cells=(OLD, NEW), parallel=2), lab)
+                run(plan(replaying("class", hang), cells=(OLD, NEW), parallel=2), lab)
             except (Interrupted, CleanupError) as error:
                 raise SystemExit(error.exit_code) from None
 
@@ -386,7 +397,7 @@ def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
         time.sleep(90)
 
     work = plan(replaying("class", hang), cells=(OLD, NEW), parallel=2)
-    process = multiprocessing.get_context("fork").Process(target=lambda: lifecycle.run(work, lab))
+    process = multiprocessing.get_context("fork").Process(target=lambda: run(work, lab))
     process.start()
     notes.wait_for("measuring", 2)
     process.kill()
@@ -397,7 +408,7 @@ def test_the_cells_of_a_killed_run_delete_their_nodes(lab, notes, is_local):
 
 def test_the_stamp_changes_with_the_digest_of_an_image(lab, monkeypatch):
     def compute_stamp(digest):
-        monkeypatch.setattr(lifecycle.Lab, "fetch_images", lambda self: [Mock(reference="app:1", digest=digest)])
+        monkeypatch.setattr(Lab, "fetch_images", lambda self: [Mock(reference="app:1", digest=digest)])
         return lab.compute_stamp(by_name["class"], NEW, Options())
 
     assert compute_stamp("a" * 64) == compute_stamp("a" * 64) != compute_stamp("b" * 64)
@@ -408,14 +419,14 @@ def suspend(monkeypatch):
     """Return a function that advances only the wall clock that the pause detector reads."""
     offsets = []
     detector = partial(PauseDetector, read_wall_s=lambda: time.time() + sum(offsets))
-    monkeypatch.setattr(lifecycle, "PauseDetector", detector)
+    monkeypatch.setattr("lab.runner.attempt.PauseDetector", detector)
     return lambda: offsets.append(600)
 
 
 def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
     timed = replaying("class", suspend, measures_time=True)
 
-    lifecycle.run(plan(timed, replaying("kernel", suspend)), lab)
+    run(plan(timed, replaying("kernel", suspend)), lab)
 
     assert outcomes(lab) == {(OLD, "class"): {"UNKNOWN"}, (OLD, "kernel"): {"HELD"}}
     reading = read(lab.store.attempts(stage="class")[0], lab.claims)
@@ -424,7 +435,7 @@ def test_a_paused_stage_has_no_values_and_is_measured_again(lab, suspend):
     assert all("paused for 600 s (this machine was suspended" in verdict.reason for verdict in reading.verdicts)
     assert json.loads(reading.raw()["pauses.json"])[0]["seconds"] == pytest.approx(600, abs=1)
 
-    lifecycle.run(plan(replaying("class", measures_time=True), replaying("kernel"), only_missing=True), lab)
+    run(plan(replaying("class", measures_time=True), replaying("kernel"), only_missing=True), lab)
 
     assert outcomes(lab)[OLD, "class"] == {"HELD"}
     assert len(lab.store.attempts(stage="kernel")) == 1
@@ -435,7 +446,7 @@ def test_a_pause_is_named_before_the_timeout_that_it_caused(lab, suspend):
         suspend()
         raise NodeError("timed out")
 
-    lifecycle.run(plan(replaying("class", time_out, measures_time=True)), lab)
+    run(plan(replaying("class", time_out, measures_time=True)), lab)
 
     problem = lab.store.attempts()[0].raw()["problem.txt"]
     assert problem.startswith("the run was paused")

@@ -7,11 +7,11 @@ from unittest.mock import Mock
 import pytest
 
 from lab.runner import cores, schedule
-from lab.runner import run as lifecycle
+from lab.runner.estimate import estimate_duration
 from lab.stages import by_name
 from lab.stages.common.contention import sum_cpu_times
 from tests.captures_helper import cell_of
-from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying  # noqa: F401
+from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
 
 THREE = (OLD, cell_of("v1.36.5"), NEW)
 
@@ -62,7 +62,7 @@ def test_every_cell_runs_on_its_set_of_cpus(lab, notes):  # noqa: F811
     stage = replaying("class", lambda: notes.add("cpus:" + ",".join(map(str, os.sched_getaffinity(0)))), quiet=True)
     sets = frozenset({first}), frozenset({second})
 
-    assert lifecycle.run(plan(stage, cells=(OLD, NEW), parallel=2, cpu_sets=sets), lab) == 0
+    assert run(plan(stage, cells=(OLD, NEW), parallel=2, cpu_sets=sets), lab) == 0
     assert sorted(note for note in notes.read() if ":" in note) == sorted([f"cpus:{first}", f"cpus:{second}"])
 
 
@@ -73,18 +73,19 @@ def test_the_load_of_other_cpus_is_not_counted():
 
 def test_estimates_use_only_the_records_of_this_machine(lab, monkeypatch):  # noqa: F811
     planned = plan(replaying("class"))
-    default = schedule.estimate_duration(planned, lab)
-    lifecycle.run(planned, lab)
-    assert schedule.estimate_duration(planned, lab) < default
+    default = estimate_duration(planned, lab)
+    run(planned, lab)
+    assert estimate_duration(planned, lab) < default
 
     monkeypatch.setattr("platform.node", lambda: "another-machine")
-    assert schedule.estimate_duration(planned, lab) == default
+    assert estimate_duration(planned, lab) == default
 
 
 def test_nodes_that_share_cores_take_turns_but_never_wait_forever(monkeypatch):
     monkeypatch.setattr(cores.os, "sched_getaffinity", lambda pid: {0, 1})
     monkeypatch.setattr(cores, "TURN_S", 0.01)
-    shared, spare = cores.share(vcpus=2, nodes=2), cores.share(vcpus=1, nodes=2)
+    shared = cores.share(vcpus=2, nodes=2)
+    spare = cores.share(vcpus=1, nodes=2)
 
     with shared.take(), shared.take(), spare.take():
         assert shared._semaphore.get_value() == 0

@@ -1,9 +1,7 @@
-"""The inputs of a run: the plan and the services that execute it."""
+"""The services that execute a plan."""
 
 from __future__ import annotations
 
-import secrets
-import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -14,39 +12,15 @@ from lab.core.progress import Display
 from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.images.cache import Image
-from lab.images.reference import Reference
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Turns
+from lab.runner.plan import Plan
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.real_images import mask_text
-
-
-def new_run_id() -> str:
-    """Return a unique ID that sorts by time."""
-    return f"{time.strftime('%Y%m%dT%H%M%SZ', time.gmtime())}-{secrets.token_hex(2)}"
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Plan:
-    """The cells and stages to measure, and how to run them. With ``cpu_sets``, each node is confined to one."""
-
-    run_id: str
-    cells: tuple[Cell, ...]
-    stages: tuple[Stage, ...]
-    options: Options
-    seed: int
-    keep: str = "never"
-    only_missing: bool = False
-    reuses_other_releases: bool = True
-    """Whether ``only_missing`` accepts attempts that this release of the lab would measure differently."""
-    parallel: int = 1
-    cpu_sets: tuple[frozenset[int], ...] = ()
-    kept_images: Mapping[Reference, Path] = field(default_factory=dict)
-    """Archives to load for the user's work in a kept cluster. No stamp covers them."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,13 +36,12 @@ class Lab:
     logs: Path
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
-    kept: list[str] = field(default_factory=list)
-    """How to use each node that the run has kept."""
     turns: Turns = field(default_factory=Turns)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""
-        stamp = stage.stamp(self.experiment, self.scripts, options, distro(cell.distro).script_replacements)
+        replacements = distro(cell.distro).script_replacements
+        stamp = stage.stamp(self.experiment, self.scripts, options, replacements)
         digests = {f"image/{image.reference}": image.digest for image in self.fetch_images()}
         return Stamp(inputs={**stamp.inputs, **digests})
 

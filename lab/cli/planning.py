@@ -1,0 +1,166 @@
+"""Build a plan from the flags of `lab run`, `plan` or `bisect`, and describe it."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from lab.cli import console
+from lab.cli.provider_options import NodeFlags
+from lab.cli.run_options import Flags
+from lab.cli.setup import make_lab, open_releases, warn_about_real_images
+from lab.core.formatting import count
+from lab.core.model import Cell, UsageError
+from lab.nodes import preflight
+
+if TYPE_CHECKING:
+    from lab.experiment import Experiment
+    from lab.experiment.schema import Preset
+    from lab.nodes.contract import Provider
+    from lab.runner.estimate import Estimate
+    from lab.runner.lab import Lab
+    from lab.runner.plan import Plan
+
+
+def make_plan(flags: Flags, nodes: NodeFlags) -> tuple[Plan, Lab]:
+    """Build the plan and its services; raise UsageError for conflicting flags."""
+    from lab.experiment import Experiment
+    from lab.experiment.schema import Preset
+    from lab.runner.cells import apply_path, make_cells
+    from lab.runner.validation import check_provider, choose_distro
+
+    experiment = Experiment.find(flags.folder)
+    if experiment.node.real_images:
+        warn_about_real_images(flags.artifacts)
+    preset = experiment.get_preset(flags.preset) if flags.preset else Preset()
+    provider = _choose_provider(flags, nodes, experiment)
+    distro = choose_distro(provider, flags.distro)
+    check_provider(provider, distro, experiment, flags.parallel)
+
+    versions = _split_values(flags.versions)
+    gates = flags.gate or []
+    stages = _split_values(flags.stages)
+    legs = _choose_gate_legs(flags, preset)
+    if flags.path:
+        _check_path(flags, distro, experiment)
+        experiment, versions, gates = apply_path(open_releases(), experiment, flags.path, versions, gates)
+        stages = ["steps"]
+    cells = make_cells(open_releases(), distro, ",".join(versions or preset.versions), gates, legs)
+
+    size = experiment.node
+    options = nodes.options(provider, vcpus=size.cpus, memory_mib=size.memory_mib, swap_mib=size.swap_mib)
+    lab = make_lab(experiment, provider.name, options, flags.results, flags.artifacts)
+    return _build_plan(cells, stages, flags, preset, lab), lab
+
+
+def _choose_provider(flags: Flags, nodes: NodeFlags, experiment: Experiment) -> type[Provider]:
+    from lab.nodes import load_provider
+
+    if flags.dask and flags.github:
+        raise UsageError("--dask and --github are mutually exclusive: remove one")
+    if flags.is_remote:
+        _reject_local_flags(flags, nodes)
+        if experiment.node.real_images:
+            raise UsageError("real images need a node on this machine: remove --dask or --github")
+        # Remote workers use their own local nodes.
+        return load_provider("local")
+    provider = nodes.choose()
+    # Even a plan inspects this machine. The other checks follow when a node is needed.
+    preflight.require([preflight.check_system(provider.is_local)])
+    return provider
+
+
+def _reject_local_flags(flags: Flags, nodes: NodeFlags) -> None:
+    unsupported = [flag for flag in nodes.list_flags() if flag != "--provider local"]
+    if flags.parallel is not None:
+        unsupported.append("--parallel")
+    if flags.keep != "never":
+        unsupported.append("--keep")
+    if unsupported:
+        raise UsageError(f"remote workers use one temporary local node at a time: remove {', '.join(unsupported)}")
+
+
+def _split_values(texts: Sequence[str] | None) -> list[str]:
+    """Flatten a repeatable, comma-separated flag."""
+    values = []
+    for text in texts or ():
+        values += text.replace(",", " ").split()
+    return values
+
+
+def _choose_gate_legs(flags: Flags, preset: Preset) -> list[str]:
+    """The legs of a preset belong to its versions."""
+    if flags.gate_leg is not None:
+        return flags.gate_leg
+    if _split_values(flags.versions):
+        return []
+    return preset.gate_legs
+
+
+def _check_path(flags: Flags, distro: str, experiment: Experiment) -> None:
+    if flags.is_remote or distro == "k3s":
+        raise UsageError("--path needs upstream Kubernetes on a local node: remove --dask, --github or k3s")
+    if _split_values(flags.stages) not in ([], ["steps"]):
+        raise UsageError("--path runs only the steps stage: remove --stages")
+    if experiment.steps:
+        console.warn("--path generates its own steps: the [[steps]] of cases.toml are not run")
+
+
+def _build_plan(cells: tuple[Cell, ...], stage_names: list[str], flags: Flags, preset: Preset, lab: Lab) -> Plan:
+    from lab import stages
+    from lab.runner.plan import Plan, new_run_id
+    from lab.runner.schedule import set_parallel
+    from lab.stages.common.contract import Options
+
+    claimed = [claim.stage for claim in lab.claims.claims if claim.stage in stages.by_name]
+    plan = Plan(
+        run_id=new_run_id(),
+        cells=cells,
+        stages=stages.select(stage_names or None, lab.experiment, claimed),
+        options=Options(quick=flags.quick, reps=flags.reps or preset.reps, order=flags.order),
+        seed=random.randrange(1 << 31) if flags.seed is None else flags.seed,
+        keep=flags.keep,
+        only_missing=flags.missing,
+    )
+    if flags.is_remote:
+        return plan
+    return set_parallel(plan, lab, flags.parallel)
+
+
+def describe_rental(cost: Estimate, nodes: NodeFlags) -> list[str]:
+    """Return a notice if nodes cost money only because a token is set."""
+    if not cost.hourly_price or nodes.provider is not None:
+        return []
+    free = "--host USER@ADDRESS" if preflight.check_system(is_local=True).fix else "--provider local"
+    return [f"Nodes are rented, as a token is set: ${cost.hourly_price} an hour each. `{free}` is free."]
+
+
+def describe_cost(lab: Lab, cost: Estimate) -> str:
+    """Return the number of nodes, the duration and the cost."""
+    price = f", about ${cost.dollars:.2f}" if cost.hourly_price else ""
+    return f"{count(cost.nodes, 'node')} ({lab.provider.name}), roughly {cost.minutes} min{price}"
+
+
+def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
+    """Return the lines that describe a plan."""
+    from lab.stages.common.admission import format_substitutions
+
+    if not plan.cells:
+        return ["Nothing is missing."]
+    lines = []
+    if lab.experiment.is_fallback:
+        lines.append(f"No experiment here: using the bundled one, from the article. Results: {lab.store.root}/")
+    labels = [cell.label for cell in plan.cells]
+    running = [stage.name for stage in plan.stages]
+    lines.append(f"{', '.join(labels)}: {', '.join(running)}")
+    lines.append(describe_cost(lab, cost))
+    if skipped := [claim for claim in lab.claims.claims if claim.stage not in running]:
+        stages = ", ".join(dict.fromkeys(claim.stage for claim in skipped))
+        lines.append(f"{count(len(skipped), 'claim')} will not be judged; skipped stages: {stages}")
+    substitutions = {}
+    for stage in plan.stages:
+        for name in stage.pods(lab.experiment):
+            pod = lab.experiment.substitute(name)
+            substitutions[name] = pod.describe() if pod else []
+    return lines + format_substitutions(substitutions)

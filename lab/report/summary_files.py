@@ -1,0 +1,45 @@
+"""Write the reports that are kept next to the results: ``summary.md``, its charts and ``upgrade.md``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.core.files import write_atomically
+from lab.core.texts import read_text
+from lab.experiment import Experiment
+from lab.report import summary_check
+from lab.report.chart_files import update_charts
+from lab.report.finding import Finding
+from lab.report.runs import sort_newest_first
+from lab.report.selection import Selection
+from lab.results.reading import Reading
+from lab.results.store import Store
+from lab.stages.steps import upgrade
+
+
+def write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> None:
+    """Write all reports to the results folder."""
+    findings = sort_newest_first(findings)
+    if findings:
+        update_charts(store.root, findings[0])
+    if upgrades := format_upgrades(selection.attempts, experiment):
+        write_atomically(store.root / "upgrade.md", upgrades)
+    summary = summary_check.render_marked(findings, selection, read_notes(store))
+    write_atomically(store.root / "summary.md", summary)
+
+
+def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
+    """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
+    text = ""
+    for attempt in attempts:
+        if attempt.stage != "steps":
+            continue
+        if table := upgrade.format_upgrade_table(attempt.observation, experiment.labels):
+            text += f"{table}From {attempt.cell.label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
+    return text
+
+
+def read_notes(store: Store) -> str:
+    """Return the user's ``notes.md``, or an empty string."""
+    notes = store.root / "notes.md"
+    return read_text(notes) if notes.is_file() else ""

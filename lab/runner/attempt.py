@@ -1,0 +1,117 @@
+"""Run one stage in one cell, and store its raw output as an attempt."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+
+from lab.claims.judge import PAUSES, PROBLEM
+from lab.core.model import (
+    LabError,
+    NodeFault,
+)
+from lab.results import revisions
+from lab.results.reading import read
+from lab.results.store import AttemptWriter
+from lab.runner.cell_run import CellRun
+from lab.runner.lab import Lab
+from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Stage
+
+
+def store_attempt(stage: Stage, run: CellRun) -> None:
+    """Run a stage, and store its raw output if the node check passes afterwards."""
+    run.show_status(stage.name, stage.name)
+    attempt = _begin_attempt(stage, run)
+    context = _build_context(stage, attempt, run)
+    with attempt:
+        for name, text in context.cluster.texts.items():
+            attempt.save(name, text)
+        watch_for_pauses = _record_pauses(context) if stage.measures_time else nullcontext()
+        try:
+            with watch_for_pauses:
+                _collect_and_check(stage, context, run.lab)
+        except NodeFault:
+            run.log(f"{stage.name} was not stored; its raw output is in {attempt.path}")
+            run.bug_report.raw_folders[stage.name] = attempt.path / "raw"
+            raise
+        if context.problems:
+            attempt.save(PROBLEM, "; ".join(context.problems) + "\n")
+        reading = read(attempt.seal(), run.lab.claims)
+    run.end_phase(stage.name)
+    if reading.problem:
+        run.bug_report.errors.append(f"{stage.name}: {reading.problem}")
+        run.bug_report.raw_folders[stage.name] = reading.path / "raw"
+
+
+def _begin_attempt(stage: Stage, run: CellRun) -> AttemptWriter:
+    lab = run.lab
+    plan = run.plan
+    cluster = run.get_cluster()
+    return lab.store.begin(
+        cell=cluster.cell,
+        stage=stage.name,
+        stamp=lab.compute_stamp(stage, cluster.cell, plan.options),
+        environment=cluster.environment,
+        run_id=plan.run_id,
+        quick=plan.options.quick,
+        claim_digests=lab.claims.select_digests(stage.name, cluster.cell),
+        uncountable=lab.claims.uncountable_reasons,
+        scratch=lab.logs,
+        extra={
+            revisions.SOURCES: lab.experiment.source_digest,
+            revisions.REVISION: revisions.CURRENT,
+            "seed": plan.seed,
+            "node": cluster.node.id,
+            "side_by_side": min(plan.parallel, len(plan.cells)),
+        },
+    )
+
+
+def _build_context(stage: Stage, attempt: AttemptWriter, run: CellRun) -> StageContext:
+    def show_status(text: str, done: float) -> None:
+        run.show_status(stage.name, f"{stage.name}: {text}", done)
+
+    return StageContext(
+        cluster=run.get_cluster(),
+        experiment=run.lab.experiment,
+        save=attempt.save,
+        params=stage.params(run.plan.options),
+        seed=run.plan.seed,
+        applied=run.applied,
+        take_turn=run.lab.turns.take,
+        progress=run.log,
+        status=show_status,
+    )
+
+
+@contextmanager
+def _record_pauses(context: StageContext) -> Iterator[None]:
+    """Make a pause during the block the attempt's first problem, because it may have caused the other failures."""
+    detector = PauseDetector(context.cluster)
+    try:
+        with detector.watch():
+            yield
+        detector.compare_node_clock()
+    finally:
+        if detector.pauses:
+            context.save(PAUSES, format_pauses(detector.pauses))
+            problem = explain_pauses(detector.pauses)
+            context.problems.insert(0, problem)
+            context.progress(problem)
+
+
+def _collect_and_check(stage: Stage, context: StageContext, lab: Lab) -> None:
+    """Record a failure as a problem of the attempt, unless the node check finds its cause in the node."""
+    try:
+        stage.collect(context)
+    except NodeFault:
+        raise
+    except LabError as error:
+        context.cluster.check_node(lab.experiment)
+        problem = lab.mask(str(error))
+        context.problems.append(problem)
+        context.progress(f"{stage.name} failed: {problem}")
+    else:
+        context.cluster.check_node(lab.experiment)

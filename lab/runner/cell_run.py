@@ -1,0 +1,76 @@
+"""The state of one cell while it is measured."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import asdict
+
+from lab.core.model import (
+    Cell,
+)
+from lab.kubernetes.contract import Cluster
+from lab.runner.bug_report import BugReport
+from lab.runner.estimate import describe_conditions, estimate_phases
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.stages.common.contract import Stage
+
+
+class CellRun:
+    """The cluster, failures, applied objects and phase durations of a cell."""
+
+    def __init__(self, cell: Cell, stages: Sequence[Stage], plan: Plan, lab: Lab) -> None:
+        self.cell = cell
+        self.stages = stages
+        self.plan = plan
+        self.lab = lab
+        self.expected_s = estimate_phases(cell, plan, lab)
+        self.bug_report = BugReport(cell, [stage.name for stage in stages], plan, lab)
+        self.cluster: Cluster | None = None
+        """None until Kubernetes is installed."""
+        self.is_kept = False
+        self.has_aborted = False
+        """Whether an error ended the cell, so that its cluster may not work."""
+        self.applied: dict[str, set[str]] = {}
+        self._durations_s: dict[str, float] = {}
+        self._phase_start_s = time.monotonic()
+
+    def get_cluster(self) -> Cluster:
+        """Return the cluster, for the steps that follow the installation."""
+        assert self.cluster is not None
+        return self.cluster
+
+    def should_keep_node(self) -> bool:
+        """Return whether ``--keep`` applies. A node that was interrupted before it was ready is of no use."""
+        if self.bug_report.errors:
+            return self.plan.keep != "never"
+        return self.plan.keep == "always" and "install" in self._durations_s
+
+    def log(self, text: str) -> None:
+        """Print a line about this cell that stays on the screen."""
+        self.lab.log(f"{self.cell.label}: {text}")
+
+    def show_status(self, phase: str, status: str, done: float = 0.0) -> None:
+        """Show the current activity; ``done`` is the completed fraction of the phase."""
+        unfinished_s = sum(seconds for name, seconds in self.expected_s.items() if name not in self._durations_s)
+        remaining_s = unfinished_s - done * self.expected_s[phase]
+        self.lab.display.update(self.cell.label, status, remaining_s)
+
+    def end_phase(self, phase: str) -> None:
+        """Record the duration of the phase that just ended."""
+        now_s = time.monotonic()
+        self._durations_s[phase] = round(now_s - self._phase_start_s, 1)
+        self._phase_start_s = now_s
+
+    def store_durations(self) -> None:
+        """Write the run record, from which later runs are estimated."""
+        record = {
+            "conditions": describe_conditions(self.plan, self.lab),
+            "cell": self.cell.as_json(),
+            "run": self.plan.run_id,
+            "options": asdict(self.plan.options),
+            "seconds": self._durations_s,
+        }
+        name = f"{self.cell.name}.{self.stages[0].name}"
+        self.lab.store.write_record(self.plan.run_id, name, record)

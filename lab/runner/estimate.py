@@ -1,0 +1,97 @@
+"""Estimate the duration and the cost of a plan."""
+
+from __future__ import annotations
+
+import platform
+from dataclasses import asdict, dataclass
+from decimal import Decimal
+from pathlib import Path
+
+from lab.core.model import Cell, UsageError, sha256_json
+from lab.kubernetes import distro
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.runner.schedule import select_pending, split_into_batches
+
+LOCAL_PHASES = {"boot": 0.0, "install": 15.0}
+REMOTE_PHASES = {"boot": 90.0, "install": 45.0, "removal": 20.0}
+"""The approximate seconds outside the stages. Booting includes the upload of the binaries."""
+MACHINE_ID = Path("/etc/machine-id")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Estimate:
+    """Expected duration and cost. ``hourly_price`` is per node, in US dollars; 0 for free nodes."""
+
+    nodes: int
+    minutes: int
+    dollars: float
+    hourly_price: Decimal
+
+
+def estimate_cost(plan: Plan, lab: Lab) -> Estimate:
+    """Estimate the duration and cost of a plan. A rented node costs at least one cent."""
+    if not plan.cells:
+        return Estimate(nodes=0, minutes=0, dollars=0.0, hourly_price=Decimal(0))
+    durations = [sum(estimate_phases(cell, plan, lab).values()) for cell in plan.cells]
+    price = Decimal(lab.provider.hourly_price())
+    dollars = Decimal(0)
+    if price:
+        for seconds in durations:
+            dollars += max(Decimal("0.01"), price * Decimal(seconds) / 3600)
+    minutes = max(1, round(estimate_duration(plan, lab) / 60))
+    return Estimate(nodes=len(plan.cells), minutes=minutes, dollars=float(dollars), hourly_price=price)
+
+
+def check_cost(cost: Estimate, max_cost: float | None, consequence: str = "nothing was started") -> None:
+    """Raise UsageError unless the estimate is within ``--max-cost``."""
+    if max_cost is not None and not cost.dollars <= max_cost:
+        raise UsageError(f"--max-cost {max_cost:g}: this is expected to cost ${cost.dollars:.2f}; {consequence}")
+
+
+def estimate_duration(plan: Plan, lab: Lab) -> float:
+    """Estimate the wall-clock seconds of a plan."""
+    total = 0.0
+    for batch in split_into_batches(plan, lab):
+        lanes = [0.0] * batch.parallel
+        for cell in batch.cells:
+            first_free = lanes.index(min(lanes))
+            lanes[first_free] += sum(estimate_phases(cell, batch, lab).values())
+        total += max(lanes)
+    return total
+
+
+def estimate_phases(cell: Cell, plan: Plan, lab: Lab) -> dict[str, float]:
+    """Estimate the seconds of each phase of a cell: as in the last such run on this machine, else a default."""
+    stages = select_pending(cell, plan, lab)
+    if not stages:
+        return {}
+    previous: dict[str, float] = {}
+    wanted = {
+        "options": asdict(plan.options),
+        "cell": cell.as_json(),
+        "conditions": describe_conditions(plan, lab),
+    }
+    for record in lab.store.records():
+        if all(record.get(key) == value for key, value in wanted.items()):
+            previous |= record["seconds"]
+    slowdown = distro(cell.distro).slowdown
+    defaults = dict(LOCAL_PHASES if lab.provider.is_local else REMOTE_PHASES)
+    for stage in stages:
+        defaults[stage.name] = stage.seconds(lab.experiment, plan.options) * slowdown.get(stage.name, 1.0)
+    return {phase: previous.get(phase, seconds) for phase, seconds in defaults.items()}
+
+
+def describe_conditions(plan: Plan, lab: Lab) -> str:
+    """Return a hash of what durations depend on, so that the records of other machines are not used for estimates."""
+    machine = MACHINE_ID.read_text() if MACHINE_ID.exists() else ""
+    facts = [
+        machine,
+        platform.node(),
+        lab.provider.name,
+        lab.provider.engine(),
+        lab.experiment.node.cpus,
+        plan.parallel,
+        lab.experiment.source_digest,
+    ]
+    return sha256_json(facts)[:16]

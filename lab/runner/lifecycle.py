@@ -1,0 +1,221 @@
+"""The life of a cell's node: boot, installation, node check, stages, hand-over and deletion."""
+
+from __future__ import annotations
+
+import time
+import traceback
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from lab.core.model import (
+    Cell,
+    LabError,
+    NodeError,
+    NodeFault,
+)
+from lab.core.signals import ignore_signals
+from lab.images.node import import_images, list_files
+from lab.kubernetes.contract import Cluster
+from lab.nodes import hugepages
+from lab.nodes.contract import Node
+from lab.nodes.local import kernel
+from lab.runner import keeping
+from lab.runner.attempt import store_attempt
+from lab.runner.cell_run import CellRun
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.runner.schedule import (
+    select_pending,
+)
+from lab.stages.steps import stage as steps
+from lab.stages.steps import upgrade
+
+SPARE_S = 3600.0
+"""The grace period before `lab gc` considers a node leaked."""
+KEPT_S = 8 * 3600.0
+HAND_OVER_S = 15.0
+
+
+def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> None:
+    """Measure a cell on a temporary node. If the node is kept, ``on_kept`` receives the instructions for it.
+
+    A failed stage becomes an attempt with UNKNOWN verdicts, and the next stage runs. A faulty node ends its cell.
+    """
+    stages = select_pending(cell, plan, lab)
+    if not stages:
+        lab.log(f"{cell.label}: nothing is missing")
+        return
+    run = CellRun(cell, stages, plan, lab)
+    with _create_and_delete_node(run) as node:
+        try:
+            with _save_logs_on_failure(node, run):
+                _finish_boot(node, run)
+                _install_kubernetes(node, run)
+                _start_services(node, run)
+                _import_images(node, run)
+                _start_program(run)
+                _check_node(node, run)
+                for stage in stages:
+                    store_attempt(stage, run)
+        finally:
+            # Nothing may interrupt the hand-over or the deletion.
+            ignore_signals()
+            if run.should_keep_node():
+                _keep_node(node, run, on_kept)
+
+
+@contextmanager
+def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
+    """Provide a node for the block. The provider deletes it afterwards, unless :func:`_keep_node` has announced it."""
+    run.show_status("install", "starting the node")
+    files = _gather_files(run)
+    expires_s = time.time() + _compute_lifetime_s(run)
+    provider = run.lab.provider
+    try:
+        with provider.node(run.cell.version, expires_s=expires_s, files=files, keep=lambda: run.is_kept) as node:
+            yield node
+        run.end_phase("removal")
+    finally:
+        # The record only feeds estimates, so a failure to write it must not replace the outcome.
+        with suppress(OSError):
+            run.store_durations()
+
+
+def _gather_files(run: CellRun) -> dict[str, Path]:
+    """Return the binaries and images that the node needs, by their path on the node."""
+    lab = run.lab
+    cells = [run.cell]
+    if any(stage.name == steps.STAGE.name for stage in run.stages):
+        cells += upgrade.list_targets(lab.experiment, run.cell)
+    files: dict[str, Path] = {}
+    for cell in cells:
+        files.update(lab.kubernetes.prepare(cell, lab.provider.name))
+    if lab.experiment.program:
+        files.update(lab.kubernetes.prepare_program(lab.experiment.program))
+    files.update(list_files(lab.fetch_all_images(run.plan)))
+    if lab.should_fetch_addons(run.plan):
+        files.update(lab.kubernetes.prepare_addons(run.cell).files)
+    return files
+
+
+def _compute_lifetime_s(run: CellRun) -> float:
+    """Return the seconds after which `lab gc` may delete the node."""
+    stages_s = sum(stage.seconds(run.lab.experiment, run.plan.options) for stage in run.stages)
+    expected_s = max(sum(run.expected_s.values()), stages_s)
+    lifetime_s = SPARE_S + 3 * expected_s
+    if run.plan.keep == "never":
+        return lifetime_s
+    return max(lifetime_s, expected_s + KEPT_S)
+
+
+@contextmanager
+def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
+    """Write a bug report if the block raises an error or one of its stages fails."""
+    errors = run.bug_report.errors
+    try:
+        yield
+    except OSError:
+        # This machine failed, so the node's logs explain nothing.
+        raise
+    except LabError as error:
+        run.has_aborted = True
+        if isinstance(error, NodeError) and (cause := node.explain_exit()):
+            errors.append(cause)
+            raise NodeFault(cause) from error
+        errors.append(str(error))
+        raise
+    except Exception:
+        errors.append(traceback.format_exc())
+        raise
+    finally:
+        if errors:
+            with suppress(OSError):
+                run.bug_report.save(node, run.cluster)
+
+
+def _finish_boot(node: Node, run: CellRun) -> None:
+    node.set_up()
+    run.end_phase("boot")
+
+
+def _install_kubernetes(node: Node, run: CellRun) -> None:
+    experiment = run.lab.experiment
+    hugepages.reserve(node.host, experiment.node.hugepages)
+    run.cluster = run.lab.kubernetes.install(
+        node,
+        run.cell,
+        experiment.kubelet,
+        user_access=run.plan.keep != "never" or experiment.runs_in_containers,
+        isolated=experiment.node.real_images,
+    )
+
+
+def _start_services(node: Node, run: CellRun) -> None:
+    """Start Services and DNS if the pods of the experiment use them. Without them, the results say so for every pod."""
+    if not run.lab.experiment.uses_services:
+        return
+    cluster = run.get_cluster()
+    assert cluster.extend is not None
+    assert cluster.read_again is not None
+    if reason := _explain_missing_services(node, run):
+        run.log(f"warning: the pods have no Services or DNS: {reason}")
+        return
+    run.show_status("install", "starting kube-proxy and CoreDNS")
+    cluster.extend(with_services=True, disk_thresholds=False)
+    run.cluster = cluster.read_again()
+
+
+def _explain_missing_services(node: Node, run: CellRun) -> str:
+    """Return why a node cannot run kube-proxy and CoreDNS, or an empty string."""
+    if kernel.KUBE_PROXY in node.kernel_lacks:
+        return f"the exported kernel lacks {kernel.KUBE_PROXY}"
+    return run.lab.kubernetes.prepare_addons(run.cell).problem
+
+
+def _import_images(node: Node, run: CellRun) -> None:
+    images = run.lab.fetch_all_images(run.plan)
+    if images:
+        run.show_status("install", "importing images")
+        import_images(node.host, images)
+
+
+def _start_program(run: CellRun) -> None:
+    program = run.lab.experiment.program
+    if program:
+        run.lab.kubernetes.start_program(program, run.get_cluster())
+
+
+def _check_node(node: Node, run: CellRun) -> None:
+    run.get_cluster().check_node(run.lab.experiment, is_fresh=True)
+    run.end_phase("install")
+    run.log(f"Kubernetes is ready on {node.id}")
+
+
+def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:
+    """Announce the node and hand its cluster over. Only an announced node is kept."""
+    lab = run.lab
+    # The closing lines are lost if the main process is killed.
+    run.log(f"the node is kept until `lab down {node.id}`")
+    run.is_kept = True
+    limits = keeping.describe_failed_hand_over(lab)
+    try:
+        if run.cluster is not None:
+            limits = _hand_over(run.cluster, run)
+    except LabError as error:
+        if not run.has_aborted:
+            raise
+        # The error that ended the cell must not be replaced.
+        lab.display.report_error(f"{run.cell.label}: {lab.mask(str(error))}")
+    finally:
+        on_kept(keeping.describe_kept_node(run.cell, node, run.cluster, lab, limits))
+
+
+def _hand_over(cluster: Cluster, run: CellRun) -> str:
+    lab = run.lab
+    lab.display.update(run.cell.label, "preparing the cluster for your work", HAND_OVER_S)
+    is_for_work = run.plan.keep == "always" and not run.has_aborted
+    missing_services = ""
+    if is_for_work and lab.needs_addons(run.plan):
+        missing_services = _explain_missing_services(cluster.node, run)
+    return keeping.hand_over(cluster, lab, is_for_work=is_for_work, missing_services=missing_services)

@@ -1,0 +1,153 @@
+"""Run each cell in a process of its own, forward signals to it, and turn its errors into an exit code."""
+
+from __future__ import annotations
+
+import os
+import traceback
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, replace
+from functools import partial
+from multiprocessing import connection
+
+from lab.core.children import Child
+from lab.core.files import explain_os_error
+from lab.core.model import (
+    EXIT_BUG,
+    EXIT_OK,
+    Cell,
+    CleanupError,
+    Interrupted,
+    LabError,
+    NodeError,
+    ProviderRefusal,
+)
+from lab.core.signals import interrupt_on_signal
+from lab.runner import cores, keeping
+from lab.runner.lab import Lab
+from lab.runner.lifecycle import measure_cell
+from lab.runner.plan import Plan
+
+
+@dataclass(frozen=True, slots=True)
+class CellExit:
+    """How the process of a cell ended."""
+
+    code: int
+    refusal: str = ""
+    """The message of an error that stops the run. The parent reports it."""
+    kept: tuple[str, ...] = ()
+    """The instructions for the cell's node, if it is kept."""
+
+
+def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> list[CellExit]:
+    """Run every cell in its own process. On a signal, terminate the processes and wait for their cleanup."""
+    waiting = list(plan.cells)
+    running: dict[Child[CellExit], Cell] = {}
+    exits: list[CellExit] = []
+    free_cpus = list(plan.cpu_sets)
+    pinned_cpus: dict[Cell, cores.Cpus] = {}
+    if lab.provider.is_local:
+        lab = replace(lab, turns=cores.share(lab.experiment.node.cpus, plan.parallel))
+    for cell in waiting:
+        lab.display.pause(cell.label, "waiting")
+    try:
+        while waiting or running:
+            while waiting and len(running) < plan.parallel:
+                cell = waiting.pop(0)
+                if free_cpus:
+                    pinned_cpus[cell] = free_cpus.pop(0)
+                function = partial(_run_cell, cell, plan, lab, pinned_cpus.get(cell))
+                child = Child(function, fork=lab.provider.is_local)
+                running[child] = cell
+                child.start()
+            for child in _wait_for_any(running):
+                result = _read_exit(child, running[child], lab)
+                exits.append(result)
+                cell = running.pop(child)
+                if cell in pinned_cpus:
+                    free_cpus.append(pinned_cpus[cell])
+                if result.refusal:
+                    waiting.clear()
+    except BaseException:
+        exits += _stop_all(running)
+        # A leaked node may cost money, so this error takes precedence over the interruption.
+        if any(_has_leaked(result) for result in exits):
+            raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
+        raise
+    finally:
+        for result in exits:
+            for instructions in result.kept:
+                on_kept(instructions)
+    return exits
+
+
+def _run_cell(cell: Cell, plan: Plan, lab: Lab, cpus: cores.Cpus | None) -> CellExit:
+    """Measure a cell. This is all that a child process does."""
+    kept: list[str] = []
+    status = "stopped"
+    try:
+        if cpus:
+            # The node and its control plane inherit this.
+            os.sched_setaffinity(0, cpus)
+        # The heartbeat's thread has to start while signals are still blocked.
+        with lab.display.heartbeat(), interrupt_on_signal():
+            measure_cell(cell, plan, lab, kept.append)
+        status = "done"
+        result = CellExit(EXIT_OK)
+    except (Exception, Interrupted) as error:
+        result = _report_error(error, cell, lab)
+    finally:
+        lab.display.pause(cell.label, status)
+    return replace(result, kept=tuple(kept))
+
+
+def _report_error(error: BaseException, cell: Cell, lab: Lab) -> CellExit:
+    """Report the error that is being handled, unless the parent does, and choose its exit code."""
+    if isinstance(error, ProviderRefusal):
+        return CellExit(error.exit_code, refusal=str(error))
+    if isinstance(error, OSError):
+        # A full or read-only disk would fail every further cell.
+        return CellExit(NodeError.exit_code, refusal=explain_os_error(error))
+    if isinstance(error, CleanupError):
+        _report_leak(cell, lab.mask(str(error)), lab)
+        return CellExit(error.exit_code)
+    if isinstance(error, LabError):
+        lab.display.report_error(f"{cell.label}: {lab.mask(str(error))}")
+        return CellExit(error.exit_code)
+    if isinstance(error, Interrupted):
+        lab.log(f"{cell.label}: {error}")
+        return CellExit(error.exit_code)
+    lab.display.report_error(f"{cell.label}: {traceback.format_exc()}")
+    return CellExit(EXIT_BUG)
+
+
+def _report_leak(cell: Cell, problem: str, lab: Lab) -> None:
+    """Report a node that may have outlived its run."""
+    lab.display.report_error(f"{cell.label}: {problem}. {keeping.describe_price(lab)}".strip())
+
+
+def _wait_for_any(children: Collection[Child[CellExit]]) -> list[Child[CellExit]]:
+    """Wait until a process has ended, and return all that have."""
+    ended = connection.wait([child.process.sentinel for child in children])
+    return [child for child in children if child.process.sentinel in ended]
+
+
+def _read_exit(child: Child[CellExit], cell: Cell, lab: Lab) -> CellExit:
+    result = child.join()
+    if result is not None:
+        return result
+    _report_leak(cell, "its process ended unexpectedly; run `lab gc` to delete its node", lab)
+    was_killed = (child.process.exitcode or 0) < 0
+    return CellExit(NodeError.exit_code if was_killed else EXIT_BUG)
+
+
+def _stop_all(children: Collection[Child[CellExit]]) -> list[CellExit]:
+    """Signal all processes before waiting for any, so that they clean up in parallel."""
+    for child in children:
+        child.stop()
+    results = [child.join() for child in children]
+    return [result for result in results if result is not None]
+
+
+def _has_leaked(result: CellExit) -> bool:
+    return result.code == CleanupError.exit_code and not result.refusal

@@ -1,0 +1,164 @@
+"""Checks before any node starts: what a plan cannot do, and what the user should know about it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from lab.core.model import ResultsError, UsageError
+from lab.experiment import Experiment, isolation
+from lab.experiment.images import list_sources
+from lab.experiment.schema import to_tuple
+from lab.nodes import hugepages
+from lab.nodes.contract import Provider
+from lab.nodes.digitalocean.provider import DropletProvider
+from lab.runner import claim_check
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.runner.schedule import compare_newest
+from lab.stages import by_name
+from lab.stages.common import inside
+from lab.stages.common.contract import Setup
+
+
+def choose_distro(provider: type[Provider], requested: str | None = None) -> str:
+    """Return the requested distribution, or the default for a provider."""
+    if requested:
+        return requested
+    return "upstream" if provider.is_local else "k3s"
+
+
+def check_provider(provider: type[Provider], distro: str, experiment: Experiment, parallel: int | None) -> None:
+    """Raise UsageError if the provider's nodes cannot run the distribution or the experiment."""
+    if distro == "upstream" and not provider.is_local:
+        raise UsageError(f"--distro upstream needs a local node; on {provider.name} use --distro k3s")
+    if experiment.program and distro != "upstream":
+        raise UsageError(f"[node] program needs upstream Kubernetes on a local node; {distro} is not supported")
+    if not provider.several and (parallel or 1) > 1:
+        raise UsageError(f"--parallel {parallel}: there is only one machine")
+    if experiment.node.swap_mib and not provider.is_local:
+        raise UsageError(f"[node] swap_mib needs local nodes; {provider.name} nodes have no swap")
+
+
+def validate(plan: Plan, lab: Lab) -> None:
+    """Raise UsageError with all invalid settings and claims, which would otherwise fail after minutes on a node."""
+    experiment = lab.experiment
+    checks = _list_checks(plan, lab)
+    errors = list(experiment.misnamed)
+    for name in _list_used_pods(plan, experiment):
+        errors += experiment.mistakes.get(name, ())
+    for check in checks:
+        try:
+            check()
+        except UsageError as error:
+            errors.append(str(error))
+    errors += claim_check.find_errors(lab.claims.claims, experiment)
+    if errors:
+        distinct_errors = dict.fromkeys(errors)
+        raise UsageError("\n".join(distinct_errors))
+    prepare_images(plan, lab)
+
+
+def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
+    """List the checks that apply to a plan. Each raises UsageError."""
+    experiment = lab.experiment
+    node = experiment.node if lab.provider.name == "local" else None
+    checks: list[Callable[[], object]] = [
+        partial(isolation.validate, experiment),
+        partial(inside.validate_writes, experiment),
+    ]
+    if pages := experiment.node.hugepages:
+        memory_mib = node.memory_mib if node else None
+        checks.append(partial(hugepages.validate, pages, lab.provider.engine(), memory_mib))
+    has_steps = any(stage.name == "steps" for stage in plan.stages)
+    if has_steps and (commands := experiment.list_node_commands()):
+        checks.append(partial(lab.provider.check_commands_allowed, commands))
+    # Steps are always validated, because they determine which objects the other stages apply.
+    distinct_stages = dict.fromkeys([by_name["steps"], *plan.stages])
+    for stage in distinct_stages:
+        expressions = _list_expressions(stage.name, lab)
+        setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)
+        checks.append(partial(stage.validate, setup))
+    return checks
+
+
+def _list_expressions(stage: str, lab: Lab) -> list[str]:
+    expressions = []
+    for claim in lab.claims.claims:
+        if claim.stage == stage:
+            expressions += [claim.predict, claim.falsify]
+    return expressions
+
+
+def _list_used_pods(plan: Plan, experiment: Experiment) -> list[str]:
+    """List the pods that the planned stages need on the node. A step records a rejection as its result."""
+    names: list[str] = []
+    for stage in plan.stages:
+        if stage.name == "steps":
+            continue
+        # The stage's own check reports invalid settings.
+        with suppress(UsageError):
+            names += stage.pods(experiment)
+            names += to_tuple(experiment.get_settings(stage.name).neighbour)
+    return names
+
+
+def prepare_images(plan: Plan, lab: Lab) -> None:
+    """Check that the nodes support the settings, and fetch the images, which the cells' processes inherit."""
+    if any(cell.distro != "upstream" for cell in plan.cells):
+        problem = "need upstream Kubernetes on a local node: use --provider local, without k3s"
+        if lab.experiment.node.real_images:
+            raise UsageError(f"real images {problem}")
+        if lab.experiment.node.kernel_parameters:
+            raise UsageError(f"kernel parameters {problem}")
+    needs_registry = None in list_sources(lab.experiment).values()
+    if needs_registry:
+        # Nothing is downloaded from a registry for a node that cannot start.
+        lab.provider.require_ready()
+    lab.fetch_all_images(plan)
+
+
+def list_warnings(plan: Plan, lab: Lab) -> list[str]:
+    """List what the user should know before a node boots."""
+    warnings = [*lab.experiment.warnings, *lab.claims.warnings]
+    warnings += claim_check.list_warnings(lab.claims.claims, lab.experiment)
+    warnings += explain_conflicts(plan, lab)
+    for mistakes in lab.experiment.mistakes.values():
+        warnings += mistakes
+    if plan.cells and isinstance(lab.provider, DropletProvider):
+        warnings += lab.provider.list_size_warnings()
+    return warnings
+
+
+def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
+    """Return a warning for every stage whose new attempts the summary would refuse to show next to stored ones."""
+    if not plan.cells or plan.options.quick:
+        return []
+    warnings = []
+    for stage in plan.stages:
+        try:
+            stored = [attempt for attempt in lab.store.attempts(stage=stage.name) if attempt.cell not in plan.cells]
+        except ResultsError as error:
+            return [f"the summary will refuse the results with exit code 4: {error}"]
+        newest = compare_newest(stored, plan.cells[0], stage, plan, lab)
+        cells = []
+        inputs: set[str] = set()
+        for attempt, difference in newest:
+            if difference.inputs:
+                cells.append(attempt.cell.label)
+                inputs.update(difference.inputs)
+        if cells:
+            names = sorted(inputs)
+            warnings.append(
+                f"stage {stage.name} was measured on {', '.join(cells)} with other inputs ({', '.join(names)}), so the "
+                "summary will refuse the results with exit code 4; add those versions to this run, or use --results"
+            )
+    return warnings
+
+
+def explain_uncommitted(plan: Plan, lab: Lab) -> str:
+    """Return why the claims keep the plan from starting, or an empty string."""
+    if plan.options.quick or lab.claims.state == "clean":
+        return ""
+    return f"{lab.claims.path} is not committed, so the results would not count: commit or restore it, or use --quick"
