@@ -2,11 +2,19 @@
 
 from __future__ import annotations
 
+import io
+import subprocess
 import tarfile
+import tempfile
 from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from filelock import FileLock, Timeout
 
 from lab.claims.history import ClaimFile
-from lab.core.model import Cell, Environment, Gate, Stamp
+from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environment, Gate, NodeError, Stamp
 from lab.results.importing import import_results
 from lab.results.store import Store
 from lab.runner import machines
@@ -49,3 +57,58 @@ def test_archives_are_unpacked_on_a_python_without_extraction_filters(tmp_path, 
     monkeypatch.setattr(tarfile.TarFile, "extractall", lambda self, path: extract(self, path))
     machines._unpack(machines._pack(tmp_path, "CLAIM.md"), tmp_path / "copy")
     assert (tmp_path / "copy/CLAIM.md").read_text() == "claims"
+
+
+@pytest.mark.skipif(not hasattr(tarfile, "data_filter"), reason="this Python has no extraction filters")
+def test_an_archive_cannot_write_outside_its_folder(tmp_path):
+    archive = io.BytesIO()
+    with tarfile.open(fileobj=archive, mode="w") as tar:
+        tar.addfile(tarfile.TarInfo("../outside"))
+
+    with pytest.raises(tarfile.OutsideDestinationError):
+        machines._unpack(archive.getvalue(), tmp_path / "copy")
+
+
+@pytest.fixture
+def worker(tmp_path, monkeypatch):
+    """Return a function that measures on a worker, where ``run`` replaces `lab run` and returns its exit code."""
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+
+    def measure(run):
+        def start(argv, **options):
+            Path(argv[argv.index("--results") + 1]).mkdir()
+            return subprocess.CompletedProcess(argv, run(argv), stderr="the last lines")
+
+        monkeypatch.setattr(subprocess, "run", start)
+        return machines.measure_on_worker(machines._pack(tmp_path), [])
+
+    return measure
+
+
+def test_a_worker_runs_one_local_node_at_a_time_and_leaves_nothing(worker, tmp_path):
+    def run(argv):
+        assert argv[:3] == ["setpriv", "--pdeathsig", "TERM"]
+        assert argv[argv.index("--provider") + 1] == "local"
+        with pytest.raises(Timeout), FileLock(tmp_path / "lab-cell.lock", timeout=0):
+            pass
+        return EXIT_OK
+
+    _, left_behind = worker(run)
+
+    assert left_behind == ""
+    assert list(tmp_path.glob("lab-cell-*")) == []
+
+
+def test_a_failed_node_fails_the_task_of_a_worker(worker):
+    with pytest.raises(NodeError, match="status 5: the last lines"):
+        worker(lambda argv: EXIT_NODE)
+
+
+def test_a_node_that_a_worker_left_behind_is_reported(worker, tmp_path):
+    result = worker(lambda argv: EXIT_LEFT_BEHIND)
+    task = Mock(status="finished", result=lambda: result)
+    errors = []
+    lab = Mock(store=Store(tmp_path / "here"), display=Mock(report_error=errors.append))
+
+    assert machines._receive_results(task, CELL, Mock(run_id="run"), lab) == EXIT_LEFT_BEHIND
+    assert errors[0].endswith("left behind on the worker: the last lines")
