@@ -29,7 +29,7 @@ AREAS = {
             "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
-            "lab.runner.records": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
+            "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["compare_newest", "find_reusable_attempt", "select_pending"],
             "lab.report.selection": [
                 "select",

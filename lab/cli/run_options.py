@@ -24,7 +24,7 @@ MAX_COST_HELP = "Do not start if the estimate exceeds this many US dollars."
 VersionsOption = Annotated[
     list[str] | None,
     typer.Option(
-        "--versions", help="v1.36.5,v1.37.1; 1.36 is the newest 1.36. Or folders of binaries.", rich_help_panel=MEASURE
+        "--versions", help="v1.36.5,v1.37.1; 1.36 is the pinned patch. Or folders of binaries.", rich_help_panel=MEASURE
     ),
 ]
 PresetOption = Annotated[

@@ -15,14 +15,7 @@ from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags
 from lab.cli.scan import RenderOption
 from lab.cli.try_plan import TryFlags, check_flags, make_plan
-from lab.core.model import (
-    EXIT_NODE,
-    EXIT_OK,
-    EXIT_UNKNOWN,
-    CleanupError,
-    NodeError,
-    combine_exit_codes,
-)
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, CleanupError, NodeError, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name

@@ -21,16 +21,7 @@ from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, is_tool_directory, may_create_pods
 from lab.manifest.podspecs import search
-from lab.manifest.read import (
-    SUFFIXES,
-    Item,
-    Problem,
-    find_files,
-    format_argument,
-    identify_file,
-    is_special_file,
-    read,
-)
+from lab.manifest.read import SUFFIXES, Item, Problem, find_files, format_argument, identify_file, is_special_file, read
 from lab.manifest.scope import Located, Placement, Scopes
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in

@@ -6,10 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 
 from lab.claims.judge import PAUSES, PROBLEM
-from lab.core.model import (
-    LabError,
-    NodeFault,
-)
+from lab.core.model import LabError, NodeFault
 from lab.results import revisions
 from lab.results.reading import read
 from lab.results.store import AttemptWriter

@@ -6,9 +6,7 @@ import time
 from collections.abc import Sequence
 from dataclasses import asdict
 
-from lab.core.model import (
-    Cell,
-)
+from lab.core.model import Cell
 from lab.kubernetes.contract import Cluster
 from lab.runner.bug_report import BugReport
 from lab.runner.estimate import describe_conditions, estimate_phases

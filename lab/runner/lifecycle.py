@@ -8,12 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from lab.core.model import (
-    Cell,
-    LabError,
-    NodeError,
-    NodeFault,
-)
+from lab.core.model import Cell, LabError, NodeError, NodeFault
 from lab.core.signals import ignore_signals
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
@@ -25,9 +20,7 @@ from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import (
-    select_pending,
-)
+from lab.runner.schedule import select_pending
 from lab.stages.steps import stage as steps
 from lab.stages.steps import upgrade
 

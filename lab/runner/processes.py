@@ -11,16 +11,7 @@ from multiprocessing import connection
 
 from lab.core.children import Child
 from lab.core.files import explain_os_error
-from lab.core.model import (
-    EXIT_BUG,
-    EXIT_OK,
-    Cell,
-    CleanupError,
-    Interrupted,
-    LabError,
-    NodeError,
-    ProviderRefusal,
-)
+from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, Interrupted, LabError, NodeError, ProviderRefusal
 from lab.core.signals import interrupt_on_signal
 from lab.runner import cores, keeping
 from lab.runner.lab import Lab

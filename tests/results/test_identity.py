@@ -17,7 +17,8 @@ from lab.results.identity import Difference, compare, identify, identify_plan, l
 from lab.results.reading import read_all
 from lab.results.revisions import CURRENT, REVISION, SOURCES
 from lab.results.store import Store
-from lab.runner.records import Lab, Plan
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
 from lab.runner.schedule import compare_newest, select_pending
 from lab.stages import by_name
 from lab.stages.common.contract import Options

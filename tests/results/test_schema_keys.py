@@ -21,7 +21,7 @@ from lab.nodes.contract import NodeOptions
 from lab.results.identity import compare, identify
 from lab.results.revisions import CURRENT, REVISION
 from lab.results.store import Store
-from lab.runner.records import Lab
+from lab.runner.lab import Lab
 from lab.stages import STAGES, by_name
 from lab.stages.common.contract import Options
 from tests.results.test_identity import NEW, SCRIPTS

@@ -10,23 +10,8 @@ from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
-from lab.stages.common.contract import (
-    Columns,
-    Entry,
-    Labels,
-    Measurement,
-    Table,
-    Tone,
-    format_range,
-    label_pods,
-)
-from lab.stages.cpu.observation import (
-    Shares,
-    ValidWindow,
-    compute_ratio,
-    group_cores,
-    select_valid,
-)
+from lab.stages.common.contract import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
+from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, select_valid
 from lab.stages.cpu.window import Usage
 from lab.stages.qos_class import choose_tone
 

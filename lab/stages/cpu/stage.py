@@ -18,15 +18,8 @@ from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.stages.common.contention import NEIGHBOURS, count_neighbour_processes, order_pods, sample_load
 from lab.stages.common.context import RunningPod, StageContext
-from lab.stages.common.contract import (
-    Options,
-    Setup,
-    Stage,
-)
-from lab.stages.cpu.observation import (
-    list_slots,
-    parse,
-)
+from lab.stages.common.contract import Options, Setup, Stage
+from lab.stages.cpu.observation import list_slots, parse
 from lab.stages.cpu.report import draw, notes, tables
 from lab.stages.cpu.values import RECORD
 from lab.stages.cpu.window import MAX_OUTSIDE_PODS, parse_window

@@ -6,14 +6,7 @@ import statistics
 from dataclasses import replace
 
 from lab.stages.common.declarations import NOT_COMPARED, SAMPLED, Alias, Collection, Field, Place, Record, locate_pod
-from lab.stages.cpu.observation import (
-    Shares,
-    ValidWindow,
-    compute_ratio,
-    group_cores,
-    is_complete,
-    select_valid,
-)
+from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 
 
 def _select_pod_cores(shares: Shares) -> dict[str, list[float] | None]:

@@ -10,15 +10,7 @@ from typing import Any
 
 from lab.core.model import Extended
 from lab.observe.inside import Sourced
-from lab.stages.common.declarations import (
-    SAMPLED,
-    Alias,
-    Collection,
-    Field,
-    Record,
-    locate_by_title,
-    locate_repetition,
-)
+from lab.stages.common.declarations import SAMPLED, Alias, Collection, Field, Record, locate_by_title, locate_repetition
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
 
 POD_TITLE = "(pod)"
