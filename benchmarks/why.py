@@ -55,8 +55,13 @@ def write_pods(path: Path, count: int, replicas: int) -> None:
         file.write('{"kind": "List", "items": [\n' if is_json else "kind: List\nitems:\n")
         for number in range(count):
             text = json.dumps(make_pod(number, replicas), indent=4)
-            file.write("," * bool(number) + text if is_json else yaml.dump([json.loads(text)], Dumper=yaml.CSafeDumper))
-        file.write("]}\n" * is_json)
+            if not is_json:
+                text = yaml.dump([json.loads(text)], Dumper=yaml.CSafeDumper)
+            elif number:
+                file.write(",")
+            file.write(text)
+        if is_json:
+            file.write("]}\n")
 
 
 def main() -> None:

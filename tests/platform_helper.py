@@ -14,7 +14,8 @@ def simulate(system):
 
 def run_lab(system, *args, code=0, cwd=None):
     """Check the exit code and return standard output, or standard error after a failure."""
-    argv, env = [sys.executable, "-m", "lab", *map(str, args)], {**os.environ, **simulate(system)}
+    argv = [sys.executable, "-m", "lab", *map(str, args)]
+    env = {**os.environ, **simulate(system)}
     result = subprocess.run(argv, env=env, cwd=cwd, capture_output=True, encoding="utf-8", check=False)
     print(result.stderr, result.stdout)
     assert result.returncode in (code if isinstance(code, tuple) else (code,))
