@@ -19,7 +19,8 @@ def test_the_class_claims_hold_under_qemu(cache, artifacts, tmp_path, monkeypatc
     monkeypatch.setenv("LAB_CACHE", str(cache))
     monkeypatch.setenv("LAB_ARTIFACTS", str(artifacts))
     monkeypatch.setenv("LAB_ACCEL", "kvm")
-    monkeypatch.setattr(provider, "start_qemu", partial(provider.start_qemu, accel="tcg"))
+    # With a thread per emulated CPU, the guest panicked with "Oops: int3" while it patched its scheduler's code.
+    monkeypatch.setattr(provider, "start_qemu", partial(provider.start_qemu, accel="tcg,thread=single"))
     monkeypatch.setattr(provider, "BOOT_S", 600.0)
     flags = ["--versions", NEWEST, "--stages", "class", "--quick", "--provider", "local", "--json"]
     # Other tests share this cache, and a node of theirs can still be running.
