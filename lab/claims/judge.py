@@ -27,6 +27,7 @@ LATER = "the claim was written in this form after the measurement: measure again
 
 MALFORMED = (ArithmeticError, AttributeError, LookupError, RecursionError, TypeError, ValueError)
 """The errors that unexpected output causes in a parser, such as a list in place of an object."""
+RAW_FILE = re.compile(r"[\w.-]+\.(json|jsonl|log|txt)")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -47,16 +48,16 @@ def judge(
     stage: Stage, cell: Cell, raw: Mapping[str, str], claims: Sequence[Claim], later: Container[str] = ()
 ) -> Judged:
     """Parse and judge the raw output of an attempt. Claims written ``later`` than the measurement are UNKNOWN."""
+    collection_error = raw.get(PROBLEM, "").strip()
     observation = None
     parse_error = ""
     if PAUSES not in raw:
-        observation, parse_error = _try_read(stage, stage.parse, raw)
+        observation, parse_error = _try_read(stage, stage.parse, raw, collection_error)
     mismatch = verify_components(cell, raw)
     view = None
     view_error = ""
     if observation is not None and not mismatch:
-        view, view_error = _try_read(stage, stage.view, observation)
-    collection_error = raw.get(PROBLEM, "").strip()
+        view, view_error = _try_read(stage, stage.view, observation, collection_error)
     problem = _join_reasons([collection_error, parse_error, mismatch, view_error])
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
@@ -92,15 +93,31 @@ def _read_steps(raw: Mapping[str, str]) -> list[JSON]:
         return []
 
 
-def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any) -> tuple[Any | None, str]:
-    """Return the result of ``read``, or None and the error message."""
+def _try_read(stage: Stage, read: Callable[[Any], Any], source: Any, collection_error: str) -> tuple[Any | None, str]:
+    """Return the result of ``read``, or None and the error message. A failed collection explains an absent file."""
     try:
         return read(source), ""
-    except LabError as error:
-        return None, str(error)
-    except MALFORMED as error:
+    except (LabError, *MALFORMED) as error:
+        if file := _find_absent_file(error):
+            return None, collection_error or f"{file} was not collected"
+        if isinstance(error, LabError):
+            return None, str(error)
         # Malformed output affects only the verdicts of this attempt.
-        return None, f"the {stage.name} stage's raw output could not be read: {type(error).__name__}: {error}"
+        return None, f"the {stage.name} stage's raw output could not be read: {_describe_malformed(error)}"
+
+
+def _find_absent_file(error: BaseException) -> str:
+    """Return the raw file whose absence caused a parser's error, or an empty string."""
+    cause = error.__cause__ or error
+    if isinstance(cause, KeyError) and cause.args and RAW_FILE.fullmatch(str(cause.args[0])):
+        return str(cause.args[0])
+    return ""
+
+
+def _describe_malformed(error: BaseException) -> str:
+    if isinstance(error, KeyError):
+        return f"it lacks {error}"
+    return f"{type(error).__name__}: {error}"
 
 
 def verify_components(cell: Cell, raw: Mapping[str, str]) -> str:
@@ -110,7 +127,7 @@ def verify_components(cell: Cell, raw: Mapping[str, str]) -> str:
     except LabError as error:
         return str(error)
     except MALFORMED as error:
-        return f"the versions and feature gates of the components could not be read: {type(error).__name__}: {error}"
+        return f"the versions and feature gates of the components could not be read: {_describe_malformed(error)}"
 
 
 def _verify_versions(cell: Cell, raw: Mapping[str, str]) -> str:

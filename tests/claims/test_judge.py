@@ -91,12 +91,11 @@ def test_only_claims_of_the_stage_and_for_the_cell_are_judged():
 
 
 def test_a_collection_error_is_the_reason_if_nothing_was_parsed():
-    raw = {judging.PROBLEM: "the node was lost\n"}
+    raw = {**COMPONENT_FILES, judging.PROBLEM: "the node was lost\n"}
     result = judging.judge(stage(), CELL, raw, [claim()])
 
     assert result.observation is None
-    assert result.problem.startswith("the node was lost; ")
-    assert "KeyError" in result.problem
+    assert result.problem == "the node was lost"
     assert result.verdicts[0].outcome == "UNKNOWN"
     assert result.verdicts[0].reason == result.problem
 
@@ -164,7 +163,7 @@ def test_a_missing_component_file_is_reported(name):
 
 
 def test_a_malformed_version_is_reported():
-    assert "KeyError" in judging.verify_components(CELL, {**COMPONENT_FILES, "apiserver-version.json": "{}"})
+    assert "it lacks 'gitVersion'" in judging.verify_components(CELL, {**COMPONENT_FILES, "apiserver-version.json": "{}"})
 
 
 # --- malformed output ---------------------------------------------------------------------------------------------------
@@ -182,7 +181,7 @@ def raising(error: Exception) -> Any:
     [
         (ParseError("not a list", "abc"), "not a list: 'abc'"),
         (Missing("nothing was measured"), "nothing was measured"),
-        (KeyError("spec"), "KeyError: 'spec'"),
+        (KeyError("spec"), "it lacks 'spec'"),
         (AttributeError("x"), "AttributeError: x"),
     ],
 )
@@ -210,7 +209,7 @@ def test_an_observation_that_the_view_cannot_read_is_kept_and_unknown():
     assert result.observation == {"value": 3}
     assert result.verdicts[0].outcome == "UNKNOWN"
     assert "number stage" in result.problem
-    assert result.problem.endswith("KeyError: 'other'")
+    assert result.problem.endswith("it lacks 'other'")
 
 
 @pytest.mark.parametrize("tested_stage", [by_name[name] for name in sorted({claim.stage for claim in claims()})])
