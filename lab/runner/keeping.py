@@ -6,7 +6,7 @@ import shlex
 import shutil
 from contextlib import suppress
 
-from lab.core.model import Cell, LabError
+from lab.core.model import Cell, LabError, TransportError
 from lab.experiment import NAMESPACE
 from lab.kubernetes import admission_policy
 from lab.kubernetes.contract import Cluster
@@ -45,6 +45,16 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
     return f"This cluster lacks {'; '.join(lacking)}."
 
 
+def check_reachable(cluster: Cluster) -> None:
+    """Raise TransportError if the node does not respond. One whose components have failed is still worth inspecting."""
+    try:
+        cluster.check_processes(force=True)
+    except TransportError:
+        raise
+    except LabError:
+        return
+
+
 def describe_failed_hand_over(lab: Lab) -> str:
     """Return the line that replaces the result of :func:`hand_over` after an error."""
     if lab.experiment.node.real_images:
@@ -66,6 +76,16 @@ def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab
         lines.append(price)
     lines.append(f"Open a shell: lab ssh {node.id}")
     lines.append(f"Delete it:    lab down {node.id}")
+    return "\n".join(lines)
+
+
+def describe_unreachable_node(cell: Cell, node: Node, lab: Lab) -> str:
+    """Return the closing lines about a node that may still run, and cost money, although the connection is lost."""
+    lines = [f"The node of {cell.label} does not respond, and has not been deleted.", describe_failed_hand_over(lab)]
+    if price := describe_price(lab):
+        lines.append(price)
+    lines.append(f"Try a shell: lab ssh {node.id}")
+    lines.append(f"Delete it:   lab down {node.id}")
     return "\n".join(lines)
 
 

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from lab.core.model import Cell, LabError, NodeError, NodeFault
+from lab.core.model import Cell, LabError, NodeError, NodeFault, TransportError
 from lab.core.signals import ignore_signals
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
@@ -186,22 +186,43 @@ def _check_node(node: Node, run: CellRun) -> None:
 
 
 def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:
-    """Announce the node and hand its cluster over. Only an announced node is kept."""
+    """Hand the cluster over and announce the node, unless its machine has exited. Only an announced node is kept."""
     lab = run.lab
+    if cause := node.explain_exit():
+        _give_up_node(cause, run)
+        return
     # The closing lines are lost if the main process is killed.
-    run.log(f"the node is kept until `lab down {node.id}`")
-    run.is_kept = True
+    run.log(f"handing the node over; `lab down {node.id}` deletes it")
     limits = keeping.describe_failed_hand_over(lab)
+    instructions = ""
     try:
         if run.cluster is not None:
             limits = _hand_over(run.cluster, run)
     except LabError as error:
-        if not run.has_aborted:
-            raise
-        # The error that ended the cell must not be replaced.
-        lab.display.report_error(f"{run.cell.label}: {lab.mask(str(error))}")
+        if isinstance(error, TransportError):
+            instructions = keeping.describe_unreachable_node(run.cell, node, lab)
+        if not node.explain_exit():
+            _raise_or_report(error, run)
     finally:
-        on_kept(keeping.describe_kept_node(run.cell, node, run.cluster, lab, limits))
+        cause = node.explain_exit()
+        if not cause:
+            run.is_kept = True
+            on_kept(instructions or keeping.describe_kept_node(run.cell, node, run.cluster, lab, limits))
+    if cause:
+        _give_up_node(cause, run)
+
+
+def _give_up_node(cause: str, run: CellRun) -> None:
+    run.log("the node is not kept, because it no longer runs")
+    _raise_or_report(NodeFault(cause), run)
+
+
+def _raise_or_report(error: LabError, run: CellRun) -> None:
+    """Raise an error of the hand-over, unless it would replace the one that ended the cell."""
+    if not run.has_aborted:
+        raise error
+    if str(error) not in run.bug_report.errors:
+        run.lab.display.report_error(f"{run.cell.label}: {run.lab.mask(str(error))}")
 
 
 def _hand_over(cluster: Cluster, run: CellRun) -> str:
@@ -211,4 +232,6 @@ def _hand_over(cluster: Cluster, run: CellRun) -> str:
     missing_services = ""
     if is_for_work and lab.needs_addons(run.plan):
         missing_services = _explain_missing_services(cluster.node, run)
-    return keeping.hand_over(cluster, lab, is_for_work=is_for_work, missing_services=missing_services)
+    limits = keeping.hand_over(cluster, lab, is_for_work=is_for_work, missing_services=missing_services)
+    keeping.check_reachable(cluster)
+    return limits

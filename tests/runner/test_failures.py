@@ -166,6 +166,42 @@ def test_a_machine_that_exited_is_the_cause_of_a_lost_connection(lab, capfd):
     assert capfd.readouterr().err == "v1.34.12: the machine was killed\n"
 
 
+@pytest.mark.parametrize("phase", [*PHASES, "hand-over"])
+@pytest.mark.parametrize("is_noticed", [True, False])
+def test_a_node_whose_machine_exited_is_not_kept(lab, notes, capfd, phase, is_noticed):
+    causes = [""]
+
+    def kill(**_):
+        causes.append("the machine was killed")
+        if is_noticed or phase == "install":
+            raise TransportError("Connection refused")
+
+    lab.provider.node_changes["explain_exit"] = lambda: causes[-1]
+    install = lab.kubernetes.install
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=kill)
+    kept = []
+
+    assert run(plan(act_during(phase, kill, lab), keep="always"), lab, kept.append) == EXIT_NODE
+    assert (notes.read(), kept) == (["made", "gone"], [])
+    assert capfd.readouterr().err == "v1.34.12: the machine was killed\n"
+
+
+@pytest.mark.parametrize(("error", "responds"), [(TransportError("timed out"), False), (NodeFault("exited"), True)])
+def test_a_node_that_does_not_respond_is_announced_as_such_with_its_price(lab, notes, error, responds):
+    lab.provider.price = Decimal("0.03571")
+    install = lab.kubernetes.install
+    check = Mock(side_effect=error)
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), check_processes=check)
+    kept = []
+
+    assert run(plan(replaying("class", raising(error)), keep="failed"), lab, kept.append) == EXIT_NODE
+    assert notes.read() == ["made", "kept"]
+    assert ("is kept" in kept[0]) == responds
+    assert ("does not respond" in kept[0]) != responds
+    assert "$0.036 an hour" in kept[0]
+    assert "lab down v1.34.12" in kept[0]
+
+
 def test_the_folder_holds_no_token_or_key(lab):
     key_lines = KeyPair.make().private.splitlines()
     tokens = [
