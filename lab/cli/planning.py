@@ -12,6 +12,7 @@ from lab.cli.run_options import Flags
 from lab.cli.setup import make_lab, open_releases, warn_about_real_images
 from lab.core.formatting import count
 from lab.core.model import Cell, UsageError
+from lab.core.texts import printable
 from lab.nodes import preflight
 
 if TYPE_CHECKING:
@@ -163,4 +164,36 @@ def describe(plan: Plan, lab: Lab, cost: Estimate) -> list[str]:
         for name in stage.pods(lab.experiment):
             pod = lab.experiment.substitute(name)
             substitutions[name] = pod.describe() if pod else []
-    return lines + format_substitutions(substitutions)
+    return lines + format_substitutions(substitutions) + _describe_node_access(plan, lab)
+
+
+def list_node_commands(plan: Plan, lab: Lab) -> list[str]:
+    """Return what the experiment itself runs on the nodes of a plan: its program, and the commands of its steps."""
+    if not plan.cells:
+        return []
+    experiment = lab.experiment
+    commands = [experiment.program.name] if experiment.program else []
+    if _has_steps(plan):
+        commands += experiment.list_node_commands()
+    return [lab.mask(command) for command in commands]
+
+
+def _describe_node_access(plan: Plan, lab: Lab) -> list[str]:
+    from lab.experiment.isolation import list_unchecked_settings
+
+    reach = "this machine and its network" if lab.provider.is_local else "its network"
+    settings = list_unchecked_settings(lab.experiment, with_steps=_has_steps(plan))
+    sections = {
+        f"Commands that run as root on the node, and can reach {reach}:": list_node_commands(plan, lab),
+        "Not checked by the isolation of real images, and able to undo it:": settings,
+    }
+    lines = []
+    for title, items in sections.items():
+        if items:
+            lines.append(title)
+            lines += [f"  {printable(item)}" for item in items]
+    return lines
+
+
+def _has_steps(plan: Plan) -> bool:
+    return any(stage.name == "steps" for stage in plan.stages)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 import typer
 
 from lab.cli import console, installed, provider_options, run_options
-from lab.cli.planning import describe, describe_rental, make_plan
+from lab.cli.planning import describe, describe_rental, list_node_commands, make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.results import FolderArgument
 from lab.cli.run_options import Flags
@@ -189,4 +189,5 @@ def _serialize_plan(plan: Plan, lab: Lab, cost: Estimate, distro: str) -> dict[s
         "nodes": len(plan.cells),
         "minutes": cost.minutes,
         "dollars": cost.dollars,
+        "node_commands": list_node_commands(plan, lab),
     }

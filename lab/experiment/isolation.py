@@ -1,4 +1,4 @@
-"""Refuses input that would give a real image access to the node, and through it to this machine."""
+"""Refuses input that would give a real image access to the node and this machine, and lists what is not checked."""
 
 from __future__ import annotations
 
@@ -37,6 +37,28 @@ def validate(experiment: Experiment) -> None:
             errors.append(f"{problem}, or run without real images")
     if errors:
         raise UsageError("\n".join(dict.fromkeys(errors)))
+
+
+def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list[str]:
+    """Describe the parts of ``cases.toml``, other than commands, that could undo the isolation of real images.
+
+    Values are left out, because a patch may write a Secret.
+    """
+    if not experiment.node.real_images:
+        return []
+    lines = []
+    if experiment.kubelet:
+        lines.append(f"[kubelet]: {', '.join(experiment.kubelet)}")
+    if parameters := experiment.node.kernel_parameters:
+        lines.append(f"[node] kernel_parameters: {', '.join(parameters)}")
+    steps = experiment.steps if with_steps else ()
+    for step in steps:
+        if step.kubelet:
+            lines.append(f"step {step.name}: kubelet settings {', '.join(step.kubelet)}")
+        if step.patch:
+            target = step.patch.object or f"pod/{step.patch.pod}"
+            lines.append(f"step {step.name}: a patch of {target}")
+    return lines
 
 
 def _find_problem(name: str, case: Case) -> str:

@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import json
 import shlex
 import shutil
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 
 from lab.core.model import Cell, LabError, TransportError
-from lab.experiment import NAMESPACE
+from lab.experiment import NAMESPACE, Experiment
 from lab.kubernetes import admission_policy
 from lab.kubernetes.contract import Cluster
+from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.contract import Node
 from lab.runner.lab import Lab
 
+SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
@@ -35,7 +39,8 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
     if cluster.extend is None:
         return f"This cluster lacks DNS, {ALWAYS_LACKING}."
     with_services = is_for_work and not missing_services
-    cluster.extend(with_services=with_services, disk_thresholds=is_for_work)
+    with _lift_system_quotas(cluster.kubectl, lab.experiment):
+        cluster.extend(with_services=with_services, disk_thresholds=is_for_work)
     lacking = []
     if not with_services and not cluster.has_services:
         lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")
@@ -43,6 +48,23 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
         lacking.append("access from pods to the node, the API and other networks")
     lacking.append(ALWAYS_LACKING)
     return f"This cluster lacks {'; '.join(lacking)}."
+
+
+@contextmanager
+def _lift_system_quotas(kubectl: Kubectl, experiment: Experiment) -> Iterator[None]:
+    """Remove the quotas of kube-system for the block. A stock cluster has its DNS Service before any quota."""
+    quotas = []
+    if any(kind == "ResourceQuota" for kind, _ in experiment.index_objects()):
+        quotas = kubectl.get("resourcequotas", "-n", SYSTEM_NAMESPACE)["items"]
+    if quotas:
+        kubectl.call("delete", "resourcequotas", "--all", "-n", SYSTEM_NAMESPACE, repeatable=True)
+    try:
+        yield
+    finally:
+        for quota in quotas:
+            metadata = {key: quota["metadata"].get(key) for key in ("name", "namespace", "labels", "annotations")}
+            header = {"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata}
+            kubectl.apply(json.dumps({**header, "spec": quota["spec"]}))
 
 
 def check_reachable(cluster: Cluster) -> None:

@@ -96,3 +96,86 @@ def test_the_warning_ends_once_kvm_can_be_probed(tmp_path, monkeypatch, capsys):
     image.cached(tmp_path).folder.mkdir(parents=True)
     warn_about_real_images(None)
     assert not capsys.readouterr().err
+
+
+CLAIM = """\
+```yaml
+id: succeeds
+stage: watch
+title: The pod runs
+when: "True"
+predict: "True"
+falsify: "False"
+```
+"""
+TRUSTED = """\
+program = "agent"
+kernel_parameters = ["cgroup_favordynmods=on"]
+[kubelet]
+staticPodURL = "http://localhost/pods"
+[stages.watch]
+[[steps]]
+name = "start"
+apply = "web"
+[[steps]]
+name = "inside"
+exec = { pod = "web", command = "echo inside" }
+[[steps]]
+name = "outside"
+exec = { node = true, command = "echo one\\necho two" }
+[[steps]]
+name = "debug"
+patch = { pod = "web", body = { metadata = { labels = { value = "hidden" } } } }
+[[steps]]
+name = "tune"
+kubelet = { maxPods = 50 }
+"""
+
+
+@pytest.fixture
+def show_plan(tmp_path, monkeypatch, capsys):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path / "cache"))
+    (tmp_path / "agent").write_text("#!/bin/sh\n")
+    (tmp_path / "agent").chmod(0o755)
+    (tmp_path / "CLAIM.md").write_text(CLAIM)
+
+    def show(*flags, cases=TRUSTED, real_images="true"):
+        container = {"name": "app", "image": "lab.local/busybox:1", "command": ["sleep", "9"]}
+        write_experiment(tmp_path, {"containers": [container]}, cases, real_images=real_images)
+        assert main(["plan", str(tmp_path), "--versions", "1.37", "--provider", "local", *flags]) == 0
+        return capsys.readouterr().out
+
+    return show
+
+
+def test_the_plan_lists_everything_that_is_exempt_from_the_isolation(show_plan):
+    lines = show_plan("--stages", "steps").splitlines()
+    start = lines.index("  agent") - 1
+    assert lines[start : start + 8] == [
+        "Commands that run as root on the node, and can reach this machine and its network:",
+        "  agent",
+        "  echo one\\necho two",
+        "Not checked by the isolation of real images, and able to undo it:",
+        "  [kubelet]: staticPodURL",
+        "  [node] kernel_parameters: cgroup_favordynmods=on",
+        "  step debug: a patch of pod/web",
+        "  step tune: kubelet settings maxPods",
+    ]
+
+
+def test_the_plan_lists_commands_on_the_node_without_real_images(show_plan):
+    output = show_plan("--stages", "steps", real_images="false")
+    assert "echo one" in output
+    assert "isolation" not in output
+
+
+@pytest.mark.parametrize(("stage", "commands"), [("steps", ["agent", "echo one\necho two"]), ("watch", ["agent"])])
+def test_the_plan_has_only_the_commands_of_its_stages(show_plan, stage, commands):
+    assert json.loads(show_plan("--stages", stage, "--json"))["node_commands"] == commands
+
+
+def test_a_plan_without_exemptions_mentions_none(show_plan):
+    output = show_plan("--stages", "watch", cases="[stages.watch]")
+    assert "on the node" not in output
+    assert "isolation" not in output
