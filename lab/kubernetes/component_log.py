@@ -15,6 +15,8 @@ FATAL = re.compile(
     r"|Shutdown request received"
 )
 ERROR = re.compile(r'^E\d{4} |level=error|"level":"error"')
+HARMLESS = re.compile(r'msg="(Remotedialer proxy error|Failed to connect to proxy)')
+"""A healthy k3s logs these every three seconds: its agent dials the advertised address, and the API is on loopback."""
 KLOG_HEADER = re.compile(r"\A[EF]\d{4} [\d:.]+ +\d+ \S+:\d+\] ")
 UNIT_START = re.compile(r"^Starting \S+\.service")
 UNIT_KILLED = re.compile(r"Main process exited, code=killed, status=\d+/(\w+)")
@@ -83,12 +85,12 @@ def find_last_error(log: str) -> str:
 
 
 def select_last_start(log: str) -> list[str]:
-    """Return the lines that are not blank, since systemd last started the unit."""
+    """Return the lines that are neither blank nor harmless errors, since systemd last started the unit."""
     lines: list[str] = []
     for line in log.splitlines():
         if UNIT_START.match(line):
             lines = []
-        elif line.strip():
+        elif line.strip() and not HARMLESS.search(line):
             lines.append(line)
     return lines
 

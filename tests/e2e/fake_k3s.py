@@ -11,6 +11,7 @@ import shutil
 import socket
 import subprocess
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -50,8 +51,12 @@ PACKAGED = [
 UNINITIALIZED = "node.cloudprovider.kubernetes.io/uninitialized"
 
 
-def log(level, message):
-    print(f'time="{time.strftime("%FT%TZ")}" level={level} msg="{message}"', file=sys.stderr, flush=True)
+def log(level, message, error=""):
+    line = f'time="{time.strftime("%FT%TZ")}" level={level} msg="{message}"'
+    if error:
+        line += f' error="{error}"'
+    # One write, so that the lines of the kubelet cannot split it.
+    os.write(2, f"{line}\n".encode())
 
 
 def fail(message):
@@ -156,6 +161,15 @@ def fill_page_cache():
                 pass
 
 
+def log_tunnel_errors():
+    """The agent dials the advertised address, on which nothing listens (pkg/agent/tunnel/tunnel.go)."""
+    refused = "dial tcp 203.0.113.1:6443: connect: connection refused"
+    while True:
+        log("error", "Failed to connect to proxy. Empty dialer response", error=refused)
+        log("error", "Remotedialer proxy error; reconnecting...", error=refused)
+        time.sleep(3)
+
+
 def serve():
     config = json.loads(Path("/etc/rancher/k3s/config.yaml").read_text())
     log("info", f"Starting k3s {RELEASE}")
@@ -165,6 +179,8 @@ def serve():
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
         systemd.connect(os.environ.pop("NOTIFY_SOCKET"))
         systemd.send(b"READY=1")
+    if config.get("bind-address") == "127.0.0.1":
+        threading.Thread(target=log_tunnel_errors, daemon=True).start()
     if (HOME / "exit-once").exists():
         # k3s-io/k3s#7328: a controller loses a race on the first start, and the installer's unit hides that.
         (HOME / "exit-once").unlink()

@@ -100,3 +100,14 @@ def test_a_fault_of_the_node_is_no_refusal(error, status, is_refusal):
     entry = f'"command failed" err="{error}"'
     log = f"E0115 08:00:00.000000 1 run.go:72] {entry}\nlab-kubelet.service: Main process exited, code={status}\n"
     assert find_refusal(log) == (entry if is_refusal else "")
+
+
+@pytest.mark.parametrize("explain", [explain_delay, explain_exit])
+@pytest.mark.parametrize(
+    "message", ["Failed to connect to proxy. Empty dialer response", "Remotedialer proxy error; reconnecting..."]
+)
+def test_the_tunnel_error_of_a_healthy_k3s_is_never_quoted(explain, message):
+    harmless = f'time="2026-12-26T07:00:04Z" level=error msg="{message}" error="connect: connection refused"'
+
+    assert explain("k3s", f"{ROUTINE_ERROR}\n{harmless}").endswith(ROUTINE_ERROR)
+    assert "proxy" not in explain("k3s", f"{NOISE}\n{harmless}")
