@@ -182,14 +182,24 @@ def _show_stage(finding: Finding, stage: str) -> None:
     _show_tables(tables)
     for text in footnotes:
         console.show(f"{text}.")
-    _show_list(list_notes(finding, finding.group.comparisons[stage]))
+    _show_list(_list_notes(finding, stage))
+
+
+def _list_notes(finding: Finding, stage: str) -> list[str]:
+    """List the notes of a stage, without a problem that the table of verdicts gives as a reason."""
+    comparison = finding.group.comparisons[stage]
+    attempts = []
+    for attempt in comparison.attempts:
+        is_reason = any(verdict.reason == attempt.problem for verdict in attempt.verdicts)
+        attempts.append(replace(attempt, problem="") if is_reason else attempt)
+    return list_notes(finding, replace(comparison, attempts=tuple(attempts)))
 
 
 def _explain_unknown(finding: Finding, *, with_notes: bool) -> None:
     """Print what the stages with an UNKNOWN verdict or a problem have recorded about it."""
     for stage, comparison in finding.group.comparisons.items():
         incomplete = [attempt for attempt in comparison.attempts if not attempt.is_complete]
-        notes = list_notes(finding, comparison)
+        notes = _list_notes(finding, stage)
         if incomplete and notes and with_notes:
             console.show(f"Notes on the {stage} stage:", "bold")
             _show_list(notes)

@@ -17,6 +17,7 @@ from lab.report.versions import explain_gates, name_exactly
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
 MIN_COLUMN = 12
+SAME_CAUSE = ": the same cause as above"
 
 TextTable = tuple[list[str], list[list[str]]]
 """The header and the rows."""
@@ -72,9 +73,14 @@ def _to_plain_text(grid: Grid) -> TextTable:
 
 
 def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool) -> TextTable:
-    """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line."""
+    """Return header and rows: a row per claim and verdict, the worst first. Versions with one reason share a line.
+
+    The cause of a failed stage is given for its first claim only.
+    """
     labels = {cell.name: cell.label for cell in finding.group.cells}
     verdicts = finding.verdicts()
+    causes = {attempt.problem for attempt in finding.group.attempts if attempt.problem}
+    shown: set[tuple[str, str, str]] = set()
     rows = []
     for outcome, claim in product(WORST_FIRST, finding.claims):
         versions_by_reason: dict[str, list[str]] = {}
@@ -82,6 +88,10 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
             is_notable = outcome is not Outcome.HELD or verdict.warning
             if verdict.outcome is outcome and (with_held or is_notable):
                 reason = f": {verdict.reason}" if with_values or is_notable else ""
+                if verdict.reason in causes:
+                    if (cell, claim.stage, reason) in shown:
+                        reason = SAME_CAUSE
+                    shown.add((cell, claim.stage, reason))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
         lines = [", ".join(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:

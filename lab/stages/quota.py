@@ -58,10 +58,10 @@ def _wait_for_quota(ctx: StageContext) -> None:
     def probe() -> tuple[bool, str]:
         quota = ctx.kubectl.get("resourcequota", "no-besteffort", "-n", NAMESPACE)
         account = ctx.kubectl.call("get", "serviceaccount", "default", "-n", NAMESPACE, check=False, repeatable=True)
-        status = quota.get("status", {})
-        ready = "pods" in status.get("used", {}) and account.exit_status == 0
+        if "pods" not in quota.get("status", {}).get("used", {}):
+            return False, "the quota controller has not counted the pods"
         error = account.stderr.strip()[-100:]
-        return ready, f"status {status}, account {error}"
+        return account.exit_status == 0, f"the default ServiceAccount cannot be read: {error}"
 
     poll(ctx, "the quota's status", probe, Deadline.after(60))
 

@@ -6,6 +6,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
+from tests.cli.conftest import CLAIM
 
 RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
 
@@ -68,6 +69,14 @@ def test_an_unknown_verdict_comes_with_the_messages_of_kubernetes(experiment, no
     out = capfd.readouterr().out
     assert out.count("emp-burstable: executable file not found") == 1
     assert "Pulled" not in out
+
+
+def test_the_cause_of_a_failed_stage_is_printed_once_for_all_its_claims(experiment, node, capfd):
+    experiment.write(CLAIM + CLAIM.replace("is-burstable", "is-still-burstable"))
+    del node.texts["cgroups.jsonl"]
+    assert main([*RUN, "--quick"]) == EXIT_UNKNOWN
+    out = capfd.readouterr().out
+    assert out.count("cgroups.jsonl was not collected") == out.count("the same cause as above") == 1
 
 
 def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, monkeypatch):

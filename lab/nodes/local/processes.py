@@ -54,7 +54,7 @@ def kill_all(folder: Path) -> None:
             with contextlib.suppress(ProcessLookupError):
                 # Kill the group: User-Mode Linux's helper processes lack the environment variable.
                 os.killpg(os.getpgid(pid), signal.SIGKILL)
-        return not pids, f"processes {pids}"
+        return not pids, f"processes {', '.join(map(str, pids))}"
 
     try:
         wait_until("its processes to exit", probe, Deadline.after(KILLED_S), interval_s=0.05)

@@ -223,7 +223,8 @@ def _find_order(
             order.append(name)
     expected = sorted(names.values())
     if sorted(order) != expected:
-        problems.append(f"the log shows evictions of {order or 'no pod'}, expected all of {expected}")
+        evicted = ", ".join(order) or "no pod"
+        problems.append(f"the log shows evictions of {evicted}, expected all of {', '.join(expected)}")
         return None
     return tuple(order) if consistent else None
 

@@ -169,14 +169,14 @@ def _wait_for_statistics(ctx: StageContext) -> None:
         pods = ctx.list_pods()
         summary = ctx.host.run(Command(argv=argv, repeatable=True)).stdout
         usage_bytes = json.loads(summary).get("pods", {})
-        lagging = {}
+        lagging = []
         for name in ctx.experiment.pods:
             reported_bytes = usage_bytes.get(f"{NAMESPACE}/{name}") or 0
             reported_mib = reported_bytes // MIB
             expected_mib = ctx.experiment.cases[name].allocated_mib
             if read_status(pods.get(name)).is_running and reported_mib < expected_mib:
-                lagging[name] = f"{reported_mib} of {expected_mib} MiB"
-        return not lagging, str(lagging)
+                lagging.append(f"{name} uses {reported_mib} of {expected_mib} MiB")
+        return not lagging, ", ".join(lagging)
 
     poll(
         ctx,

@@ -109,6 +109,6 @@ def _wait_until_node_is_available(ctx: StageContext) -> None:
         node = ctx.kubectl.get("node", NODE)
         taints = [taint["key"] for taint in node["spec"].get("taints", ())]
         is_available = not any(taint in UNAVAILABLE_TAINTS for taint in taints)
-        return is_available, f"taints {taints}"
+        return is_available, f"it has the taints {', '.join(taints)}"
 
     poll(ctx, "the node controller to remove its taints", probe, Deadline.after(NODE_LOST_S))

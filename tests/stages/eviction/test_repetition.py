@@ -266,7 +266,7 @@ def test_the_order_is_none_unless_every_pod_is_evicted_once(log):
     result = repetition(log=log)
 
     assert (result.order, result.models, result.undecided) == (None, None, "")
-    assert any("['a', 'b']" in text for text in result.problems)
+    assert any("expected all of a, b" in text for text in result.problems)
 
 
 def test_an_eviction_that_contradicts_the_ranking_makes_the_order_none():
