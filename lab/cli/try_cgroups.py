@@ -106,7 +106,7 @@ def _show_substitutions(titles: Mapping[str, str], readings: Sequence[Reading]) 
     for run in readings:
         for name, admission in read_admissions(run.raw()).items():
             if admission.qos:
-                by_title[titles[name]] = admission.substitutions
+                by_title[titles[name]] = admission
     console.show("")
     try_substitutions.show(by_title)
 

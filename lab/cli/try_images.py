@@ -102,7 +102,7 @@ def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], dura
     for run in readings:
         for name, admission in read_admissions(run.raw()).items():
             if admission.qos and name in titles:
-                substitutions[titles[name]] = admission.substitutions
+                substitutions[titles[name]] = admission
         for line in run.raw().get(REJECTED_OBJECTS, "").splitlines():
             rejections.append((run.cell.version, line))
     console.show("")

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Mapping, Set
 
 from lab.cli import console
 from lab.cli.setup import is_verbose
 from lab.core.texts import printable
 from lab.experiment.substitution import decisions
-from lab.experiment.substitution.table import HANDLER, TABLE
+from lab.experiment.substitution.table import list_applied
 from lab.manifest.workloads import Workload
 from lab.stages.common.admission import Admission, format_substitutions
 
@@ -25,28 +25,22 @@ def list_deciding(workload: Workload, admission: Admission, values: Set[str]) ->
         return []
     if workload.get_context("ResourceQuota"):
         values = values | decisions.QUOTA
-    rows = {row.name: row for row in (*TABLE, HANDLER)}
     lines = []
-    for line in admission.substitutions:
-        row = rows[_parse_name(line)]
-        if any(decision.values & values and decision.applies(pod) for decision in row.decides):
-            lines.append(line)
+    for row, effect in list_applied(pod.effects):
+        if any(decision.values & values and decision.list_containers(pod, effect) for decision in row.decides):
+            lines.append(row.describe(effect.names))
     return lines
 
 
-def show(by_pod: dict[str, list[str]]) -> None:
+def show(by_pod: Mapping[str, Admission]) -> None:
     """Print the kinds of substitution, or with ``--verbose`` what each of them changed in which pod."""
     if is_verbose():
-        for line in format_substitutions(by_pod):
+        lines = {title: admission.substitutions for title, admission in by_pod.items()}
+        for line in format_substitutions(lines):
             console.show(printable(line), "dim")
         return
     names: dict[str, None] = {}
-    for lines in by_pod.values():
-        names |= dict.fromkeys(map(_parse_name, lines))
+    for admission in by_pod.values():
+        names |= dict.fromkeys(row.name for row, _ in list_applied(admission.effects))
     if names:
         console.show(printable(f"Substituted: {', '.join(names)}. `lab --verbose try` has the details."), "dim")
-
-
-def _parse_name(line: str) -> str:
-    """Return the row of a line such as ``placement (nodeSelector): removed``."""
-    return line.partition(":")[0].partition(" (")[0]

@@ -370,8 +370,13 @@ def find_folder(path: Path | None) -> Path | None:
 def _build_cases(manifests: Manifests) -> dict[str, Case]:
     cases = {}
     for name, spec in manifests.pods.items():
-        metadata = manifests.metadata[name]
-        cases[name] = Case(name=name, spec=spec, metadata=metadata, origin=manifests.origins[name])
+        cases[name] = Case(
+            name=name,
+            spec=spec,
+            metadata=manifests.metadata[name],
+            origin=manifests.origins[name],
+            new_volumes=manifests.new_volumes[name],
+        )
     for name, objects in manifests.objects.items():
         cases[name] = Case(template="", objects=tuple(objects))
     return cases

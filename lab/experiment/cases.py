@@ -39,6 +39,8 @@ class Case(TemplateCase, frozen=True):
     objects: tuple[JSON, ...] = ()
     origin: str = ""
     """The kind, name and location of its manifest."""
+    new_volumes: tuple[str, ...] = ()
+    """The volumes for which its StatefulSet creates an empty filesystem."""
     home: str = ""
     """The namespace in which the API server judges the original, if the pod runs in another."""
     is_optional: bool = False
@@ -98,6 +100,7 @@ def decode_case(name: str, table: JSON, manifest: Case | None = None) -> Case:
         spec=manifest.spec,
         metadata=manifest.metadata,
         origin=manifest.origin,
+        new_volumes=manifest.new_volumes,
     )
     loads = case.load or {}
     first = case.containers[0]

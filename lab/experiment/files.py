@@ -12,6 +12,7 @@ from lab.core.model import JSON, UsageError, sha256_json
 from lab.core.texts import read_text
 from lab.experiment.cases import list_containers
 from lab.experiment.mistakes import find_quantity_error, is_tolerated, list_pod_mistakes
+from lab.manifest.controllers import list_new_volumes
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
 from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, is_special_file, read
@@ -39,6 +40,7 @@ class Manifests:
     metadata: dict[str, JSON] = field(default_factory=dict)
     objects: dict[str, list[JSON]] = field(default_factory=dict)
     origins: dict[str, str] = field(default_factory=dict)
+    new_volumes: dict[str, tuple[str, ...]] = field(default_factory=dict)
     warnings: list[str] = field(default_factory=list)
     mistakes: dict[str, list[str]] = field(default_factory=dict)
 
@@ -79,6 +81,7 @@ def _add_pod(manifests: Manifests, item: Item, kind: str, name: str, build: Call
     manifests.pods[name] = spec
     manifests.metadata[name] = metadata
     manifests.origins[name] = f"{kind} {name} ({item.file}:{item.first_line or 1})"
+    manifests.new_volumes[name] = list_new_volumes(item.value)
     mistakes = list_pod_mistakes(spec)
     manifests.mistakes[name] = [f"{item.file}: pod {name}: {mistake}" for mistake in mistakes]
     if count := _describe_count(item.value):

@@ -37,6 +37,20 @@ def add_identity(pod: JSON, workload: Workload) -> None:
         _add_job(pod, f"{_get_name(workload)}-{SCHEDULED_MINUTE}", job)
 
 
+def list_new_volumes(owner: Object) -> tuple[str, ...]:
+    """Return the volumes for which a StatefulSet creates an empty filesystem."""
+    templates = list_mappings(get_mapping(owner, "spec"), "volumeClaimTemplates")
+    empty = filter(starts_empty, templates)
+    return tuple(str(get_mapping(template, "metadata").get("name")) for template in empty)
+
+
+def starts_empty(claim_template: Object) -> bool:
+    """Return whether the claim gets a new filesystem, and not a copy, an existing volume or a block device."""
+    spec = get_mapping(claim_template, "spec")
+    has_source = any(spec.get(key) for key in ("dataSource", "dataSourceRef", "volumeName", "selector"))
+    return not has_source and spec.get("volumeMode") != "Block" and spec.get("storageClassName") != ""
+
+
 def _get_name(workload: Workload) -> str:
     metadata = get_mapping(workload.owner, "metadata")
     if metadata.get("generateName") and not metadata.get("name"):

@@ -11,7 +11,6 @@ from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.experiment.substitution.edited import EditedPod
 from lab.stages import by_name
 from lab.stages.common.shapes import describe_view
 
@@ -52,7 +51,7 @@ def list_warnings(claims: Sequence[Claim], experiment: Experiment) -> list[str]:
     pods = {}
     for name in experiment.pods:
         if pod := experiment.substitute(name):
-            pods[name] = EditedPod.from_lines(pod.original["spec"], pod.pod["spec"], pod.describe())
+            pods[name] = pod.to_edited()
     warnings = []
     for claim in claims:
         measured = {name: pods[name] for name in _list_pods(claim.stage, experiment) if name in pods}

@@ -37,6 +37,10 @@ name = "inside"
 exec = { pod = "web", command = "id" }
 
 [[steps]]
+name = "beside"
+exec = { pod = "web", container = "proxy", command = "id" }
+
+[[steps]]
 name = "elsewhere"
 exec = { pod = "other", command = "id" }
 
@@ -51,6 +55,10 @@ OUTPUT = "steps.inside.output"
 PROBE = {"exec": {"command": ["false"]}}
 GPU = {"resources": {"limits": {"a.io/gpu": 1}}}
 QUOTA = {"kind": "ResourceQuota", "metadata": {"name": "gpus"}, "spec": {"hard": {"requests.a.io/gpu": 1}}}
+MOUNT = {"volumeMounts": [{"name": "data", "mountPath": "/data"}]}
+ABSENT = {"envFrom": [{"secretRef": {"name": "absent"}}]}
+EPHEMERAL = {"volumes": [{"name": "data", "ephemeral": {"volumeClaimTemplate": {"spec": {}}}}]}
+CLAIM = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}
 KATA = {"kind": "RuntimeClass", "metadata": {"name": "kata"}, "handler": "kata"}
 EXAMPLES = {
     "ServiceAccount": (OUTPUT, {"spec": {"serviceAccountName": "shop", "automountServiceAccountToken": True}}),
@@ -61,8 +69,8 @@ EXAMPLES = {
     "defaults": (f"{WEB}.shutdown_s", {"spec": {"terminationGracePeriodSeconds": None}}),
     "restart policy": (f"{WEB}.restarts", {"cases": LOAD}),
     "probes and hooks": (f"{WEB}.restarts", {"container": {"livenessProbe": PROBE}}),
-    "variables": (OUTPUT, {"container": {"envFrom": [{"secretRef": {"name": "absent"}}]}}),
-    "volumes": (OUTPUT, {"spec": {"volumes": [{"name": "logs", "hostPath": {"path": "/var/log"}}]}}),
+    "variables": (OUTPUT, {"container": ABSENT}),
+    "volumes": (OUTPUT, {"container": MOUNT, "spec": {"volumes": [{"name": "data", "hostPath": {"path": "/a"}}]}}),
     "network": (f"{WEB}.phase", {"container": {"ports": [{"containerPort": 80, "hostPort": 80}]}}),
     "user": (OUTPUT, {"spec": {"securityContext": {"runAsNonRoot": True}}}),
     "page cache": (OUTPUT, {"spec": {"securityContext": {"runAsUser": 5}}, "cases": "[cases.web]\nfile_mib = 1\n"}),
@@ -71,11 +79,9 @@ EXAMPLES = {
     "devices": (f"{WEB}.phase", {"container": GPU}),
     "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
     "API token": (f"{WEB}.restarts", {"spec": {"serviceAccountName": "shop"}, "cases": REAL}),
-    "persistent volumes": (
-        "steps.a.evicted",
-        {"spec": {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]}, "cases": REAL},
-    ),
-    "missing objects": (f"{WEB}.phase", {"container": {"envFrom": [{"secretRef": {"name": "absent"}}]}, "cases": REAL}),
+    "new volumes": ("steps.a.evicted", {"container": MOUNT, "spec": EPHEMERAL, "cases": REAL}),
+    "persistent volumes": (f"{WEB}.restarts", {"container": MOUNT, "spec": CLAIM, "cases": REAL}),
+    "missing objects": (f"{WEB}.phase", {"container": ABSENT, "cases": REAL}),
     "Services and DNS": (f"{WEB}.restarts", {"container": {"args": ["postgres://db/shop"]}, "cases": REAL}),
 }
 """For every row that decides something: a value that it decides, and a pod to which it applies."""
@@ -94,12 +100,12 @@ def warn(tmp_path):
         fields = {"terminationGracePeriodSeconds": 5, "containers": containers, **dict(spec)}
         return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": name}, "spec": fields}
 
-    def warn(expression, *, container=(), spec=(), objects=(), cases="", stage="steps"):
+    def warn(expression, *, container=(), spec=(), objects=(), cases="", steps="", stage="steps"):
         folder = tmp_path / "manifests"
         folder.mkdir(exist_ok=True)
         documents = [build_pod("web", container, spec), build_pod("other"), *objects]
         (folder / "pods.yaml").write_text(yaml.safe_dump_all(documents))
-        (folder / "cases.toml").write_text(cases + STEPS + EXEC)
+        (folder / "cases.toml").write_text(cases + STEPS + EXEC + steps)
         return "".join(list_warnings([build_claim(expression, stage)], Experiment.load(tmp_path)))
 
     return warn
@@ -107,7 +113,7 @@ def warn(tmp_path):
 
 def test_a_row_has_to_say_what_it_decides():
     with pytest.raises(TypeError, match="decides"):
-        Substitution(name="new", reason="none")
+        Substitution(id="new", name="new", reason="none")
     assert ROWS.keys() - EXAMPLES.keys() == {"running state", "missing image", "image pull"}
     assert {name for name, row in ROWS.items() if row.decides} == EXAMPLES.keys()
 
@@ -117,7 +123,8 @@ def test_a_row_warns_about_its_values_with_a_remedy(warn, name):
     expression, pod = EXAMPLES[name]
     warning = warn(expression, **pod)
 
-    decisions = [decision for decision in ROWS[name].decides if decision.action.format(pods="web") in warning]
+    about_pod = warning.replace("web/app", "web")
+    decisions = [decision for decision in ROWS[name].decides if decision.action.format(pods="web") in about_pod]
     assert decisions
     assert decisions[0].remedy in warning
     assert "other" not in warning
@@ -175,6 +182,129 @@ def test_a_load_replaces_the_program_on_request_but_not_its_probes_or_its_neighb
     assert "program" in warn(f"{WEB}.containers.app.ended", container={"image": "nginx"}, cases=proxy_load)
 
 
+@pytest.mark.parametrize("value", [f"{WEB}.restarts", f"{WEB}.phase", "steps.a.killed", "steps.a.duration_s", OUTPUT])
+def test_a_load_on_one_container_does_not_hide_the_program_of_another(warn, value):
+    cases = "[cases.web.load]\nproxy = { memory_mib = 20 }\n"
+    assert "replaces the program of web/app" in warn(value, container={"command": ["false"]}, cases=cases)
+
+
+@pytest.mark.parametrize(
+    "pod",
+    [
+        *(EXAMPLES[name][1] for name in ("image and command", "variables", "volumes", "devices", "page cache")),
+        *(EXAMPLES[name][1] for name in ("new volumes", "persistent volumes", "missing objects", "Services and DNS")),
+        {"container": {"securityContext": {"runAsNonRoot": True}}},
+        {"container": {"securityContext": {"appArmorProfile": {"type": "RuntimeDefault"}}}, "cases": REAL},
+    ],
+)
+def test_a_change_to_one_container_does_not_decide_the_values_of_another(warn, pod):
+    assert "web/app" in warn(OUTPUT, **pod)
+    assert warn("steps.beside.output", **pod) == ""
+    assert warn(f"{WEB}.containers.proxy.exit_code", **pod) == ""
+    assert warn(f"{WEB}.containers.proxy.ready", **pod) == ""
+
+
+def test_a_change_to_the_pod_reaches_every_container(warn):
+    assert "runs web as user" in warn("steps.beside.output", **EXAMPLES["user"][1])
+
+
+@pytest.mark.parametrize(
+    ("pod", "is_decided"),
+    [
+        ({"spec": {"initContainers": [{"name": "first", "image": "nginx"}]}}, True),
+        ({"spec": {"initContainers": [{"name": "first", "restartPolicy": "Always", "startupProbe": PROBE}]}}, True),
+        ({"spec": {"initContainers": [{"name": "first", "restartPolicy": "Always", "readinessProbe": PROBE}]}}, False),
+        ({"container": {"lifecycle": {"postStart": PROBE}}}, True),
+        ({"container": {"startupProbe": PROBE}}, False),
+    ],
+)
+def test_a_container_waits_only_for_those_that_hold_up_its_start(warn, pod, is_decided):
+    assert bool(warn(f"{WEB}.containers.proxy.ready", **pod)) == is_decided
+
+
+NO_GRACE = {"spec": {"terminationGracePeriodSeconds": None}}
+PRE_STOP = {"container": {"lifecycle": {"preStop": PROBE}}}
+LIVENESS = {"container": {"livenessProbe": PROBE}}
+READINESS = {"container": {"readinessProbe": PROBE}}
+SERVER = {"container": {"command": ["server"]}}
+
+
+@pytest.mark.parametrize(
+    ("step", "pod", "is_decided"),
+    [
+        ('delete = "web"', NO_GRACE, True),
+        ('delete = "web"', PRE_STOP, True),
+        ('delete = "web"', READINESS, False),
+        ('delete = "other"', NO_GRACE, False),
+        ('delete = "web"\nuntil_gone = false\nuntil = "5 s"', NO_GRACE, False),
+        ('wait = "pod web gone"', NO_GRACE, True),
+        ('apply = "web"', NO_GRACE, False),
+        ('apply = "web"', PRE_STOP, False),
+        ('apply = "web"', READINESS, True),
+        ('apply = "web"\nuntil = "5 s"', READINESS, False),
+        ('restart = "kubelet"\nuntil = "pod web Ready"', READINESS, True),
+        ('restart = "kubelet"\nuntil = "pod other Ready"', READINESS, False),
+        ('restart = "kubelet"\nafter = "pod web Ready"', READINESS, False),
+        ('wait = "settled"', READINESS, True),
+        ('wait = "pod web NotReady"', READINESS, True),
+        ('wait = "pod web restarted"', READINESS, False),
+        ('wait = "pod web restarted"', LIVENESS, True),
+        ('wait = "pod web started"', LIVENESS, True),
+        ('wait = "pod web Failed"', SERVER, True),
+        ('wait = "killed 1"', SERVER, True),
+        ('wait = "evicting 1"', SERVER, True),
+        ('wait = "5 s"', SERVER, False),
+        ('exec = { pod = "web", command = "id" }', SERVER, True),
+    ],
+)
+def test_a_duration_is_decided_by_what_the_step_waits_for(warn, step, pod, is_decided):
+    warning = warn("steps.last.duration_s", steps=f'[[steps]]\nname = "last"\n{step}\n', **pod)
+    assert ("can decide duration_s" in warning) == is_decided
+
+
+def build_stateful_set(claim=(), container=(), spec=()):
+    containers = [{"name": "redis", "image": "redis", **MOUNT, **dict(container)}]
+    fields = {
+        "template": {"spec": {"containers": containers, **dict(spec)}},
+        "volumeClaimTemplates": [{"metadata": {"name": "data"}, "spec": dict(claim)}],
+    }
+    return {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "db"}, "spec": fields}
+
+
+RECREATE = """
+[[steps]]
+name = "first"
+apply = "db"
+
+[[steps]]
+name = "stop"
+delete = "db"
+
+[[steps]]
+name = "second"
+apply = "db"
+"""
+
+
+@pytest.mark.parametrize(
+    ("step", "fields", "action"),
+    [
+        ("stop", {}, ""),
+        ("stop", {"spec": {"securityContext": {"runAsUser": 999, "fsGroup": 999}}}, ""),
+        ("stop", {"spec": {"securityContext": {"runAsUser": 999}}}, "lets any user write"),
+        ("stop", {"container": {"resources": {"limits": {"ephemeral-storage": "1Gi"}}}}, "replaces the new volumes"),
+        ("stop", {"claim": {"dataSource": {"kind": "VolumeSnapshot", "name": "a"}}}, "replaces the persistent"),
+        ("stop", {"claim": {"storageClassName": ""}}, "replaces the persistent"),
+        ("second", {}, "loses the data"),
+    ],
+)
+def test_a_claim_template_decides_an_exit_only_if_it_differs_from_an_empty_dir(warn, step, fields, action):
+    expression = f"steps.{step}.pods.db.containers.redis.exit_code"
+    warning = warn(expression, objects=[build_stateful_set(**fields)], cases=REAL, steps=RECREATE)
+    assert action in warning
+    assert bool(warning) == bool(action)
+
+
 def test_an_init_container_without_a_load_does_not_hide_the_program(warn):
     spec = {"initContainers": [{"name": "migrate", "image": "any"}]}
     assert "program" in warn(f"{WEB}.shutdown_s", container={"image": "nginx"}, spec=spec)
@@ -209,7 +339,7 @@ def test_only_the_pods_and_containers_that_a_claim_reads_count(warn, expression,
         ({"livenessProbe": PROBE}, {"restarts", "ready"}),
         ({"readinessProbe": PROBE}, {"ready"}),
         ({"startupProbe": PROBE}, {"restarts", "ready", "shutdown_s"}),
-        ({"lifecycle": {"postStart": PROBE}}, {"restarts", "ready"}),
+        ({"lifecycle": {"postStart": PROBE}}, {"restarts", "ready", "shutdown_s"}),
         ({"lifecycle": {"preStop": PROBE}}, {"shutdown_s"}),
     ],
 )
@@ -221,7 +351,7 @@ def test_each_probe_and_hook_decides_its_own_values(warn, container, decided):
 def test_the_remedy_removes_the_warning(warn):
     container = {"command": ["server"], "livenessProbe": PROBE}
     assert warn(f"{WEB}.restarts", container=container) == (
-        "claim c: the lab replaces the program of web and removes the liveness probe of web, "
+        "claim c: the lab replaces the program of web/app and removes the liveness probe of web/app, "
         "which can decide restarts: set real_images = true in [node]"
     )
     assert warn(f"{WEB}.restarts", container=container, cases=REAL) == ""
@@ -241,6 +371,10 @@ def test_the_verdict_about_a_static_pod_has_the_warning(warn, tmp_path):
         cluster=None, experiment=Experiment.load(tmp_path), save=raw.__setitem__, params={}, seed=0, progress=print
     )
     ctx.record_static_pod("web")
+
+    # A verdict does not depend on the wording.
+    (file,) = raw
+    raw[file] = json.dumps(json.loads(raw[file]) | {"substitutions": ["checks: dropped"]})
 
     (verdict,) = judge(by_name["steps"], cell_of("v1.37.1"), raw, [build_claim(expression)]).verdicts
     assert "liveness probe" in verdict.warning

@@ -163,7 +163,9 @@ def test_a_missing_component_file_is_reported(name):
 
 
 def test_a_malformed_version_is_reported():
-    assert "it lacks 'gitVersion'" in judging.verify_components(CELL, {**COMPONENT_FILES, "apiserver-version.json": "{}"})
+    assert "it lacks 'gitVersion'" in judging.verify_components(
+        CELL, {**COMPONENT_FILES, "apiserver-version.json": "{}"}
+    )
 
 
 # --- malformed output ---------------------------------------------------------------------------------------------------

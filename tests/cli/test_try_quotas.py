@@ -6,12 +6,19 @@ import pytest
 
 from lab.cli import try_quotas, try_substitutions
 from lab.cli.try_substitutions import CGROUP_VALUES, WATCHED_VALUES
-from lab.stages.common.admission import read_admissions
+from lab.experiment.substitution.records import read_effects
+from lab.stages.common.admission import Admission, read_admissions
 from tests.quota_helper import Server, make_workload, roll, submit
 
+
+def build_admission(*lines):
+    effects = read_effects({"substitutions": lines})
+    return Admission(qos="Burstable", warnings=[], substitutions=list(lines), effects=effects)
+
+
 SUBSTITUTIONS = {
-    "Deployment a": ["defaults: hostNetwork (mostly)", "placement (nodeSelector, affinity): removed"],
-    "Deployment b": ["defaults: hostNetwork (mostly)"],
+    "Deployment a": build_admission("defaults: hostNetwork (mostly)", "placement (nodeSelector, affinity): removed"),
+    "Deployment b": build_admission("defaults: hostNetwork (mostly)"),
 }
 
 

@@ -8,18 +8,26 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from lab.experiment.substitution.edited import EditedPod
-from lab.manifest.workloads import list_mappings
+from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.manifest.workloads import get_mapping, list_mappings
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Decision:
-    """Values that a row decides in the pods to which it ``applies``. ``action`` follows the words "the lab"."""
+    """Values that a row decides. ``action`` follows the words "the lab".
+
+    ``applies`` is asked once for each container that notices the row, with a pod that has only this container.
+    """
 
     values: frozenset[str]
     action: str
     remedy: str
     applies: Callable[[EditedPod], bool] = lambda pod: True
+
+    def list_containers(self, pod: EditedPod, effect: Effect) -> list[str]:
+        """Return the containers through which a row with this effect decides the values."""
+        reached = [name for name in pod.container_names if effect.reaches(name)]
+        return [name for name in reached if self.applies(pod.select_container(name))]
 
 
 def _name(owner: str, *names: str) -> frozenset[str]:
@@ -32,7 +40,6 @@ SHUTDOWN = _name("pod", "shutdown_s")
 PHASE = _name("pod", "phase", "reason", "message")
 READINESS = _name("pod", "ready") | _name("container", "ready") | _name("step", "became_ready")
 STARTED = _name("container", "started")
-DURATION = _name("step", "duration_s")
 LOGS = _name("container", "log", "log_tail", "previous_log")
 COMMAND = _name("step", "exit_code", "output", "error_output")
 """The result of an ``exec`` step."""
@@ -50,7 +57,7 @@ USE_YOUR_CLUSTER = "confirm the answer on a cluster that has them"
 
 
 def _runs_own_program(pod: EditedPod) -> bool:
-    return "image and command" not in pod.rows
+    return "image-and-command" not in pod.effects
 
 
 def _affect_programs(
@@ -69,7 +76,7 @@ def _affect_programs(
 
 def _remove_from_containers(what: str, path: tuple[str, ...], values: frozenset[str]) -> Decision:
     return Decision(
-        values=values | DURATION,
+        values=values,
         action=f"removes the {what} of {{pods}}",
         remedy=USE_REAL_IMAGES,
         applies=lambda pod: pod.sets(*path),
@@ -103,13 +110,25 @@ def _has_lost_restarts(pod: EditedPod) -> bool:
 
 def _has_own_account(pod: EditedPod) -> bool:
     account = pod.original.get("serviceAccountName", "default")
-    return account != "default" or "ServiceAccount" in pod.rows
+    return account != "default" or "service-account" in pod.effects
 
 
 def _has_own_runtime(pod: EditedPod) -> bool:
     """A bare spec.overhead gets a RuntimeClass of the lab, which stands for no other runtime."""
     name = str(pod.original.get("runtimeClassName"))
     return not name.startswith("lab-")
+
+
+def _may_lack_write_access(pod: EditedPod) -> bool:
+    """Anyone can write to an emptyDir. A new persistent volume usually belongs to root, unless there is an fsGroup."""
+    context = dict(get_mapping(pod.original, "securityContext"))
+    for container in pod.containers:
+        context |= get_mapping(container, "securityContext")
+    return "fsGroup" not in context and bool(context.get("runAsUser") or context.get("runAsNonRoot"))
+
+
+def _limits_ephemeral_storage(pod: EditedPod) -> bool:
+    return pod.sets("resources", "limits", "ephemeral-storage")
 
 
 def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda pod: True) -> tuple[Decision, ...]:
@@ -133,7 +152,7 @@ PRIORITY = (
         values=EVICTIONS | QUOTA | _name("step", "preempted") | _name("stage", "critical_last"),
         action="removes the priorityClassName of {pods}",
         remedy="add the PriorityClass to manifests/",
-        applies=lambda pod: "priorityClassName" in pod.rows["PriorityClass"],
+        applies=lambda pod: "priorityClassName" in pod.effects["priority-class"].names,
     ),
 )
 RUNTIME = (
@@ -141,14 +160,14 @@ RUNTIME = (
         values=QUOTA | _name("pod", "pod") | _name("stage", "parents"),
         action="runs {pods} without the overhead of a RuntimeClass",
         remedy="add the RuntimeClass to manifests/",
-        applies=lambda pod: "runtimeClassName" in pod.rows["RuntimeClass"],
+        applies=lambda pod: "runtimeClassName" in pod.effects["runtime-class"].names,
     ),
     *_decide_runtime("runs {pods} on runc", _has_own_runtime),
 )
-HANDLER = _decide_runtime("runs {pods} on runc", lambda pod: pod.rows["runtime handler"] != ("runc",))
+HANDLER = _decide_runtime("runs {pods} on runc", lambda pod: pod.effects["runtime-handler"].names != ("runc",))
 PROGRAM = (
     Decision(
-        values=OUTCOME | SHUTDOWN | DURATION | COMMAND | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
+        values=OUTCOME | SHUTDOWN | COMMAND | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
         action="replaces the program of {pods}",
         remedy=USE_REAL_IMAGES,
         applies=lambda pod: pod.has_program and not pod.has_load,
@@ -191,7 +210,8 @@ PROBES_AND_HOOKS = (
     _remove_from_containers("readiness probe", ("readinessProbe",), READINESS),
     # A sidecar that has not started holds up the other containers, also at shutdown.
     _remove_from_containers("startup probe", ("startupProbe",), OUTCOME | SHUTDOWN),
-    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND),
+    # The kubelet does not stop a pod while its postStart hook runs.
+    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND | SHUTDOWN),
     _remove_from_containers("preStop hook", ("lifecycle", "preStop"), SHUTDOWN | EXIT),
 )
 VARIABLES = (
@@ -216,7 +236,7 @@ NETWORK = (
         values=COMMAND,
         action="removes hostUsers or hostnameOverride from {pods}",
         remedy=USE_REAL_IMAGES,
-        applies=lambda pod: pod.rows["network"] != ("ports",),
+        applies=lambda pod: pod.effects["network"].names != ("ports",),
     ),
 )
 USER = (Decision(values=COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),)
@@ -246,6 +266,23 @@ DEVICE_QUOTA = (
 )
 TOKEN = _affect_programs(
     "gives {pods} no API token", "set automountServiceAccountToken in the manifest", _has_own_account
+)
+_REPLACE_NEW_VOLUMES = "replaces the new volumes of {pods} with an emptyDir"
+NEW_VOLUMES = (
+    Decision(values=COMMAND | _name("step", "evicted"), action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER),
+    Decision(values=OUTCOME, action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER, applies=_limits_ephemeral_storage),
+    Decision(
+        values=OUTCOME,
+        action="loses the data in the volumes of {pods} when the pod is deleted",
+        remedy=USE_YOUR_CLUSTER,
+        applies=lambda pod: pod.is_recreated,
+    ),
+    Decision(
+        values=OUTCOME,
+        action="lets any user write to the volumes of {pods}",
+        remedy="set fsGroup in the manifest",
+        applies=_may_lack_write_access,
+    ),
 )
 STORAGE = (
     Decision(

@@ -8,10 +8,11 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import JSON
-from lab.experiment.cases import Case
+from lab.experiment.cases import Case, list_containers
 from lab.experiment.substitution.decisions import Decision
+from lab.experiment.substitution.edited import EditedPod, Effect
 from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 
 BUILT_IN = (
     ("ServiceAccount", "default"),
@@ -36,6 +37,7 @@ class Draft:
     metadata: JSON
     spec: JSON
     required: list[JSON] = field(default_factory=list)
+    noticed_by: dict[Substitution, list[str]] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
 
     @property
@@ -78,6 +80,19 @@ class Draft:
         key = _get_key(path)
         return [deepcopy(owner.get(key)) for owner in self.find_owners(path)]
 
+    def read_as(self, container: JSON, path: str) -> Any:
+        """Return a copy of what one container sees of a field: its own value, or the volumes that it mounts."""
+        if path.startswith("container."):
+            return deepcopy(container.get(_get_key(path)))
+        if path == "spec.volumes":
+            return deepcopy(self.list_volumes(container))
+        return self.read(path)
+
+    def list_volumes(self, container: JSON) -> list[JSON]:
+        """Return the volumes that a container mounts."""
+        mounted = [mount.get("name") for mount in list_mappings(container, "volumeMounts")]
+        return [dict(volume) for volume in list_mappings(self.spec, "volumes") if volume.get("name") in mounted]
+
     def to_pod(self) -> JSON:
         """Return a copy of the Pod in its current state."""
         return deepcopy({"apiVersion": "v1", "kind": "Pod", "metadata": self.metadata, "spec": self.spec})
@@ -93,6 +108,8 @@ def _get_key(path: str) -> str:
 class Substitution:
     """A row of the table. ``edit`` may change only the fields in ``edits``. A ``routine`` row applies to every pod."""
 
+    id: str
+    """What attempts store. Unlike ``name`` and ``reason``, it must never change."""
     name: str
     reason: str
     decides: tuple[Decision, ...]
@@ -101,9 +118,17 @@ class Substitution:
     edits: tuple[str, ...] = ()
     edit: Callable[[Draft], list[str] | None] = lambda draft: None
     """May return the names to report instead of the changed fields."""
+    concerns: Callable[[Draft, JSON], bool] = lambda draft, container: True
+    """For a row that changes no field: whether it concerns this container."""
     routine: bool = False
     real_images: bool | None = None
     """Restricts the row to pods with (True) or without (False) their own images."""
+
+    def describe(self, names: Collection[str]) -> str:
+        """Return the line that reports the row."""
+        if names and not self.routine:
+            return f"{self.name} ({', '.join(names)}): {self.reason}"
+        return f"{self.name}: {self.reason}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -114,19 +139,28 @@ class Substituted:
     pod: JSON
     required: list[JSON]
     changes: dict[Substitution, list[str]]
+    noticed_by: dict[Substitution, list[str]]
+    """The containers that notice a row. Without an entry, all do."""
     errors: list[str]
     """Rows that failed on a malformed field. The dry run of the original is expected to reject it by name."""
 
+    @property
+    def effects(self) -> dict[str, Effect]:
+        """The effect of every substitution that was made, by its ID."""
+        everyone = [str(container.get("name")) for container in list_containers(self.pod["spec"])]
+        effects = {}
+        for row, names in self.changes.items():
+            containers = self.noticed_by.get(row, everyone)
+            effects[row.id] = Effect(names=tuple(names), containers=tuple(containers))
+        return effects
+
+    def to_edited(self) -> EditedPod:
+        """Return the pod as it is planned."""
+        return EditedPod(original=self.original["spec"], substituted=self.pod["spec"], effects=self.effects)
+
     def describe(self) -> list[str]:
         """Return a line for every substitution that was made."""
-        lines = []
-        for row, fields in self.changes.items():
-            names = ", ".join(fields)
-            if names and not row.routine:
-                lines.append(f"{row.name} ({names}): {row.reason}")
-            else:
-                lines.append(f"{row.name}: {row.reason}")
-        return lines
+        return [row.describe(names) for row, names in self.changes.items()]
 
 
 def apply_rows(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[Substitution, list[str]]]:
@@ -135,6 +169,7 @@ def apply_rows(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[S
         if row.real_images not in (None, draft.real_images):
             continue
         before = {path: draft.read(path) for path in row.removes + row.edits}
+        views_before = _read_views(row, draft)
         required_before = len(draft.required)
         for path in row.removes:
             for owner in draft.find_owners(path):
@@ -145,5 +180,19 @@ def apply_rows(rows: tuple[Substitution, ...], draft: Draft) -> Iterator[tuple[S
         except (AttributeError, KeyError, TypeError) as error:
             draft.errors.append(f"{row.name}: {error!r}")
         changed = [_get_key(path) for path in before if draft.read(path) != before[path]]
+        if changed:
+            views = _read_views(row, draft)
+            draft.noticed_by[row] = [name for name in views if views[name] != views_before[name]]
+        elif names:
+            concerned = [container for container in draft.containers if row.concerns(draft, container)]
+            draft.noticed_by[row] = [str(container.get("name")) for container in concerned]
         if names or changed or len(draft.required) > required_before:
             yield row, list(dict.fromkeys(names or changed))
+
+
+def _read_views(row: Substitution, draft: Draft) -> dict[str, list[Any]]:
+    """Return what each container sees of the fields that a row may change."""
+    views = {}
+    for container in draft.containers:
+        views[str(container.get("name"))] = [draft.read_as(container, path) for path in row.removes + row.edits]
+    return views

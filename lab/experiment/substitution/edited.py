@@ -3,41 +3,61 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from lab.core.model import JSON
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
-from lab.manifest.workloads import Object, list_mappings
+from lab.manifest.workloads import Object, get_mapping, list_mappings
 
 IMAGE = "lab.local/busybox:1"
-_LINE = re.compile(r"(?P<row>[^(:]+?)(?: \((?P<names>.*?)\))?: ")
 _PLACEHOLDER = re.compile(r"(.|any|app|image|none|placeholder|unused)(:.*)?")
 _RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid)(:\d+)?/")
 """The domains that RFC 2606 reserves for examples."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Effect:
+    """What a row did to a pod: the fields, volumes or hosts that it reports, and the containers that notice."""
+
+    names: tuple[str, ...]
+    containers: tuple[str, ...] | None
+    """None if the attempt did not record them, so that it may be any."""
+
+    def reaches(self, container: str) -> bool:
+        """Return whether the container may notice the change."""
+        return self.containers is None or container in self.containers
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class EditedPod:
-    """The spec of the dry run, the spec that runs, and the names that each applied row reported.
+    """The spec of the dry run, the spec that runs, and the effect of each applied row by its ID.
 
     The API server has added its defaults to a stored spec, but not to a planned one.
     """
 
     original: JSON
     substituted: JSON
-    rows: Mapping[str, tuple[str, ...]]
+    effects: Mapping[str, Effect]
+    is_recreated: bool = False
+    """Whether an earlier pod of this name has run, whose data a persistent volume would have kept."""
 
-    @classmethod
-    def from_lines(cls, original: JSON, substituted: JSON, lines: Iterable[str]) -> EditedPod:
-        """Take the rows from :meth:`lab.experiment.substitution.draft.Substituted.describe`, which attempts store."""
-        rows = {}
-        for line in lines:
-            if match := _LINE.match(line):
-                names = match["names"].split(", ") if match["names"] else []
-                rows[match["row"]] = tuple(names)
-        return cls(original=original, substituted=substituted, rows=rows)
+    @property
+    def container_names(self) -> list[str]:
+        """The names of the containers and init containers."""
+        return [str(container.get("name")) for container in self.containers]
+
+    def list_predecessors(self, name: str) -> list[str]:
+        """Return the containers that can delay the start of this one: earlier init containers and postStart hooks."""
+        init_containers = list_mappings(self.original, "initContainers")
+        names = []
+        for container in init_containers + list_mappings(self.original, "containers"):
+            if container.get("name") == name:
+                return names
+            if container in init_containers or get_mapping(container, "lifecycle").get("postStart"):
+                names.append(str(container.get("name")))
+        return []
 
     @property
     def containers(self) -> list[Object]:

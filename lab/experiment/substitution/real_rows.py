@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from lab.core.model import JSON
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substitution
 from lab.experiment.substitution.needs import find_hosts, find_references
+from lab.manifest.controllers import starts_empty
+from lab.manifest.workloads import get_mapping
 
 
 def _edit_pull_policy(draft: Draft) -> None:
@@ -16,15 +21,28 @@ def _edit_token(draft: Draft) -> None:
     draft.spec.setdefault("automountServiceAccountToken", False)
 
 
-def _edit_storage(draft: Draft) -> list[str]:
-    # hostPath stays, so that the pod is refused.
-    local = {"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "hostPath"}
+def _replace_volumes(draft: Draft, is_selected: Callable[[JSON], bool]) -> list[str]:
     names = []
     for index, volume in enumerate(draft.spec.get("volumes", ())):
-        if volume.keys() - local:
+        if is_selected(volume):
             names.append(str(volume["name"]))
             draft.spec["volumes"][index] = {"name": volume["name"], "emptyDir": {}}
     return names
+
+
+def _edit_new_volumes(draft: Draft) -> list[str]:
+    def is_new(volume: JSON) -> bool:
+        if "ephemeral" in volume:
+            return starts_empty(get_mapping(volume["ephemeral"], "volumeClaimTemplate"))
+        return volume["name"] in draft.case.new_volumes
+
+    return _replace_volumes(draft, is_new)
+
+
+def _edit_storage(draft: Draft) -> list[str]:
+    # hostPath stays, so that the pod is refused.
+    local = {"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "hostPath"}
+    return _replace_volumes(draft, lambda volume: bool(volume.keys() - local))
 
 
 def _edit_missing_objects(draft: Draft) -> list[str]:
@@ -37,18 +55,35 @@ def _edit_missing_objects(draft: Draft) -> list[str]:
 
 
 def _list_hosts(draft: Draft) -> list[str]:
+    hosts = set()
+    for container in draft.containers:
+        hosts.update(_list_missing_hosts(draft, container))
+    return sorted(hosts)
+
+
+def _list_missing_hosts(draft: Draft, container: JSON) -> list[str]:
     config_maps = []
-    for kind, name, _ in find_references(draft.spec):
+    for kind, name, _ in find_references([container, draft.list_volumes(container)]):
         if kind == "ConfigMap":
             config_maps.append(draft.objects.get((kind, name), {}))
     provided = list(draft.hosts)
     for alias in draft.spec.get("hostAliases", ()):
         provided += alias.get("hostnames", ())
-    return [host for host in find_hosts(draft.containers, config_maps) if host not in provided]
+    return [host for host in find_hosts([container], config_maps) if host not in provided]
 
 
 NEEDS = (
     Substitution(
+        id="new-volumes",
+        name="new volumes",
+        reason="replaced by an emptyDir, which also starts empty",
+        decides=decisions.NEW_VOLUMES,
+        edits=("spec.volumes",),
+        edit=_edit_new_volumes,
+        real_images=True,
+    ),
+    Substitution(
+        id="persistent-volumes",
         name="persistent volumes",
         reason="replaced by an emptyDir, because the lab has no storage",
         decides=decisions.STORAGE,
@@ -58,6 +93,7 @@ NEEDS = (
         real_images=True,
     ),
     Substitution(
+        id="missing-objects",
         name="missing objects",
         reason="not in the input; the pod runs without their variables and files",
         decides=decisions.MISSING_OBJECTS,
@@ -66,16 +102,19 @@ NEEDS = (
         real_images=True,
     ),
     Substitution(
+        id="hosts",
         name="Services and DNS",
         reason="no Service and pod in the input provide these hosts, so the pod cannot reach them",
         decides=decisions.HOSTS,
         edit=_list_hosts,
+        concerns=lambda draft, container: bool(_list_missing_hosts(draft, container)),
         real_images=True,
     ),
 )
 """What a program may fail without."""
 
 NO_SERVICES = Substitution(
+    id="no-services",
     name="Services and DNS",
     reason="the node could not run kube-proxy and CoreDNS, so the Services of the input do not work",
     decides=decisions.HOSTS,
@@ -84,6 +123,7 @@ NO_SERVICES = Substitution(
 
 REAL_ROWS = (
     Substitution(
+        id="image-pull",
         name="image pull",
         reason="imagePullPolicy is Never, because the lab imports the images",
         decides=decisions.NOTHING,
@@ -94,6 +134,7 @@ REAL_ROWS = (
         real_images=True,
     ),
     Substitution(
+        id="api-token",
         name="API token",
         reason="none unless the pod asks for one",
         decides=decisions.TOKEN,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import posixpath
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import Any
 
 from lab.core.model import JSON, UsageError
@@ -13,8 +13,8 @@ from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
-from lab.experiment.substitution.edited import IMAGE
-from lab.experiment.substitution.real_rows import REAL_ROWS
+from lab.experiment.substitution.edited import IMAGE, Effect
+from lab.experiment.substitution.real_rows import NO_SERVICES, REAL_ROWS
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
@@ -209,6 +209,7 @@ def _fields(owner: str, names: str) -> tuple[str, ...]:
 
 BEFORE_DRY_RUN = (
     Substitution(
+        id="running-state",
         name="running state",
         reason="removed, because a new pod cannot have ephemeral containers or be a mirror pod",
         decides=decisions.NOTHING,
@@ -217,6 +218,7 @@ BEFORE_DRY_RUN = (
         edit=_edit_server_fields,
     ),
     Substitution(
+        id="missing-image",
         name="missing image",
         reason="added, because the API server requires one",
         decides=decisions.NOTHING,
@@ -226,6 +228,7 @@ BEFORE_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="service-account",
         name="ServiceAccount",
         reason="the pod uses the default one",
         decides=decisions.ACCOUNT,
@@ -233,6 +236,7 @@ BEFORE_DRY_RUN = (
         edit=_edit_account,
     ),
     Substitution(
+        id="priority-class",
         name="PriorityClass",
         reason="not in the input; the priority is spec.priority if that is set, otherwise the default",
         decides=decisions.PRIORITY,
@@ -240,6 +244,7 @@ BEFORE_DRY_RUN = (
         edit=_edit_priority,
     ),
     Substitution(
+        id="runtime-class",
         name="RuntimeClass",
         reason="not in the input; the pod runs on runc, and its values lack any overhead that is not in spec.overhead",
         decides=decisions.RUNTIME,
@@ -252,6 +257,7 @@ BEFORE_DRY_RUN = (
 AFTER_DRY_RUN = (
     *REAL_ROWS,
     Substitution(
+        id="image-and-command",
         name="image and command",
         reason="containers sleep, or run their load, in the lab's image",
         decides=decisions.PROGRAM,
@@ -262,6 +268,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="defaults",
         name="defaults",
         reason="hostNetwork, except with net.* sysctls; no API token, service links or grace period unless set",
         decides=decisions.DEFAULTS,
@@ -271,6 +278,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="restart-policy",
         name="restart policy",
         reason="a pod with a load and no restartPolicy is restarted only if it has lives_s",
         decides=decisions.RESTART_POLICY,
@@ -280,6 +288,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="probes-and-hooks",
         name="probes and hooks",
         reason="removed, because they need the real program",
         decides=decisions.PROBES_AND_HOOKS,
@@ -289,6 +298,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="variables",
         name="variables",
         reason="PATH and those from unavailable ConfigMaps, Secrets or files are removed",
         decides=decisions.VARIABLES,
@@ -297,6 +307,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="volumes",
         name="volumes",
         reason="those that need storage, host files or unavailable objects, or that hide /bin, are removed",
         decides=decisions.VOLUMES,
@@ -306,6 +317,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="network",
         name="network",
         reason="ports and user namespaces are removed, because most pods share the node's network",
         decides=decisions.NETWORK,
@@ -315,6 +327,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="user",
         name="user",
         reason="runAsNonRoot gets user 65534, because the lab's image names no user",
         decides=decisions.USER,
@@ -323,6 +336,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="page-cache",
         name="page cache",
         reason="a container with file_mib runs as root with a writable root filesystem, to create its file",
         decides=decisions.PAGE_CACHE,
@@ -331,6 +345,7 @@ AFTER_DRY_RUN = (
         real_images=False,
     ),
     Substitution(
+        id="security-profiles",
         name="security profiles",
         reason="AppArmor and Localhost seccomp profiles are removed, because the node lacks them",
         decides=decisions.PROFILES,
@@ -338,6 +353,7 @@ AFTER_DRY_RUN = (
         edit=_edit_profiles,
     ),
     Substitution(
+        id="placement",
         name="placement",
         reason="removed, because the lab has one node and one scheduler",
         decides=decisions.PLACEMENT,
@@ -346,6 +362,7 @@ AFTER_DRY_RUN = (
         ),
     ),
     Substitution(
+        id="devices",
         name="devices",
         reason="undefined resource claims and extended resources without a quota are removed",
         decides=decisions.DEVICES,
@@ -353,6 +370,7 @@ AFTER_DRY_RUN = (
         edit=_edit_devices,
     ),
     Substitution(
+        id="device-quota",
         name="device quota",
         reason="the devices count against the quota; the node lacks them, so the pod bypasses the scheduler",
         decides=decisions.DEVICE_QUOTA,
@@ -362,10 +380,17 @@ AFTER_DRY_RUN = (
 )
 TABLE = (*BEFORE_DRY_RUN, *AFTER_DRY_RUN)
 HANDLER = Substitution(
+    id="runtime-handler",
     name="runtime handler",
     reason="the pod runs on runc, with the overhead of its RuntimeClass",
     decides=decisions.HANDLER,
 )
+ROWS = {row.id: row for row in (*TABLE, HANDLER, NO_SERVICES)}
+
+
+def list_applied(effects: Mapping[str, Effect]) -> list[tuple[Substitution, Effect]]:
+    """Return the rows that had these effects, in the order of the table."""
+    return [(row, effects[row_id]) for row_id, row in ROWS.items() if row_id in effects]
 
 
 def substitute_object(obj: JSON) -> JSON:
@@ -414,5 +439,6 @@ def substitute(
         pod=draft.to_pod(),
         required=draft.required,
         changes=changes,
+        noticed_by=draft.noticed_by,
         errors=draft.errors,
     )

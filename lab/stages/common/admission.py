@@ -6,12 +6,13 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
-from lab.experiment.substitution.edited import EditedPod
+from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
@@ -39,7 +40,7 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     original, replicas = _submit_original(kubectl, pod, case)
     record: JSON = {
         "pod": name,
-        "substitutions": pod.describe(),
+        **format_record(pod),
         "original": asdict(original),
         "substituted": None,
     }
@@ -184,6 +185,8 @@ class Admission:
     qos: str | None
     warnings: list[str]
     substitutions: list[str]
+    """The sentences of the release that measured the pod."""
+    effects: dict[str, Effect] = field(default_factory=dict)
     edited: EditedPod | None = None
     """None unless the API server accepted both pods."""
     replicas: JSON | None = None
@@ -230,6 +233,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 qos=_read_qos(response),
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
+                effects=read_effects(record),
                 edited=_read_edited(record),
                 replicas=record.get("replicas", replicas),
                 rollout=rollouts.get(record["pod"], ""),
@@ -252,14 +256,14 @@ def _read_edited(record: JSON) -> EditedPod | None:
             return None
         pod = json.loads(response["stdout"])
         specs[key] = dict(pod["spec"])
-    return EditedPod.from_lines(specs["original"], specs["substituted"], record["substitutions"])
+    return EditedPod(original=specs["original"], substituted=specs["substituted"], effects=read_effects(record))
 
 
 def format_static_pod(pod: Substituted) -> str:
     """Return the record of a static pod's substitutions. It has no dry run, as the API server does not admit it."""
     record = {
         "pod": pod.pod["metadata"]["name"],
-        "substitutions": pod.describe(),
+        **format_record(pod),
         "original": pod.original["spec"],
         "substituted": pod.pod["spec"],
     }
@@ -271,11 +275,13 @@ def read_edited_pods(raw: Raw) -> dict[str, EditedPod]:
     pods = {name: admission.edited for name, admission in read_admissions(raw).items() if admission.edited}
     for name in raw:
         if name.startswith(STATIC_PREFIX):
-            with suppress(ValueError, LookupError, TypeError):
+            with suppress(ValueError, LookupError, TypeError, AttributeError):
                 record = json.loads(raw[name])
                 original = dict(record["original"])
                 substituted = dict(record["substituted"])
-                pods[record["pod"]] = EditedPod.from_lines(original, substituted, record["substitutions"])
+                pods[record["pod"]] = EditedPod(
+                    original=original, substituted=substituted, effects=read_effects(record)
+                )
     return pods
 
 

@@ -95,10 +95,14 @@ def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fi
     cluster = accept(name) if RECORDS[name]["substituted"] else Cluster(respond(name))
     assert replace(cluster.check(name, **fields), seconds=0) == replace(respond(name), seconds=0)
     admissions = admission.read_admissions(cluster.raw)
-    substitutions = admissions[name].substitutions
+    stored = admissions[name]
     captured = admission.read_admissions(RAW)[name]
-    assert admissions == {name: replace(captured, substitutions=substitutions)}
-    assert substitutions
+    # The capture has older sentences, and no containers in its effects.
+    edited = captured.edited and replace(captured.edited, effects=stored.effects)
+    expected = replace(captured, substitutions=stored.substitutions, effects=stored.effects, edited=edited)
+    assert admissions == {name: expected}
+    assert stored.substitutions
+    assert stored.effects.keys() == captured.effects.keys()
     assert cluster.responses == []
 
 
@@ -238,7 +242,7 @@ def test_an_accepted_pod_has_both_specs_and_its_rows():
     edited = admissions["scratch"].edited
 
     assert (edited.original["restartPolicy"], edited.substituted["restartPolicy"]) == ("Always", "Never")
-    changed = [name for name, pod in admissions.items() if pod.edited and "restart policy" in pod.edited.rows]
+    changed = [name for name, pod in admissions.items() if pod.edited and "restart-policy" in pod.edited.effects]
     assert changed == ["scratch"]
     assert admissions["large-2"].edited is None
 
