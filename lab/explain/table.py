@@ -14,18 +14,11 @@ from lab.explain.explanation import Explanation, format_versions
 from lab.explain.incidents import CAUSED_BY_RESOURCES, Kind
 from lab.explain.inventory import Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
-from lab.explain.why import strip_quantities
 
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "PROBLEM", "REASON", "LOCATION")
 _GAP = 2
 _INDENT = " " * 4
-_ABBREVIATIONS = {
-    "every container has CPU and memory limits and equal requests": "requests equal limits",
-    "CPU or memory requests or limits": "requests or limits",
-    "CPU and memory limits": "limits",
-    "less than its": "<",
-}
 
 
 class Summary(NamedTuple):
@@ -192,12 +185,8 @@ def _summarize(result: Explanation) -> Summary:
 def _abbreviate_reason(result: Explanation) -> str:
     """Shorten the first reason for a rejection, or else for the class, and count the other reasons."""
     refusals = [answer.refused for answer in result.answers if answer.refused]
-    reasons = refusals[0] if refusals else result.answers[0].reason.because
-    reason, *others = reasons
-    if "`" in reason:
-        reason = strip_quantities(reason).removeprefix("container ")
-    for long, short in _ABBREVIATIONS.items():
-        reason = reason.replace(long, short)
+    clauses = result.answers[0].reason.clauses
+    reason, *others = refusals[0] if refusals else [clause.brief or clause.text for clause in clauses]
     if others:
         reason += f" (+{len(others)})"
     return reason

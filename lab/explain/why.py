@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
@@ -44,7 +43,7 @@ from lab.rules.notation import Notation, format_quantity, get_name
 from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour, select_behaviour
-from lab.rules.reasons import CLASSES, Reason, explain_class
+from lab.rules.reasons import CLASSES, Clause, Reason, explain_class
 from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
 from lab.rules.volumes import find_oversized_volumes
 
@@ -136,7 +135,8 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     is_outdated = _would_get_defaults(spec, pod, limit_ranges)
     bounds = () if is_outdated else limit_ranges
     computed = _find_reason(spec, qos, minors[-1], bounds, advise=not brief)
-    reason = computed or Reason(qos=qos, because=("a pod keeps the class that it was created with",), higher="")
+    kept = Clause("a pod keeps the class that it was created with")
+    reason = computed or Reason(qos=qos, clauses=(kept,), higher="")
     if brief:
         answers = [Answer(minors=tuple(minors), reason=reason)]
     else:
@@ -189,7 +189,8 @@ def _is_same_on_all_kubelets(pod: PodResources) -> bool:
 
 def _hide_quantities(answer: Answer, workload: Workload) -> Answer:
     """Keep the class, and remove whatever was computed from the quantities that stand for placeholders."""
-    reason = replace(answer.reason, because=tuple(map(strip_quantities, answer.reason.because)))
+    clauses = tuple(clause.drop_quantities() for clause in answer.reason.clauses)
+    reason = replace(answer.reason, clauses=clauses)
     known = drop_nulls(workload.spec)
     remove_placeholders(known)
     minor = answer.minors[0]
@@ -202,11 +203,6 @@ def _clear_values(tree: PodTree) -> PodTree:
     """Return the tree with None as the value of every file."""
     branches = [replace(branch, files=dict.fromkeys(branch.files)) for branch in tree.branches]
     return replace(tree, files=dict.fromkeys(tree.files), branches=tuple(branches))
-
-
-def strip_quantities(clause: str) -> str:
-    """Remove the comparison of requests and limits from a reason."""
-    return re.sub(r" \([^()]* < [^()]*\)", "", clause)
 
 
 def format_memory(size: int) -> str:
@@ -271,7 +267,7 @@ def explain(
     reason = explain_class(spec, behaviour, limit_ranges, advise=node is not None)
     if posted and posted != reason.qos:
         because = f"the API server keeps the manifest's `status.qosClass`; without `status` it is {reason.qos}"
-        reason = Reason(qos=posted, because=(because,), higher="")
+        reason = Reason(qos=posted, clauses=(Clause(because),), higher="")
     refused = (
         *find_validation_errors(spec),
         *find_version_errors(spec, minor),

@@ -10,7 +10,7 @@ from typing import Any
 from lab.rules.advice import Change, apply_changes, spell_out, suggest_budget, suggest_changes
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
-from lab.rules.expected import iter_containers
+from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.notation import KINDS, POD_LEVEL, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
@@ -18,6 +18,21 @@ from lab.rules.validation import find_resource_errors
 
 CLASSES = (BEST_EFFORT, BURSTABLE, GUARANTEED)
 _ZERO = Fraction(0)
+
+
+@dataclass(frozen=True, slots=True)
+class Clause:
+    """A statement about a pod, such as "container `app` requests less than its limit (CPU 1 < 2)"."""
+
+    text: str
+    brief: str = ""
+    """A shorter form for a table, if there is one: "`app` requests < limit"."""
+    general: str = ""
+    """The text without its quantities, if it has any."""
+
+    def drop_quantities(self) -> Clause:
+        """Return the clause without the values of requests and limits."""
+        return Clause(self.general or self.text, self.brief)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,10 +44,15 @@ class Reason:
     """
 
     qos: str
-    because: tuple[str, ...]
+    clauses: tuple[Clause, ...]
     higher: str
     changes: tuple[Change, ...] = ()
     budget: Change | None = None
+
+    @property
+    def because(self) -> tuple[str, ...]:
+        """The full text of the clauses."""
+        return tuple(clause.text for clause in self.clauses)
 
 
 def explain_class(
@@ -48,13 +68,13 @@ def explain_class(
     notation = Notation(spec, limit_ranges)
     block = get_deciding_block(pod, behaviour)
     if block is None:
-        because = tuple(_explain_containers(spec, pod, qos, notation))
+        clauses = tuple(_explain_containers(spec, pod, qos, notation))
     elif pod.filled_block is None:
-        because = (_explain_empty_block(pod),)
+        clauses = (Clause(_explain_empty_block(pod)),)
     else:
-        because = (_explain_pod_level(block, read_pod(spec).block, qos, notation),)
+        clauses = (_explain_pod_level(block, read_pod(spec).block, qos, notation),)
     if qos == GUARANTEED or not advise:
-        return Reason(qos=qos, because=because, higher="")
+        return Reason(qos=qos, clauses=clauses, higher="")
 
     def classify_after(changes: Sequence[Change]) -> str:
         """Return the class after the changes, or the current class if the API server would reject them."""
@@ -70,11 +90,11 @@ def explain_class(
         changes = tuple(spell_out(spec, change, notation) for change in option)
         higher = classify_after(changes)
         if CLASSES.index(higher) > CLASSES.index(qos):
-            return Reason(qos=qos, because=because, higher=higher, changes=changes, budget=budget)
+            return Reason(qos=qos, clauses=clauses, higher=higher, changes=changes, budget=budget)
     if budget:
         # The maximum per pod leaves no room for more container limits, but the containers can share it.
-        return Reason(qos=qos, because=because, higher=GUARANTEED, changes=(budget,))
-    return Reason(qos=qos, because=because, higher=CLASSES[CLASSES.index(qos) + 1])
+        return Reason(qos=qos, clauses=clauses, higher=GUARANTEED, changes=(budget,))
+    return Reason(qos=qos, clauses=clauses, higher=CLASSES[CLASSES.index(qos) + 1])
 
 
 def _explain_empty_block(pod: PodResources) -> str:
@@ -85,50 +105,61 @@ def _explain_empty_block(pod: PodResources) -> str:
     return f"{subject} determines the class"
 
 
-def _explain_best_effort(containers: Sequence[tuple[str, str, Requirements]]) -> Iterator[str]:
+def _explain_best_effort(containers: Sequence[tuple[str, str, Requirements]]) -> Iterator[Clause]:
     if len(containers) > 1:
-        subject = "no container has"
+        subject = brief_subject = "no container has"
     elif containers:
         container_name, _, _ = containers[0]
-        subject = f"container `{container_name}` has no"
+        brief_subject = f"`{container_name}` has no"
+        subject = f"container {brief_subject}"
     else:
-        subject = "it has no"
-    yield f"{subject} CPU or memory requests or limits"
+        subject = brief_subject = "it has no"
+    yield Clause(f"{subject} CPU or memory requests or limits", f"{brief_subject} requests or limits")
     names: list[str] = []
     for _, _, container in containers:
         names += [*container.requests, *container.limits]
     if any(name in COMPUTE for name in names):
-        yield "a quantity of 0 counts as unset"
+        yield Clause("a quantity of 0 counts as unset")
     others = dict.fromkeys(name for name in names if name not in COMPUTE)
     if others:
         verb = "do" if len(others) > 1 else "does"
-        yield f"{', '.join(others)} {verb} not count"
+        yield Clause(f"{', '.join(others)} {verb} not count")
 
 
-def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, notation: Notation) -> Iterator[str]:
+def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, notation: Notation) -> Iterator[Clause]:
     containers = list(iter_containers(spec, pod))
     if qos == BEST_EFFORT:
         yield from _explain_best_effort(containers)
     elif qos == GUARANTEED:
-        yield "every container has CPU and memory limits and equal requests"
+        yield Clause("every container has CPU and memory limits and equal requests", "requests equal limits")
     else:
         for name, kind, container in containers:
-            if gaps := _describe_gaps(container, notation):
-                yield f"{KINDS[kind]} `{name}` {gaps}"
+            if gaps := _list_gaps(container, notation):
+                subject = f"{KINDS[kind]} `{name}`"
+                brief_subject = f"`{name}`" if kind == CONTAINER else subject
+                yield _join_gaps(subject, brief_subject, gaps)
 
 
-def _explain_pod_level(block: Requirements, declared: Requirements | None, qos: str, notation: Notation) -> str:
+def _explain_pod_level(block: Requirements, declared: Requirements | None, qos: str, notation: Notation) -> Clause:
     if qos == BEST_EFFORT:
-        return f"{POD_LEVEL} determines the class and sets no CPU or memory above 0"
+        return Clause(f"{POD_LEVEL} determines the class and sets no CPU or memory above 0")
     if qos == GUARANTEED:
-        return f"{POD_LEVEL} has CPU and memory limits and equal requests"
+        text = f"{POD_LEVEL} has CPU and memory limits and equal requests"
+        return Clause(text, f"{POD_LEVEL} has limits and equal requests")
     requests = {} if declared is None else declared.requests
     defaulted = [name for name in COMPUTE if name not in requests]
-    return f"{POD_LEVEL} {_describe_gaps(block, notation, defaulted)}"
+    return _join_gaps(POD_LEVEL, POD_LEVEL, _list_gaps(block, notation, defaulted))
 
 
-def _describe_gaps(resources: Requirements, notation: Notation, defaulted: Sequence[str] = ()) -> str:
-    """Describe why these resources are not Guaranteed. ``defaulted`` lists requests derived from the containers."""
+def _join_gaps(subject: str, brief_subject: str, gaps: Sequence[Clause]) -> Clause:
+    text = " and ".join(gap.text for gap in gaps)
+    brief = " and ".join(gap.brief for gap in gaps)
+    general = " and ".join(gap.general for gap in gaps)
+    return Clause(f"{subject} {text}", f"{brief_subject} {brief}", f"{subject} {general}")
+
+
+def _list_gaps(resources: Requirements, notation: Notation, defaulted: Sequence[str] = ()) -> list[Clause]:
+    """List why these resources are not Guaranteed. ``defaulted`` lists requests derived from the containers."""
     unlimited = []
     below = []
     for name in COMPUTE:
@@ -137,19 +168,23 @@ def _describe_gaps(resources: Requirements, notation: Notation, defaulted: Seque
             unlimited.append(format_resource(name))
         elif resources.requests.get(name, _ZERO) != limit:
             below.append(name)
-    parts = []
+    gaps = []
     if unlimited:
         noun = "limits" if len(unlimited) > 1 else "limit"
-        parts.append(f"has no {' and '.join(unlimited)} {noun}")
+        text = f"has no {' and '.join(unlimited)} {noun}"
+        brief = "has no limits" if len(unlimited) > 1 else text
+        gaps.append(Clause(text, brief, text))
     if below:
         comparisons = ", ".join(_compare_with_limit(resources, name, notation) for name in below)
         if all(name in defaulted for name in below):
             noun = "higher limits" if len(below) > 1 else "a higher limit"
-            parts.append(f"has {noun} than its containers request ({comparisons})")
+            general = brief = f"has {noun} than its containers request"
         else:
             noun = "limits" if len(below) > 1 else "limit"
-            parts.append(f"requests less than its {noun} ({comparisons})")
-    return " and ".join(parts)
+            general = f"requests less than its {noun}"
+            brief = f"requests < {noun}"
+        gaps.append(Clause(f"{general} ({comparisons})", brief, general))
+    return gaps
 
 
 def _compare_with_limit(resources: Requirements, name: str, notation: Notation) -> str:

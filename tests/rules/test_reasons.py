@@ -73,3 +73,19 @@ def test_the_advice_for_a_valid_pod_raises_its_class(drawn):
             after = classify(apply_changes(drawn.spec, explanation.changes), behaviour, ranges)
             assert after == explanation.higher, explanation
             assert CLASSES.index(after) > CLASSES.index(explanation.qos), explanation
+
+
+@pytest.mark.parametrize(
+    ("resources", "brief"),
+    [
+        ({}, "`web` has no requests or limits"),
+        ({"requests": {"cpu": 1}}, "`web` has no limits"),
+        ({"requests": {"cpu": 1}, "limits": {"cpu": 2}}, "`web` has no memory limit and requests < limit"),
+        ({"limits": {"cpu": 1, "memory": "1Gi"}}, "requests equal limits"),
+    ],
+)
+def test_a_clause_has_a_brief_form_and_one_without_quantities(resources, brief):
+    [clause] = explain_class({"containers": [{"name": "web", "resources": resources}]}, FIXED).clauses
+    general = clause.drop_quantities()
+    assert clause.brief == general.brief == brief
+    assert general.text == clause.text.removesuffix(" (CPU 1 < 2)")
