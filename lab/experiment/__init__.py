@@ -36,6 +36,7 @@ from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
+from lab.manifest.yaml_values import read_values
 
 __all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment", "find_folder"]
 
@@ -278,6 +279,7 @@ class Experiment:
         try:
             template = self.templates.get_template(case.template)
             text = template.render(variables, command=_choose_command(case, changes))
+            list(read_values(text))  # It limits nesting and aliases.
             document = yaml.load(text, Loader=yaml.CSafeLoader)
         except Exception as error:
             # A template is the user's code, so it can raise anything, as {{ 1 / 0 }} does.

@@ -10,6 +10,7 @@ from msgspec import Meta, field
 from lab.core.model import GATE_PATTERN, JSON, VERSION_PATTERN, canonical_json
 from lab.experiment.decode import Table
 from lab.experiment.mistakes import find_quantity_error
+from lab.manifest.yaml_values import MAX_DEPTH, load_limited
 from lab.nodes import kernel_parameters
 
 POD = "pod.yaml.j2"
@@ -43,6 +44,9 @@ def _check_json(key: str, value: object) -> None:
         canonical_json(value)
     except (TypeError, ValueError):
         raise ValueError(f"{key}: dates, times, inf and nan are not allowed; quote the value") from None
+    except RecursionError:
+        # Aliases can nest a value deeper than its text does.
+        raise ValueError(f"{key}: nested deeper than {MAX_DEPTH} levels") from None
 
 
 class Load(Table, frozen=True):
@@ -145,7 +149,7 @@ class Patch(Table, frozen=True):
         if not isinstance(self.body, str):
             return self.body
         try:
-            return yaml.safe_load(self.body)
+            return load_limited(self.body)
         except yaml.YAMLError as error:
             cause = " ".join(str(error).split())
             raise ValueError(f"body: neither YAML nor JSON: {cause}") from None

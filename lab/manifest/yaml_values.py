@@ -98,6 +98,15 @@ def read_values(text: str) -> Iterator[Element | Any]:
             yield reader.read_value(event)
 
 
+def load_limited(text: str) -> Any:
+    """Load one document as ``yaml.safe_load`` does, within the limits on nesting and aliases. Raise YAMLError."""
+    # Unlike libyaml, this parser accepts the surrogate pairs of JSON.
+    reader = _Reader(yaml.BaseLoader(text).get_event)
+    if _seek_document(reader.next):
+        reader.read_value(reader.next())
+    return yaml.safe_load(text)
+
+
 def read_positions(text: str) -> Position:
     """Return the positions of a document's values. Raise YAMLError if it is invalid."""
     next_event = _LOADER(text).get_event

@@ -11,6 +11,7 @@ import yaml
 
 from lab.core.texts import printable
 from lab.manifest.workloads import get_mapping
+from lab.manifest.yaml_values import load_limited
 from lab.scan.cure import PATCH_FLAG
 
 _TRUE = ("1", "t", "T", "true", "True", "TRUE")
@@ -88,7 +89,7 @@ def _read_patch(table: Mapping[str, Any], number: int) -> Patch:
     title = f'pod_spec patch "{name}"'
     text = str(table.get("patch", ""))
     try:
-        patch = yaml.safe_load(text)
+        patch = load_limited(text)
     except (yaml.YAMLError, RecursionError, ValueError):
         patch = None
     if isinstance(patch, list) and all(isinstance(operation, dict) for operation in patch):

@@ -10,6 +10,7 @@ from typing import Any
 import yaml
 
 from lab.core.texts import UnreadableText, read_text
+from lab.manifest.yaml_values import load_limited
 from lab.scan.gitlab.patches import as_list
 
 _IMAGE = re.compile(r"gitlab-runner:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
@@ -58,8 +59,8 @@ def read_chart_versions(file: str) -> set[str]:
     """Infer the version from a sibling ``Chart.yaml``: the runner's chart, or one that depends on it."""
     path = os.path.join(os.path.dirname(file), "Chart.yaml")
     try:
-        chart = yaml.safe_load(read_text(path))
-    except (UnreadableText, yaml.YAMLError):
+        chart = load_limited(read_text(path))
+    except (UnreadableText, yaml.YAMLError, ValueError):
         return set()
     return set(_search_charts(chart))
 

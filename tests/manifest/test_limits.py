@@ -1,0 +1,53 @@
+"""YAML inside other input has the limits of a manifest."""
+
+import pytest
+
+from lab.core.model import UsageError
+from lab.experiment import Experiment
+from lab.experiment.schema import Patch
+from lab.manifest.yaml_values import MAX_DEPTH
+from lab.scan.gitlab.version import read_chart_versions
+
+
+def nest(depth, value="1"):
+    return "{a: " * depth + value + "}" * depth
+
+
+DEEP = "[" * 5000 + "]" * 5000
+CIRCULAR = "a: &a [*a]"
+EXPANDING = "a0: &a0 [x]\n" + "".join(f"a{n + 1}: &a{n + 1} [{f'*a{n}, ' * 9}]\n" for n in range(12))
+
+
+@pytest.mark.parametrize(
+    ("body", "cause"),
+    [
+        (DEEP, "nested deeper than 200 levels"),
+        (nest(MAX_DEPTH + 1), "nested deeper than 200 levels"),
+        (CIRCULAR, "must be complete"),
+        (EXPANDING, "excessive aliasing"),
+    ],
+    ids=["deep", "just-too-deep", "circular", "expanding"],
+)
+def test_a_patch_beyond_the_limits_is_refused(body, cause):
+    with pytest.raises(ValueError, match=cause):
+        Patch(pod="web", body=body)
+
+
+def test_a_patch_within_the_limits_keeps_its_types():
+    assert Patch(pod="web", body=nest(MAX_DEPTH)).read_body()
+    body = Patch(pod="web", body=r'{"a": 1.5, "b": null, "c": "\ud83d\ude00"}').read_body()
+    assert body == {"a": 1.5, "b": None, "c": "\ud83d\ude00"}
+
+
+def test_a_template_beyond_the_limits_is_refused(tmp_path):
+    (tmp_path / "manifests").mkdir()
+    (tmp_path / "manifests" / "cases.toml").write_text('[cases.web]\n[cases.deep]\ntemplate = "deep.yaml.j2"\n')
+    (tmp_path / "manifests" / "deep.yaml.j2").write_text(DEEP)
+    with pytest.raises(UsageError, match="nested deeper than 200 levels"):
+        Experiment.load(tmp_path).render("deep")
+
+
+@pytest.mark.parametrize("text", [DEEP, CIRCULAR, "created: 2026-13-45"], ids=["deep", "circular", "date"])
+def test_an_unreadable_chart_gives_no_version(tmp_path, text):
+    (tmp_path / "Chart.yaml").write_text(text)
+    assert read_chart_versions(str(tmp_path / "values.yaml")) == set()
