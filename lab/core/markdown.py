@@ -18,6 +18,8 @@ _MARKUP = re.compile(
     """,
     re.VERBOSE,
 )
+_KEPT_MARKUP = re.compile(r"[\\`*~$]|&(?=#?\w+;)|<(?=\S*>)")
+"""What :func:`escape` leaves active. ``$`` starts a formula on GitHub."""
 _BLOCK_START = re.compile(r"^(\d+(?=[.)](?: |$))|(?=[#>\[~]|[-+*] |```[^`]*$|[-*_ ]+$))")
 _CODE_OR_EMPHASIS = re.compile(
     r"`(?P<code>[^`]+)`"
@@ -30,6 +32,11 @@ def escape(text: str) -> str:
     entities = {"<": "&lt;", "(": "&#40;", "_": "\\_", "*": "\\*"}
     line = printable(" ".join(text.split()))
     return _MARKUP.sub(lambda match: entities.get(match["active"], match[0]), line)
+
+
+def protect(data: str) -> str:
+    """Make output literal before it joins a line with markup. That line must still pass through :func:`escape`."""
+    return _KEPT_MARKUP.sub(r"\\\g<0>", data)
 
 
 def escape_literal(text: str) -> str:

@@ -3,9 +3,11 @@
 import html
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
 from markdown_it import MarkdownIt
 
-from lab.core.markdown import escape
+from lab.core.markdown import bullets, escape, protect, table
 
 
 def render(text: str) -> str:
@@ -28,3 +30,39 @@ def test_a_message_is_shown_as_it_is(message):
 def test_emphasis_code_and_names_are_not_escaped():
     label = "the *kernel* reads `_x_` and oom_score_adj, **(twice)**"
     assert escape(label) == label
+
+
+MARKUP = (
+    "*",
+    "**",
+    "_",
+    "~~",
+    "`",
+    "\\",
+    "&amp;",
+    "&#35;",
+    "<",
+    ">",
+    "[",
+    "]",
+    "(",
+    ")",
+    "!",
+    "|",
+    "$",
+    "1@a.b",
+    "a",
+    " ",
+)
+
+
+@given(st.lists(st.sampled_from([*MARKUP, "***[db/user]***"]), min_size=1, max_size=12).map("".join))
+def test_protected_output_is_literal_next_to_markup(output):
+    renderer = MarkdownIt().enable(["table", "strikethrough"])
+    data = " ".join(f"x{output}x".split())
+    line = f"`claim` *said* {protect(data)}"
+    for document in (bullets([line]), table(["Value"], [[line]])):
+        inline = [token for token in renderer.parse(document) if token.type == "inline"][-1]
+        *label, last = inline.children
+        assert [token.content for token in label if token.content.strip()] == ["claim", "said"]
+        assert (last.type, last.content) == ("text", f" {data}")
