@@ -2,7 +2,8 @@
 
 Expressions run in ``simpleeval`` with restricted syntax: no method calls, no ``None``, and arithmetic and ordering only
 for numbers (as strings, v1.34.9 sorts after v1.34.12). Accessing an absent or None value raises Missing, as does
-iterating over or counting its container, so a missing measurement never makes a comparison false.
+iterating over or counting its container, so a missing measurement never makes a comparison false. Masked or cut
+text follows the rules of :mod:`lab.claims.hidden`.
 """
 
 from __future__ import annotations
@@ -18,10 +19,12 @@ from typing import Any
 
 import simpleeval
 
-from lab.claims import operands
+from lab.claims import hidden, operands
+from lab.claims.hidden import Hidden, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
+from lab.core.partial_text import UNKNOWN_KEYS, Gap, PartialText, TextReader
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -117,6 +120,7 @@ def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) ->
     try:
         evaluator = _build_evaluator(names, gate)
         value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
+        hidden.require_known(value)
     except Missing as error:
         return Result(value=None, reason=str(error), reads=reads)
     except OperandError as error:
@@ -143,11 +147,24 @@ def _build_evaluator(names: _Record, gate: Callable[..., bool]) -> Any:
 
 def _evaluate_and_or(evaluate: Callable[[ast.expr], Any], node: ast.BoolOp) -> Any:
     stops_at = isinstance(node.op, ast.Or)
-    for operand in node.values[:-1]:
+    for position, operand in enumerate(node.values[:-1], start=1):
         value = evaluate(operand)
-        if operands.is_true(value) == stops_at:
+        if isinstance(value, Undecided):
+            rest = ast.BoolOp(node.op, node.values[position:])
+            return _combine_undecided(value, _evaluate_and_or(evaluate, rest), stops_at=stops_at)
+        if bool(operands.is_true(value)) == stops_at:
             return value
     return evaluate(node.values[-1])
+
+
+def _combine_undecided(first: Undecided, rest: Any, *, stops_at: bool) -> Truth:
+    """``undecided or True`` is true, and ``undecided and False`` is false."""
+    if isinstance(rest, Undecided):
+        return first
+    truth = operands.parse_boolean(rest)
+    if truth is None:
+        first.refuse()
+    return truth if truth == stops_at else first
 
 
 def _get_attribute(value: Any, name: str) -> Any:
@@ -183,6 +200,12 @@ class _Record:
             problem = self._raw.get("problem") if self.is_mapping else ""
             cause = problem or f"its value is {value}"
             raise Missing(f"{label} was not measured: {cause}")
+        if isinstance(value, Gap):
+            raise Missing(value.explain(self._path if key == UNKNOWN_KEYS else label))
+        if type(value) is str:
+            value = TextReader().read(value)
+        if isinstance(value, PartialText):
+            return HiddenText.from_text(label, value)
         if isinstance(value, (Mapping, list, tuple)):
             return _Record(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):
@@ -210,7 +233,10 @@ class _Record:
         if isinstance(key, slice):
             return list(self)[key]
         if not (self._is_listed(key) or self.has_extra(key)):
-            raise Missing(f"{self._format_path(key)} was not measured: the record has no such value")
+            label = self._format_path(key)
+            if self.is_mapping and UNKNOWN_KEYS in self._raw:
+                raise Missing(self._raw[UNKNOWN_KEYS].explain(f"{label} was not found, and the log"))
+            raise Missing(f"{label} was not measured: the record has no such value")
         child = self._get_child(key)
         if not isinstance(child, _Record):
             self._reads[self._format_path(key)] = child
@@ -270,7 +296,7 @@ def _wrap_arithmetic(function: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def _wrap_ordering(function: Callable[..., Any]) -> Callable[..., Any]:
-    return lambda *sides: function(*operands.to_comparable(sides))
+    return functools.partial(operands.compare, function)
 
 
 def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
@@ -282,33 +308,37 @@ def _wrap_sorting(function: Callable[..., Any]) -> Callable[..., Any]:
     return call
 
 
-def _equal(left: Any, right: Any) -> bool:
+def _equal(left: Any, right: Any) -> Truth:
     return operands.equal(_unwrap(left), _unwrap(right))
 
 
-def _contains(item: Any, container: Any) -> bool:
+def _contains(item: Any, container: Any) -> Truth:
     # A key that is absent from a mapping was not measured, so the lookup raises instead of returning False.
     if isinstance(container, _Record) and container.is_mapping:
         return not container.has_extra(item) and container[item] is not None
     return operands.contains(_unwrap(item), _unwrap(container))
 
 
-def _parse_booleans(values: Any) -> list[bool | None]:
-    truths = [operands.parse_boolean(value) for value in values]
-    if None in truths:
+def _to_truth(value: Any) -> Truth:
+    truth = value if isinstance(value, Undecided) else operands.parse_boolean(value)
+    if truth is None:
         raise TypeError("all() and any() require boolean values")
-    return truths
+    return truth
 
 
-def _any(values: Any) -> bool:
-    return any(_parse_booleans(values))
+def _any(values: Any) -> Truth:
+    return hidden.is_any_true(map(_to_truth, values))
 
 
-def _all(values: Any) -> bool:
+def _all(values: Any) -> Truth:
     items = list(values)
     if not items:
         raise Missing("all() was given an empty list, which proves nothing")
-    return all(_parse_booleans(items))
+    return hidden.are_all_true(map(_to_truth, items))
+
+
+def _len(value: Any) -> int | Hidden:
+    return value.measure() if isinstance(value, HiddenText) else len(value)
 
 
 def _median(values: Any) -> float:
@@ -329,6 +359,7 @@ def _percent(value: Any) -> str:
 
 def _mib(text: Any) -> float:
     """Convert a quantity, or the content of a file such as ``memory.max``, to MiB; ``max`` is infinite."""
+    hidden.require_known(text)
     if not isinstance(text, str):
         raise OperandError(f"mib() requires a string, got {abbreviate(text)}; divide a number of bytes by 1048576")
     return operands.to_numbers([text])[0] / MIB
@@ -339,7 +370,7 @@ _FUNCTIONS: Mapping[str, Callable[..., Any]] = {
     "any": _any,
     "abs": _wrap_arithmetic(abs),
     "round": _wrap_arithmetic(round),
-    "len": len,
+    "len": _len,
     "min": _wrap_sorting(min),
     "max": _wrap_sorting(max),
     "sorted": _wrap_sorting(sorted),
@@ -363,9 +394,9 @@ _OPERATORS: Mapping[type[ast.AST], Callable[..., Any]] = {
     ast.LtE: _wrap_ordering(operator.le),
     ast.Gt: _wrap_ordering(operator.gt),
     ast.GtE: _wrap_ordering(operator.ge),
-    ast.Not: lambda value: not operands.is_true(value),
+    ast.Not: lambda value: hidden.negate(operands.is_true(value)),
     ast.Eq: _equal,
-    ast.NotEq: lambda left, right: not _equal(left, right),
+    ast.NotEq: lambda left, right: hidden.negate(_equal(left, right)),
     ast.In: _contains,
-    ast.NotIn: lambda item, container: not _contains(item, container),
+    ast.NotIn: lambda item, container: hidden.negate(_contains(item, container)),
 }

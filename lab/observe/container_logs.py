@@ -6,39 +6,94 @@ import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from lab.experiment.secrets import MASK
+from lab.core.partial_text import (
+    UNKNOWN_KEYS,
+    Gap,
+    Part,
+    TextReader,
+    build_text,
+    find_gap,
+    get_parts,
+    get_visible_start,
+)
 from lab.observe.inside import Sourced
 from lab.observe.lines import Record, parse_records
 
 FILE = "logs.jsonl"
+TAIL_LINES = 50
+MAX_NAMES = 200
+"""The limits of ``pod_watch.py``."""
+_EARLIER_LINES = Gap(f"has only the last {TAIL_LINES} lines", "run grep on /var/log/pods in an exec step on the node")
+_MORE_NAMES = Gap(f"has only the first {MAX_NAMES} names", "log fewer names")
+_NAME_START = re.compile(r"([A-Za-z_][\w.-]{0,63})?")
+_NUMBER_CHARACTERS = re.compile(r"[\d\s.eE+-]*")
 _ASSIGNMENT = re.compile(r"([A-Za-z_][\w.-]{0,63})=(.*)")
 _NUMBER = re.compile(r"-?\d{1,20}(\.\d+)?([eE][-+]?\d{1,2})?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ContainerLog:
-    """The log of one instance: the last value of every name with the number of its record, and the last lines."""
+    """The log of one instance: the last value of every name with the number of its record, and the last lines.
+
+    In ``values``, a masked or cut value is None. ``view`` has what claims can still know about it.
+    """
 
     values: Mapping[str, float | str | None]
+    view: Mapping[str, float | str | Gap]
     value_lines: Mapping[str, int]
     tail: Sequence[str]
 
     @classmethod
-    def from_records(cls, records: Sequence[Record]) -> ContainerLog:
+    def from_records(cls, records: Sequence[Record], reader: TextReader) -> ContainerLog:
         """Read the "log" records of a node script."""
-        values = {}
+        view: dict[str, float | str | Gap] = {}
         value_lines = {}
+        tail = []
         for record in records:
-            if match := _ASSIGNMENT.match(record["text"]):
-                values[match[1]] = _parse_value(match[2].strip())
+            line = reader.read_message(record["text"])
+            if record["tail"]:
+                tail.append(line)
+            start = get_visible_start(line)
+            gap = find_gap(line)
+            if match := _ASSIGNMENT.match(start):
+                view[match[1]] = _read_partial_value(line, gap) if gap else _parse_value(match[2].strip())
                 value_lines[match[1]] = record["line"]
-        tail = [record["text"] for record in records if record["tail"]]
-        return cls(values=values, value_lines=value_lines, tail=tail)
+            elif gap and _NAME_START.fullmatch(start):
+                # The gap may hold the rest of a name and a newer value. A line before the tail has a name of its own.
+                replaced = [name for name in view if name.startswith(start) and record["tail"]]
+                view |= dict.fromkeys([*replaced, UNKNOWN_KEYS], gap)
+        if len(value_lines) >= MAX_NAMES:
+            view[UNKNOWN_KEYS] = _MORE_NAMES
+        values = {name: _drop_hidden(view[name]) for name in value_lines}
+        return cls(values=values, view=view, value_lines=value_lines, tail=tail)
+
+    def join_tail(self) -> str:
+        """Return the last lines as one text. A full tail may not be the whole log."""
+        parts: list[Part] = [_EARLIER_LINES] if len(self.tail) >= TAIL_LINES else []
+        for index, line in enumerate(self.tail):
+            if index:
+                parts.append("\n")
+            parts += get_parts(line)
+        return build_text("\n".join(self.tail), parts)
 
 
-def _parse_value(text: str) -> float | str | None:
-    if MASK in text or text.endswith("…"):
-        return None
+def _drop_hidden(value: float | str | Gap) -> float | str | None:
+    return None if isinstance(value, Gap) or find_gap(value) else value
+
+
+def _read_partial_value(line: str, gap: Gap) -> str | Gap:
+    """Return the text after the equals sign, or only the gap if that text could be a number."""
+    parts = list(get_parts(line))
+    parts[0] = get_visible_start(line).partition("=")[2].lstrip()
+    if isinstance(parts[-1], str):
+        parts[-1] = parts[-1].rstrip()
+    visible = "".join(part for part in parts if isinstance(part, str))
+    if _NUMBER_CHARACTERS.fullmatch(visible):
+        return gap
+    return build_text(line.partition("=")[2].strip(), parts)
+
+
+def _parse_value(text: str) -> float | str:
     if match := _NUMBER.fullmatch(text):
         fraction, exponent = match.groups()
         return float(text) if fraction or exponent else int(text)
@@ -65,7 +120,7 @@ class Instance:
         return values
 
 
-def parse_logs(file: str, text: str) -> dict[str, dict[str, list[Instance]]]:
+def parse_logs(file: str, text: str, reader: TextReader) -> dict[str, dict[str, list[Instance]]]:
     """Parse the output of pod_logs.py. Return the instances by pod UID and container, the newest last."""
     sections: list[list[Record]] = []
     for record in parse_records(text, "pod-logs"):
@@ -76,6 +131,6 @@ def parse_logs(file: str, text: str) -> dict[str, dict[str, list[Instance]]]:
     pods: dict[str, dict[str, list[Instance]]] = {}
     for header, *lines in sections:
         containers = pods.setdefault(header["uid"], {})
-        instance = Instance(file=file, line=header["line"], log=ContainerLog.from_records(lines))
+        instance = Instance(file=file, line=header["line"], log=ContainerLog.from_records(lines, reader))
         containers.setdefault(header["container"], []).append(instance)
     return pods

@@ -30,7 +30,7 @@ _PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
 _UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
 _RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
 _KERNEL_TIME = re.compile(r"\d{10}\.\d+")
-_REJECTED = "Pod was rejected"
+REJECTED = "Pod was rejected"
 """The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
 PROBE_KILL_S = 10
 """The longest time between a failed probe and a kill that is attributed to it."""
@@ -305,7 +305,7 @@ def _read_status_events(pod: ListedPod) -> Iterator[Candidate]:
         for count, time in zip(counts, times, strict=False):
             kind = Kind.RESTARTED if count else Kind.STARTED
             yield count, event(kind=kind, time_s=time, container=container.name)
-    if status.message.startswith(_REJECTED):
+    if status.message.startswith(REJECTED):
         yield None, _build_rejection(pod, time_s=None)
     elif status.reason == "Evicted":
         # The eviction manager logs no success if the kill takes longer than it waits.
@@ -407,7 +407,7 @@ def _read_probe_failures(items: Sequence[JSON]) -> Iterator[Candidate]:
 
 def _date_rejection(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate]:
     """The status of a rejected pod has no time, but the kubelet's event has the same reason."""
-    if not pod.status.message.startswith(_REJECTED):
+    if not pod.status.message.startswith(REJECTED):
         return
     for item in items:
         if item["reason"] == pod.status.reason:

@@ -9,6 +9,7 @@ from typing import Any
 from lab.claims import history
 from lab.claims.judge import judge
 from lab.core.model import EXIT_UNKNOWN, Outcome, Verdict, combine_exit_codes, get_exit_code
+from lab.results.bare_masks import read_with_bare_masks
 from lab.results.migration import find_prior_claims
 from lab.results.store import Attempt
 from lab.stages import Observation, by_name
@@ -49,7 +50,7 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         prior = find_prior_claims(attempt, claims)
         later = {claim.id for claim in claims.claims if claim.digest not in prior.digests}
         is_assumed = prior.assumed
-    judged = judge(by_name[attempt.stage], attempt.cell, attempt.raw(), claims.claims, later)
+    judged = judge(by_name[attempt.stage], attempt.cell, read_with_bare_masks(attempt), claims.claims, later)
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
         observation=judged.observation,

@@ -54,6 +54,8 @@ class Attempt:
     countable: bool
     uncountable_reasons: tuple[str, ...]
     extra: JSON
+    release: str = ""
+    """The version of the lab that stored it."""
     claim_digests: frozenset[str] | None = None
     """The claims that existed when it started; None in formats 1 and 2."""
     files: tuple[str, ...] = ()
@@ -314,6 +316,7 @@ def _load(path: Path) -> Attempt:
             countable=record["countable"],
             extra=record["extra"],
             quick=record["smoke"],
+            release=record.get("lab", ""),
             claim_digests=None if digests is None else frozenset(digests),
             files=files,
             stray_files=stray_files,

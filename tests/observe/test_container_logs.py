@@ -6,7 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.observe.container_logs import ContainerLog, parse_logs
+from lab.core.partial_text import TextReader
+from lab.observe.container_logs import MAX_NAMES, TAIL_LINES, ContainerLog, parse_logs
 from tests.stages.node_programs import imported
 
 NAMES = st.from_regex(r"[a-z]{1,3}", fullmatch=True)
@@ -30,7 +31,7 @@ def append(folder, restarts, text, pod="lab_web_u1"):
 
 def read_values(script, capsys):
     script.main("print")
-    pods = parse_logs("1-logs.jsonl", capsys.readouterr().out)
+    pods = parse_logs("1-logs.jsonl", capsys.readouterr().out, TextReader())
     return {uid: [instance.log.values for instance in containers["app"]] for uid, containers in pods.items()}
 
 
@@ -61,9 +62,16 @@ def test_a_rotated_log_is_followed(script, tmp_path, capsys):
     assert read_values(script, capsys) == {"u1": [{"n": 2}]}
 
 
+def test_the_limits_are_those_of_the_node_script(monkeypatch):
+    with imported(monkeypatch) as scripts:
+        assert scripts.pod_watch.TAIL_LINES == TAIL_LINES
+        assert scripts.pod_watch.MAX_NAMES == MAX_NAMES
+
+
 @given(st.lists(st.tuples(NAMES, st.integers(-(10**9), 10**9)) | st.text().map(lambda text: f" {text}")))
 def test_every_name_has_its_last_value_whatever_surrounds_it(entries):
     texts = [entry if isinstance(entry, str) else f"{entry[0]}={entry[1]}" for entry in entries]
-    log = ContainerLog.from_records([{"text": text, "tail": True, "line": line} for line, text in enumerate(texts)])
+    records = [{"text": text, "tail": True, "line": line} for line, text in enumerate(texts)]
+    log = ContainerLog.from_records(records, TextReader())
     assert log.values == dict(entry for entry in entries if isinstance(entry, tuple))
     assert all(texts[line] == f"{name}={log.values[name]}" for name, line in log.value_lines.items())

@@ -193,11 +193,14 @@ class Field(Declaration[T]):
     table_order: int = 0
     """If positive, the stage's table of pod values shows it, after those with a lower number."""
     shape: Callable[[Keys], Shape] = lambda keys: None
+    view: Callable[[T], Any] | None = None
+    """Returns what claims read, if they treat a masked or cut value differently than reports do."""
 
     def add_to_view(self, item: T, listed: dict[str, Any], extras: dict[str, Any]) -> None:
         """Add the value without its sources."""
         if self.name:
-            listed[self.name] = _strip_sources(self.read(item))
+            read = self.view or self.read
+            listed[self.name] = _strip_sources(read(item))
 
     def iter_values(self, item: T, place: Place) -> Iterator[Value]:
         """Yield the rows. A missing value has no source."""

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 
 from lab.core.formatting import count
 from lab.core.model import JSON, Raw
+from lab.core.partial_text import TextReader
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
@@ -58,6 +59,8 @@ class PodSnapshot:
     listed: ListedPod
     observed: ObservedPod
     ending: Ending
+    message: str
+    """That of its status, with its gaps."""
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -116,11 +119,12 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class CommandResult:
-    """What the command of an ``exec`` step returned. Output that was too long to store is None."""
+    """What the command of an ``exec`` step returned. ``cut`` names the streams that were too long to store."""
 
     exit_code: int
-    output: str | None
-    error_output: str | None
+    output: str
+    error_output: str
+    cut: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -191,6 +195,7 @@ def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
 def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timeline) -> StepResult:
     """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
     answer = json.loads(own["answer.json"]) if "answer.json" in own else None
+    reader = TextReader.from_raw(current)
     default_problem = "" if answer else "the step was not taken"
     # The kernel log is the last file of a snapshot.
     is_complete = "kernel.log" in own
@@ -200,10 +205,10 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timel
         action=next(action for action in ACTIONS if action in step),
         upgrade=step.get("upgrade", {}),
         answer=_describe_answer(answer),
-        message="" if answer is None else answer["text"],
-        command=_parse_command(answer) if answer and "exit_code" in answer else None,
-        problem=own.get("problem.txt", default_problem).strip(),
-        hangs=own.get("hangs.txt", "").strip(),
+        message="" if answer is None else reader.read(answer["text"]),
+        command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
+        problem=reader.read(own.get("problem.txt", default_problem).strip()),
+        hangs=reader.read(own.get("hangs.txt", "").strip()),
         duration_s=float(own["duration.txt"]) if "duration.txt" in own else None,
         snapshot=_parse_snapshot(current, number, timeline) if is_complete else None,
         files=frozenset(file for file, text in own.items() if text),
@@ -216,14 +221,16 @@ def _describe_answer(answer: JSON | None) -> str | None:
     return "refused" if answer["exit"] else "accepted"
 
 
-def _parse_command(answer: JSON) -> CommandResult:
-    def read_stream(name: str) -> str | None:
-        return None if name in answer["cut"] else answer[name].strip()
+def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
+    def read_stream(name: str) -> str:
+        read = reader.read_start if name in answer["cut"] else reader.read
+        return read(answer[name].strip())
 
     return CommandResult(
         exit_code=answer["exit_code"],
         output=read_stream("stdout"),
         error_output=read_stream("stderr"),
+        cut=answer["cut"],
     )
 
 
@@ -240,13 +247,15 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
         kernel_log=locate("kernel.log"),
     )
     events = timeline.add(evidence)
+    reader = TextReader.from_raw(files)
     logs = {}
     if container_logs.FILE in files:
-        logs = container_logs.parse_logs(*locate(container_logs.FILE))
+        logs = container_logs.parse_logs(*locate(container_logs.FILE), reader)
     endings = _find_endings(listed, timeline, logs)
     pods = {}
     for name, pod in listed.items():
-        pods[name] = PodSnapshot(listed=pod, observed=observed[name], ending=endings[name])
+        message = reader.read_message(pod.status.message)
+        pods[name] = PodSnapshot(listed=pod, observed=observed[name], ending=endings[name], message=message)
     ranking = None
     ranking_source = ""
     if "evictions.log" in files:

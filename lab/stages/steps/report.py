@@ -200,14 +200,14 @@ def _iter_answer(step: StepResult) -> Iterator[str]:
     if step.answer == "refused" or has_warning:
         yield step.message
     if step.command:
-        yield _describe_output("output", step.command.output)
-        yield _describe_output("error output", step.command.error_output)
+        yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
+        yield _describe_output("error output", step.command.error_output, is_cut="stderr" in step.command.cut)
 
 
-def _describe_output(title: str, text: str | None) -> str:
+def _describe_output(title: str, text: str, *, is_cut: bool) -> str:
     """Return the note about a stream of a command; empty if it printed nothing."""
-    if text is None:
-        return f"the {title} is too long to be stored, so claims cannot read it"
+    if is_cut:
+        return f"the {title} is too long to be stored, so claims can read only its start"
     if len(text) > MAX_OUTPUT_CHARS:
         return f"{title}: {text[:MAX_OUTPUT_CHARS]}…"
     return f"{title}: {text}" if text else ""

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from lab.core.partial_text import Gap, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
-from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
+from lab.observe.timeline import REJECTED, UNKNOWN_CONTAINER, Event, Kind
 from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
@@ -27,7 +28,15 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_pod,
 )
-from lab.stages.steps.observation import Ending, NodeStatus, PodSnapshot, Snapshot, StepResult, StepResults
+from lab.stages.steps.observation import (
+    CommandResult,
+    Ending,
+    NodeStatus,
+    PodSnapshot,
+    Snapshot,
+    StepResult,
+    StepResults,
+)
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
 CONTAINER_TITLE = locate_by_title("container {}")
@@ -132,6 +141,33 @@ def _list_preempted(state: Snapshot) -> list[str] | None:
     return list(_list_pods(state, Kind.PREEMPTED)) if state.has_api_events else None
 
 
+def _view_rejected(state: Snapshot) -> list[str] | Gap:
+    """Only the start of its message tells that a pod was rejected."""
+    for pod in state.pods.values():
+        gap = find_gap(pod.message)
+        start = get_visible_start(pod.message)
+        may_be_rejected = start != REJECTED and REJECTED.startswith(start)
+        if gap and may_be_rejected:
+            return replace(gap, remedy="read the pod's reason instead")
+    return list(_list_pods(state, Kind.REJECTED))
+
+
+def _view_log(instance: Instance) -> Mapping[str, Any]:
+    return instance.log.view
+
+
+def _declare_stream(name: str, stream: str, select: Callable[[CommandResult], str]) -> Field[StepResult]:
+    """Reports leave out a stream that was cut, but claims can read its start."""
+
+    def view(step: StepResult) -> str | None:
+        return select(step.command) if step.command else None
+
+    def read(step: StepResult) -> str | None:
+        return None if step.command and stream in step.command.cut else view(step)
+
+    return Field(name, read, _locate_answer, view=view)
+
+
 def _locate_answer(step: StepResult) -> str:
     return step.locate("answer.json")
 
@@ -160,11 +196,11 @@ SHUTDOWN_TIME = Record[Ending](
 
 NEWEST_LOG = Record[Instance](
     [
-        Field("log", Instance.read_values, table_order=4),
-        Field("log_tail", lambda instance: "\n".join(instance.log.tail), Instance.locate, rule=NOT_COMPARED),
+        Field("log", Instance.read_values, table_order=4, view=_view_log),
+        Field("log_tail", lambda instance: instance.log.join_tail(), Instance.locate, rule=NOT_COMPARED),
     ]
 )
-PREVIOUS_LOG = Record[Instance]([Field("previous_log", Instance.read_values)])
+PREVIOUS_LOG = Record[Instance]([Field("previous_log", Instance.read_values, view=_view_log)])
 LOGS = Record[Sequence[Instance]](
     [
         Include(NEWEST_LOG, lambda instances: instances[-1] if instances else None),
@@ -174,8 +210,8 @@ LOGS = Record[Sequence[Instance]](
 COMMAND = Record[StepResult](
     [
         Field("exit_code", lambda step: step.command and step.command.exit_code, _locate_answer),
-        Field("output", lambda step: step.command and step.command.output, _locate_answer),
-        Field("error_output", lambda step: step.command and step.command.error_output, _locate_answer),
+        _declare_stream("output", "stdout", lambda command: command.output),
+        _declare_stream("error_output", "stderr", lambda command: command.error_output),
     ]
 )
 
@@ -220,7 +256,7 @@ POD = Record[PodSnapshot](
             lambda pod: pod.locate("reason"),
             convert=_convert_reason,
         ),
-        Field("message", lambda pod: pod.listed.status.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
+        Field("message", lambda pod: pod.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
         Field("restarts", lambda pod: pod.listed.status.restarts, lambda pod: pod.locate("containerStatuses")),
         Field("resize", lambda pod: pod.listed.resize, lambda pod: pod.locate("conditions")),
     ],
@@ -298,6 +334,7 @@ STATE = Record[Snapshot](
             "rejected",
             lambda state: list(_list_pods(state, Kind.REJECTED)),
             lambda state: state.locate_first(Kind.REJECTED),
+            view=_view_rejected,
         ),
         Field("became_ready", _list_newly_ready, lambda state: f"{state.number}-pods.json:1", rule=NOT_COMPARED),
     ],

@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import Extended
+from lab.core.partial_text import UNKNOWN_KEYS, find_gap
 from lab.observe.inside import Sourced
 from lab.stages.common.declarations import SAMPLED, Alias, Collection, Field, Record, locate_by_title, locate_repetition
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
@@ -58,6 +59,10 @@ def _locate_usage(item: PodContainer) -> str:
     return item.watched.usage.source
 
 
+def _view_log(item: PodContainer) -> Mapping[str, Any] | None:
+    return None if item.pod.invalid else item.watched.log_view
+
+
 def _select_containers(pod: WatchedPod) -> dict[str, PodContainer]:
     return {name: PodContainer(pod, container) for name, container in pod.containers.items()}
 
@@ -70,6 +75,10 @@ def _combine(values: Sequence[Any], name: str = "") -> Any:
     """Return the median of quantities, and any other value only if all repetitions agree."""
     if all(isinstance(value, dict) for value in values):
         return _combine_records(values)
+    gaps = [gap for gap in map(find_gap, values) if gap]
+    # Whether the repetitions agree depends on what is hidden.
+    if gaps and len(values) > 1:
+        return gaps[0]
     if all(value == values[0] for value in values):
         return values[0]
     # A median of 0 would hide the repetitions in which the container failed.
@@ -83,7 +92,7 @@ def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
     combined: dict[str, Any] = {}
     for key in itertools.chain(*records):
         if key not in combined:
-            values = [record.get(key) for record in records]
+            values = [record.get(key, record.get(UNKNOWN_KEYS)) for record in records]
             combined[key] = _combine(values, key)
     extras = [record.extras for record in records if isinstance(record, Extended)]
     return Extended(combined, _combine(extras)) if extras else combined
@@ -119,7 +128,7 @@ CONTAINER = Record[PodContainer](
             rule=SAMPLED,
             table_order=2,
         ),
-        Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2),
+        Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2, view=_view_log),
     ],
     locate=locate_by_title("{}"),
 )

@@ -10,6 +10,7 @@ import pytest
 
 from lab.cli.try_images import choose_exit_code
 from lab.core.model import Outcome
+from lab.core.partial_text import CUT, Gap
 from lab.stages.watch import stage
 from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
 from tests.raw_helper import ABSENT, decide, edit_pod, read_raw, set_fields
@@ -56,6 +57,9 @@ def damage(raw, *changes):
     for change in changes:
         change(raw)
     return raw
+
+
+MASKED = Gap("hides key user of Secret db", min_length=1)
 
 
 def read_container(raw, pod, container="app"):
@@ -221,8 +225,8 @@ def test_timings_without_kvm_are_marked(engine, row):
         ("restarted-2", [set_line(18)], {"peak_mib": None, "throttled_periods": None}),
         ("restarted-2", [set_line(18, nr_throttled=None)], {"throttled_periods": None}),
         ("restarted-2", [set_line(18, peak=50 << 20)], {"peak_mib": 50}),
-        ("restarted-2", [set_line(57, text="run=***")], {"log": {"run": None}}),
-        ("restarted-2", [set_line(57, text="run=12…")], {"log": {"run": None}}),
+        ("restarted-2", [set_line(57, text="run=***[db/user]***")], {"log": {"run": MASKED}}),
+        ("restarted-2", [set_line(57, text=f"run={'1' * 996}…")], {"log": {"run": CUT}}),
         ("ready-1", [set_line(16, populated=0)], {"ready": None, "reason": None}),
         # The lab's node is at fault, not the pod.
         (

@@ -1,0 +1,185 @@
+"""The values of a claim that depend on masked or cut text.
+
+None of them is a string, number or boolean, and Python's operators raise Missing for them. So an operation gives a
+result only if it has a rule for hidden text. With ``output`` stored as ``connected to ***[db/name]***``:
+
+* ``'connected' in output`` and ``len(output) > 0`` are true, and ``output == 'refused'`` is false.
+* ``'error' in output`` is :class:`Undecided`, and ``'error' in output and False`` is false.
+* ``output > 5`` raises Missing.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from collections.abc import Callable, Iterable, Sequence
+from typing import Any, NoReturn
+
+from lab.core.model import Missing
+from lab.core.partial_text import Gap, Part, build_text, get_parts
+
+_VALUE_CHARACTERS = re.compile(r"[\d\s.+\-abefgiklmnoprstuwx]*", re.IGNORECASE)
+"""The characters of numbers, units, booleans, ``max`` and ``Unknown``."""
+
+
+class Hidden:
+    """A value that is not fully known. ``reason`` says why, and what to do."""
+
+    def __init__(self, reason: str) -> None:
+        self.reason = reason
+
+    def refuse(self, *_: object) -> NoReturn:
+        """Make the claim UNKNOWN."""
+        raise Missing(self.reason)
+
+    __bool__ = __len__ = __iter__ = __getitem__ = __index__ = __hash__ = refuse
+    __eq__ = __ne__ = __lt__ = __le__ = __gt__ = __ge__ = refuse
+
+
+class Undecided(Hidden):
+    """The result of a valid comparison that the hidden text decides."""
+
+
+Truth = bool | Undecided
+
+
+class Length(Hidden):
+    """The length of a hidden text, which is ``minimum`` or more."""
+
+    def __init__(self, reason: str, minimum: int) -> None:
+        super().__init__(reason)
+        self.minimum = minimum
+
+    def __repr__(self) -> str:
+        return f"{self.minimum} or more"
+
+    def decide(self, compare: Callable[[float], bool], number: float) -> Truth:
+        """Return the result of a comparison with ``number``, if it is the same for every possible length."""
+        lengths: list[float] = [self.minimum]
+        if math.isfinite(number) and number >= self.minimum:
+            lengths += [math.floor(number), math.floor(number) + 1]
+        results = {compare(length) for length in lengths}
+        return results.pop() if len(results) == 1 else Undecided(self.reason)
+
+
+class HiddenText(Hidden):
+    """A text with gaps."""
+
+    def __init__(self, reason: str, stored: str, parts: Sequence[Part]) -> None:
+        super().__init__(reason)
+        self.stored = stored
+        self.parts = parts
+        self._visible = [part for part in parts if isinstance(part, str)]
+        self._start = parts[0] if isinstance(parts[0], str) else ""
+        self._end = parts[-1] if isinstance(parts[-1], str) else ""
+
+    @classmethod
+    def from_text(cls, name: str, text: str) -> HiddenText:
+        """Return the value of a text that has gaps. The reason names all their causes."""
+        parts = get_parts(text)
+        gaps = [part for part in parts if isinstance(part, Gap)]
+        causes = dict.fromkeys(gap.cause for gap in gaps)
+        combined = Gap(" and ".join(causes), gaps[0].remedy)
+        return cls(combined.explain(name), str(text), parts)
+
+    def __repr__(self) -> str:
+        return repr(self.stored)
+
+    def __getitem__(self, key: Any) -> str:  # type: ignore[override]
+        """Return characters that lie before the first gap or after the last."""
+        if isinstance(key, slice) and key.step is None:
+            start = key.start or 0
+            if start >= 0 and key.stop is not None and 0 <= key.stop <= len(self._start):
+                return self._start[key]
+            if -len(self._end) <= start < 0 and (key.stop is None or key.stop < 0):
+                return self._end[key]
+        if isinstance(key, int) and -len(self._end) <= key < len(self._start):
+            return self._end[key] if key < 0 else self._start[key]
+        raise Missing(self.reason)
+
+    @property
+    def may_be_value(self) -> bool:
+        """Whether the whole text could be empty, a number or a boolean. These do not compare as text."""
+        return all(map(_VALUE_CHARACTERS.fullmatch, self._visible))
+
+    def measure(self) -> Length:
+        """Return its length."""
+        lengths = [len(part) if isinstance(part, str) else part.min_length for part in self.parts]
+        return Length(self.reason, sum(lengths))
+
+    def contains(self, item: str | HiddenText) -> Truth:
+        """Return whether it has a substring. A gap can hold anything, so the answer is never False."""
+        if isinstance(item, str) and any(item in part for part in ("", *self._visible)):
+            return True
+        return Undecided(self.reason)
+
+    def occurs_in(self, text: str) -> Truth:
+        """Return whether it is a substring of a text."""
+        anything = Gap("")
+        return _may_match([anything, *self.parts, anything], text) and Undecided(self.reason)
+
+    def equals(self, other: str | HiddenText) -> Truth:
+        """Compare character by character. Two masks of the same key can hide different texts."""
+        if isinstance(other, str):
+            return _may_match(self.parts, other) and Undecided(self.reason)
+        starts_agree = self._start.startswith(other._start) or other._start.startswith(self._start)
+        ends_agree = self._end.endswith(other._end) or other._end.endswith(self._end)
+        return starts_agree and ends_agree and Undecided(self.reason)
+
+
+def _may_match(parts: Sequence[Part], text: str) -> bool:
+    """Return whether the gaps can be filled so that the parts make up the text."""
+    position = 0
+    for index, part in enumerate(parts):
+        if isinstance(part, Gap):
+            position += part.min_length
+            continue
+        is_last = index == len(parts) - 1
+        found = text.rfind(part, position) if is_last else text.find(part, position)
+        if found < 0 or (index == 0 and found > 0):
+            return False
+        position = found + len(part)
+    return position <= len(text) if isinstance(parts[-1], Gap) else position == len(text)
+
+
+def join(left: str | HiddenText, right: str | HiddenText) -> HiddenText:
+    """Concatenate two texts, of which at least one is hidden."""
+    reasons = []
+    stored = ""
+    parts: list[Part] = []
+    for side in (left, right):
+        if isinstance(side, str):
+            stored += side
+            parts.append(side)
+        else:
+            reasons.append(side.reason)
+            stored += side.stored
+            parts += side.parts
+    return HiddenText(reasons[0], stored, get_parts(build_text(stored, parts)))
+
+
+def require_known(value: Any) -> None:
+    """Raise Missing if a value, or an item of it, is hidden."""
+    if isinstance(value, Hidden):
+        value.refuse()
+    if isinstance(value, list | tuple):
+        for item in value:
+            require_known(item)
+
+
+def negate(truth: Truth) -> Truth:
+    """Return the opposite, which is undecided if the operand is."""
+    return truth if isinstance(truth, Undecided) else not truth
+
+
+def is_any_true(truths: Iterable[Truth]) -> Truth:
+    """Return True if one is true, whatever the undecided ones are."""
+    items = list(truths)
+    if any(item is True for item in items):
+        return True
+    return next((item for item in items if isinstance(item, Undecided)), False)
+
+
+def are_all_true(truths: Iterable[Truth]) -> Truth:
+    """Return False if one is false, whatever the undecided ones are."""
+    return negate(is_any_true(map(negate, truths)))

@@ -1,0 +1,130 @@
+"""Stored text of which the lab has masked or cut a part."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from lab.core.masks import split_at_masks
+
+BARE_MASKS = "bare-masks"
+"""A key that is added to raw output in which a release up to 0.4.0 may have replaced a Secret's value with ``***``."""
+MAX_MESSAGE_CHARS = 1000
+"""The length at which log lines and the messages of pods and events are cut."""
+UNKNOWN_KEYS = "***"
+"""The key of a gap among the values of a log that may have more names than are visible."""
+ELLIPSIS = "…"
+ASK_IN_CONTAINER = "compare it in the container, with test or grep -q, and read exit_code"
+_BARE_MASK = re.compile(r"\*{3,}")
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """Unknown text of at least ``min_length`` characters. In a view, it stands for a value that is unknown as a whole.
+
+    ``cause`` continues a sentence that starts with the name of the value.
+    """
+
+    cause: str
+    remedy: str = ASK_IN_CONTAINER
+    min_length: int = 0
+
+    def explain(self, name: str) -> str:
+        """Return why a claim about the value is UNKNOWN, and what to do."""
+        return f"{name} {self.cause}; {self.remedy}"
+
+
+Part = str | Gap
+CUT = Gap("was cut at its size limit")
+_UNNAMED = Gap("has ***, which may be a masked Secret", "measure again to find out", min_length=1)
+
+
+class PartialText(str):
+    """Text that reports show as it is stored. Claims read its ``parts``, of which at least one is a gap."""
+
+    parts: tuple[Part, ...]
+
+
+def build_text(stored: str, parts: Iterable[Part]) -> str:
+    """Return the stored text, as a :class:`PartialText` if it has a gap. Adjacent visible parts are joined."""
+    joined: list[Part] = []
+    for part in parts:
+        if joined and isinstance(part, str) and isinstance(joined[-1], str):
+            joined[-1] += part
+        elif part:
+            joined.append(part)
+    if not any(isinstance(part, Gap) for part in joined):
+        return stored
+    text = PartialText(stored)
+    text.parts = tuple(joined)
+    return text
+
+
+def get_parts(text: str) -> tuple[Part, ...]:
+    """Return the visible parts and the gaps of any text."""
+    return text.parts if isinstance(text, PartialText) else (text,)
+
+
+def find_gap(text: object) -> Gap | None:
+    """Return the first gap of a value, if it has one."""
+    if isinstance(text, PartialText):
+        return next(part for part in text.parts if isinstance(part, Gap))
+    return text if isinstance(text, Gap) else None
+
+
+def get_visible_start(text: str) -> str:
+    """Return the text up to its first gap."""
+    first = get_parts(text)[0]
+    return first if isinstance(first, str) else ""
+
+
+def _describe_mask(sources: tuple[str, ...]) -> Gap:
+    keys = []
+    for source in sources:
+        secret, _, key = source.partition("/")
+        keys.append(f"key {key} of Secret {secret}")
+    return Gap(f"hides {' and '.join(keys)}", min_length=1)
+
+
+@dataclass(frozen=True, slots=True)
+class TextReader:
+    """Finds the gaps in the texts of one attempt."""
+
+    has_bare_masks: bool = False
+
+    @classmethod
+    def from_raw(cls, raw: Mapping[str, str]) -> TextReader:
+        """Return the reader for an attempt's raw output."""
+        return cls(has_bare_masks=BARE_MASKS in raw)
+
+    def read(self, text: str) -> str:
+        """Read a text that was masked."""
+        return build_text(text, self._split(text))
+
+    def read_message(self, text: str) -> str:
+        """Read a log line or a message, which may also have been cut. A short text ends with its own ellipsis."""
+        # A mask can be much shorter than what it replaces.
+        may_be_long = len(text) > MAX_MESSAGE_CHARS or find_gap(self.read(text))
+        if text.endswith(ELLIPSIS) and may_be_long:
+            return self.read_start(text)
+        return self.read(text)
+
+    def read_start(self, text: str) -> str:
+        """Read a text that is known to be cut."""
+        visible = text.removesuffix(ELLIPSIS).rstrip()
+        return build_text(text, [*self._split(visible), CUT])
+
+    def _split(self, text: str) -> list[Part]:
+        parts: list[Part] = []
+        for part in split_at_masks(text):
+            if not isinstance(part, str):
+                parts.append(_describe_mask(part))
+            elif self.has_bare_masks:
+                first, *others = _BARE_MASK.split(part)
+                parts.append(first)
+                for other in others:
+                    parts += [_UNNAMED, other]
+            else:
+                parts.append(part)
+        return parts
