@@ -61,3 +61,8 @@ def align(rows: Sequence[Sequence[str]]) -> list[str]:
 def merge_encoded(first: str, second: str) -> str:
     """Merge two encoded, non-empty JSON objects, so that a part that repeats is encoded only once."""
     return f"{first[:-1]}, {second[1:]}"
+
+
+def keep_end(text: str, length: int) -> str:
+    """Return the end of a text. The cut is marked, so that what it leaves of a Secret's value can be masked."""
+    return text if len(text) <= length else f"…{text[-length:]}"

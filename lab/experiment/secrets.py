@@ -1,23 +1,22 @@
-"""Keep the values of Secrets out of results."""
+"""Find the values that an experiment writes to Secrets, and describe its objects and steps without them."""
 
 from __future__ import annotations
 
 import base64
-import json
 import re
-from collections.abc import Iterable, Iterator
-from urllib.parse import quote, unquote
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
 
+from lab.core.masks import format_mask
 from lab.core.model import JSON, UsageError
+from lab.experiment.schema import Patch
 from lab.manifest.workloads import drop_nulls, get_mapping
 
-MASK = "***"
-MIN_LENGTH = 4
-"""Shorter values, such as ``1``, occur in almost any text."""
-PIECE = 64
-"""Long values are matched in pieces, so that they are also found in truncated text."""
-_PASSWORDS = (r"(?:://|^)[^\s:/]*:(?!//)(\S+)@", r"(?i)(?:password|pwd)=([^\s;&]+)")
-"""In a URL or connection string, which programs take apart before they log it."""
+FIELDS = ("data", "stringData")
+_SECRET = re.compile(r"secrets?(?:\.[\w.]*)?/(.+)", re.IGNORECASE)
+"""The ways in which kubectl lets one name a Secret."""
+_Convert = Callable[[str, str, Any], Any]
+"""Returns what replaces a value, given its field and key."""
 
 
 def strip_values(obj: JSON) -> JSON:
@@ -29,84 +28,90 @@ def strip_values(obj: JSON) -> JSON:
     return {"kind": "Secret", "metadata": {"name": obj["metadata"]["name"]}, "keys": names}
 
 
-def _decode_values(secret: JSON) -> Iterator[bytes]:
-    for field in ("data", "stringData"):
-        for key, value in get_mapping(drop_nulls(secret), field).items():
-            subject = f"Secret {secret['metadata']['name']}: {field}.{key}"
-            if not isinstance(value, str):
-                raise UsageError(f"{subject} is not a string: put it in quotes")
-            try:
-                if field == "data":
-                    yield base64.b64decode("".join(value.splitlines()), validate=True)
-                else:
-                    yield value.encode()
-            except ValueError:
-                raise UsageError(f"{subject} is not base64: encode it, or use stringData") from None
+def validate_values(objects: Iterable[JSON]) -> None:
+    """Raise UsageError, without quoting it, for a value that the API server would reject."""
+    for name, field, key, value in _list_entries(objects):
+        subject = f"Secret {name}: {field}.{key}"
+        if not isinstance(value, str):
+            raise UsageError(f"{subject} is not a string: put it in quotes")
+        if field == "data" and _decode_base64(value) is None:
+            raise UsageError(f"{subject} is not base64: encode it, or use stringData")
 
 
-def _list_forms(value: bytes) -> set[str]:
-    """Return the texts in which a value, or a password in it, can appear in output."""
-    text = value.decode(errors="replace").strip()
-    if len(text) < MIN_LENGTH:
-        return set()
-    forms = {line.strip() for line in text.splitlines()}
-    forms.add(base64.b64encode(value).decode())
-    forms.add(json.dumps(text)[1:-1])
-    forms.add(quote(text, safe=""))
-    for pattern in _PASSWORDS:
-        for password in re.findall(pattern, text, re.MULTILINE):
-            forms.add(password)
-            forms.add(unquote(password))
-    return {form for form in forms if len(form) >= MIN_LENGTH}
+def list_values(objects: Iterable[JSON]) -> Iterator[tuple[str, bytes]]:
+    """Yield ``SECRET/KEY`` and the value for every entry. A malformed one counts as written: errors quote it."""
+    for name, field, key, value in _list_entries(objects):
+        text = str(value)
+        decoded = _decode_base64(text) if field == "data" else None
+        yield f"{name}/{key}", decoded or text.encode(errors="replace")
 
 
-def _cut_into_pieces(text: str) -> Iterator[str]:
-    """The last piece overlaps the one before it, so that it is not shorter."""
-    for start in range(0, len(text), PIECE):
-        prefix = text[: start + PIECE]
-        yield prefix[-PIECE:]
+def _list_entries(objects: Iterable[JSON]) -> Iterator[tuple[str, str, str, Any]]:
+    secrets = [drop_nulls(obj) for obj in objects if obj.get("kind") == "Secret"]
+    for secret in secrets:
+        name = str(get_mapping(secret, "metadata").get("name"))
+        for field in FIELDS:
+            for key, value in get_mapping(secret, field).items():
+                yield name, field, key, value
 
 
-class Masker:
-    """Masks the lines and embedded passwords of Secrets, also in base64, JSON and URL encoding."""
+def _decode_base64(text: str) -> bytes | None:
+    try:
+        return base64.b64decode("".join(text.splitlines()), validate=True)
+    except ValueError:
+        return None
 
-    def __init__(self, objects: Iterable[JSON]) -> None:
-        self._pieces: set[str] = set()
-        secrets = [obj for obj in objects if obj.get("kind") == "Secret"]
-        for secret in secrets:
-            for value in _decode_values(secret):
-                for form in _list_forms(value):
-                    self._pieces.update(_cut_into_pieces(form))
 
-    def mask(self, text: str, limit: int = 1000) -> str:
-        """Mask a text and truncate it. A value that crosses the limit is masked too."""
-        hidden = self._find_hidden_positions(text, limit)
-        parts = []
-        for position, character in enumerate(text[:limit]):
-            if position not in hidden:
-                parts.append(character)
-            elif position - 1 not in hidden:
-                parts.append(MASK)
-        if len(text) > limit:
-            parts.append("…")
-        return "".join(parts)
+def find_patched_secret(patch: Patch) -> str | None:
+    """Return the name of the Secret that a patch changes, if it changes one."""
+    match = _SECRET.fullmatch(patch.object or "")
+    return match[1] if match else None
 
-    def _find_hidden_positions(self, text: str, limit: int) -> set[int]:
-        hidden: set[int] = set()
-        for piece in self._pieces:
-            start = text.find(piece)
-            while 0 <= start < limit:
-                hidden.update(range(start, start + len(piece)))
-                start = text.find(piece, start + 1)
-        return hidden
 
-    def mask_json(self, text: str, key: str, indent: int | None = None) -> str:
-        """Mask the strings under one key. Masking all of a document would corrupt names and numbers."""
+def list_written_secrets(patch: Patch) -> list[JSON]:
+    """Return a Secret for every value that a patch sends to one."""
+    name = find_patched_secret(patch)
+    secrets: list[JSON] = []
 
-        def mask_field(obj: JSON) -> JSON:
-            if isinstance(obj.get(key), str):
-                return obj | {key: self.mask(obj[key])}
-            return obj
+    def collect(field: str, key: str, value: Any) -> None:
+        secrets.append({"kind": "Secret", "metadata": {"name": name}, field: {key: value}})
 
-        document = json.loads(text, object_hook=mask_field)
-        return json.dumps(document, indent=indent) + "\n"
+    if name:
+        _convert_body(patch.read_body(), collect)
+    return secrets
+
+
+def strip_step(table: JSON) -> JSON:
+    """Return a step as it was written, but with masks for the values that it sends to a Secret."""
+    if "patch" not in table:
+        return table
+    patch = Patch(**table["patch"])
+    if not list_written_secrets(patch):
+        return table
+    name = find_patched_secret(patch)
+    body = _convert_body(patch.read_body(), lambda field, key, value: format_mask([f"{name}/{key}"]))
+    return {**table, "patch": {**table["patch"], "body": body}}
+
+
+def _convert_body(body: Any, convert: _Convert) -> Any:
+    if isinstance(body, list):
+        return [_convert_operation(operation, convert) for operation in body]
+    return _convert_part(body, [], convert)
+
+
+def _convert_operation(operation: Any, convert: _Convert) -> Any:
+    """Convert the value of an operation of a JSON patch."""
+    if not isinstance(operation, dict) or "value" not in operation:
+        return operation
+    path = [part for part in str(operation.get("path", "")).split("/") if part]
+    return {**operation, "value": _convert_part(operation["value"], path, convert)}
+
+
+def _convert_part(part: Any, path: list[str], convert: _Convert) -> Any:
+    """Convert the values in the part of a Secret at ``path``. Null removes a key, and ``$patch`` is a directive."""
+    is_elsewhere = bool(path) and path[0] not in FIELDS
+    if is_elsewhere or part is None or "$patch" in path:
+        return part
+    if isinstance(part, dict) and len(path) < 2:
+        return {key: _convert_part(value, [*path, str(key)], convert) for key, value in part.items()}
+    return convert(path[0], path[-1], part) if path else part

@@ -11,6 +11,7 @@ import yaml
 from requests.adapters import HTTPAdapter
 from urllib3.util import Retry
 
+from lab.core.formatting import keep_end
 from lab.core.model import CommandError
 
 _PATHS = {
@@ -105,4 +106,4 @@ def _extract_message(response: requests.Response) -> str:
     try:
         return str(response.json()["message"])
     except (ValueError, LookupError, TypeError):
-        return f"{response.status_code} {response.text.strip()[-400:]}"
+        return f"{response.status_code} {keep_end(response.text.strip(), 400)}"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import platform
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from lab import __version__
@@ -14,6 +15,7 @@ from lab.nodes.contract import Node
 from lab.results.store import read_text
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
+from lab.stages.common.masked_output import build_masker
 
 CREDENTIALS = re.compile(
     # A private key, also with a prefix on each line as in a journal, or cut off.
@@ -62,7 +64,12 @@ class BugReport:
             self._write(name, text)
 
     def _write(self, name: str, text: str) -> None:
-        masked = CREDENTIALS.sub("***", self._lab.mask(mask_secrets(text)))
+        masker = build_masker(self._lab.experiment)
+        if name.endswith(".json"):
+            # Only the document shows where a message that the kubelet has cut begins. An error can take its place.
+            with suppress(ValueError):
+                text = masker.mask_json(text, "message")
+        masked = CREDENTIALS.sub("***", masker.mask(mask_secrets(text), may_be_cut=True))
         file = self._folder / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(masked, encoding="utf-8", errors="replace")

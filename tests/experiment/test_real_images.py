@@ -1,13 +1,11 @@
 """Substitutions, Secrets and validation for pods with their own images."""
 
-import json
-
 import pytest
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.experiment.secrets import Masker
+from lab.experiment.secrets import validate_values
 from lab.experiment.substitution.needs import find_hosts
 from lab.manifest.workloads import CONFIG_KINDS
 from lab.runner.adhoc import build_experiment
@@ -25,10 +23,6 @@ def build(tmp_path, text, **tables):
     (tmp_path / "pods.yaml").write_text(text)
     workloads = load_workloads(str(tmp_path / "pods.yaml"), extra_kinds=CONFIG_KINDS)
     return build_experiment(workloads, tmp_path, node={"real_images": True}, **tables)
-
-
-def build_masker(**fields):
-    return Masker([{"kind": "Secret", "metadata": {"name": "login"}, **fields}])
 
 
 def test_the_command_is_kept_and_its_dependencies_are_reported(tmp_path):
@@ -76,29 +70,10 @@ def test_hosts():
     assert find_hosts([{"args": args}], []) == ["api.prod.svc", "db", "redis"]
 
 
-@pytest.mark.parametrize(
-    ("value", "text", "masked"),
-    [
-        ('a"b/c', 'a"b/c a\\"b/c a%22b%2Fc YSJiL2M=', "*** *** *** ***"),
-        ("first\nsecond\n", "got second", "got ***"),
-        ("1", "count=1", "count=1"),
-        ("token" * 900, "." * 995 + "token" * 200, "." * 995 + "***…"),
-    ],
-    ids=["encodings", "lines", "short", "truncated"],
-)
-def test_masking(value, text, masked):
-    assert build_masker(stringData={"key": value}).mask(text) == masked
-
-
-def test_masking_keeps_a_document_intact():
-    text = build_masker(data={"key": "dHJ1ZQ=="}).mask_json('{"ready": true, "message": "true"}', "message")
-    assert json.loads(text) == {"ready": True, "message": "***"}
-
-
 @pytest.mark.parametrize("value", ["not 12345!", 12345])
 def test_a_malformed_secret_is_not_quoted(value):
     with pytest.raises(UsageError, match=r"^Secret login: data.key is not (?!.*12345)"):
-        build_masker(data={"key": value})
+        validate_values([{"kind": "Secret", "metadata": {"name": "login"}, "data": {"key": value}}])
 
 
 @pytest.mark.parametrize(

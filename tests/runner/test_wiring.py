@@ -179,7 +179,7 @@ def test_the_error_that_ends_a_cell_shows_no_secret(lab, tmp_path, capfd):
 
     run(plan(replaying("class", raising(TransportError("the last output was hunter2")))), lab)
 
-    assert "the last output was ***" in capfd.readouterr().err
+    assert "the last output was ***[db/password]***" in capfd.readouterr().err
 
 
 def test_an_interrupted_run_waits_for_its_cells_and_announces_their_nodes(lab, notes):

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from lab.core.model import JSON, UsageError
+from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.loads import build_command
 from lab.experiment.render import render_objects
 from lab.experiment.schema import Load
-from lab.experiment.secrets import Masker, strip_values
+from lab.experiment.secrets import strip_values, validate_values
+from lab.stages.common.masked_output import build_masker, list_objects
 
 UNREPRESENTATIVE = (
     "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
@@ -25,23 +26,12 @@ def validate_pods(experiment: Experiment, names: Sequence[str]) -> None:
         commands = (build_command(case.get_load(container)) for container in case.containers)
         if any(command != idle_command for command in commands):
             raise UsageError(f"cases.{name}: a load would replace the pod's own command: remove it, or real_images")
-    build_masker(experiment)
-
-
-def build_masker(experiment: Experiment) -> Masker:
-    """Return a masker for the Secrets of all namespaces. Raise UsageError if one is malformed."""
-    namespaces = {experiment.cases[name].namespace for name in experiment.pods}
-    objects: list[JSON] = []
-    for namespace in namespaces:
-        objects += experiment.index_objects(namespace).values()
-    return Masker(objects)
+    validate_values(list_objects(experiment))
 
 
 def mask_text(experiment: Experiment, text: str) -> str:
-    """Mask the experiment's Secrets in a text in which the output of a real image may appear."""
-    if not experiment.node.real_images:
-        return text
-    return build_masker(experiment).mask(text, len(text))
+    """Mask the experiment's Secrets in a text that does not pass through a stage's context."""
+    return build_masker(experiment).mask(text)
 
 
 def strip_secrets(experiment: Experiment, manifests: Mapping[str, str]) -> dict[str, str]:

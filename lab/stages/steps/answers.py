@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 
+from lab.experiment.masking import Masker
 from lab.kubernetes.kubectl import require_response
 from lab.nodes.host import Completed
 
@@ -25,15 +26,15 @@ class ActionResult:
     command: Completed | None = None
     """The result of the command of an ``exec`` step, if it ran."""
 
-    def serialize(self, mask: Callable[[str], str]) -> str:
-        """Return the content of ``N-answer.json``. Output that is too long is cut, and marked as such."""
-        record: dict[str, object] = {"exit": self.exit, "text": mask(self.text)}
+    def serialize(self, masker: Masker) -> str:
+        """Return the content of ``N-answer.json``. Output that is too long is masked, then cut and marked as such."""
+        record: dict[str, object] = {"exit": self.exit, "text": masker.mask(self.text)}
         if self.command:
             streams = {"stdout": self.command.stdout, "stderr": self.command.stderr}
             record["exit_code"] = self.command.exit_status
             record["cut"] = [name for name, text in streams.items() if len(text) > MAX_OUTPUT_CHARS]
             for name, text in streams.items():
-                record[name] = mask(text[:MAX_OUTPUT_CHARS])
+                record[name] = masker.mask(text, MAX_OUTPUT_CHARS)
         return json.dumps(record) + "\n"
 
 

@@ -11,7 +11,6 @@ from lab.experiment import NODE
 from lab.kubernetes.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
-from lab.stages.common.real_images import mask_text
 from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
 
 RETRY_S = 15.0
@@ -69,7 +68,7 @@ class SettleWatch:
         """Report the pods that were not yet failing at the previous probe."""
         for name, reason in failing.items():
             if (name, _FAILING) not in self._since:
-                self._ctx.progress(mask_text(self._ctx.experiment, f"{name}: {reason}"))
+                self._ctx.progress(f"{name}: {reason}")
 
     def _update_ages(self, states: dict[str, str], now: float) -> dict[str, float]:
         """Return how long each pod has been in its state, and forget all other states."""

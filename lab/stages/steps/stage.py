@@ -9,16 +9,17 @@ from __future__ import annotations
 import json
 import time
 from contextlib import suppress
-from functools import partial
 from typing import Any
 
 from lab.core.model import CommandError, NodeError, NodeFault
 from lab.experiment import Experiment
 from lab.experiment.schema import Step, to_tuple
+from lab.experiment.secrets import strip_step
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Stage
-from lab.stages.common.real_images import mask_text, strip_secrets
+from lab.stages.common.masked_output import build_masker, mask_output
+from lab.stages.common.real_images import strip_secrets
 from lab.stages.kernel import list_extra_files
 from lab.stages.steps.actions import execute
 from lab.stages.steps.answers import ActionResult
@@ -33,8 +34,10 @@ from lab.stages.steps.waits import SECONDS, SETTLED, Baseline, find_pod_name, wa
 
 def collect(ctx: StageContext) -> None:
     """Execute the steps in order."""
+    ctx = mask_output(ctx)
     steps = ctx.experiment.steps
-    ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}) + "\n")
+    written = [strip_step(table) for table in ctx.experiment.step_tables]
+    ctx.save("plan.json", json.dumps({"steps": written}) + "\n")
     ctx.kubectl.apply(ctx.experiment.render("namespace"))
     # Pods left by an earlier stage would conflict with the first step, or take room on the node.
     ctx.delete_pods(list(ctx.list_pods()))
@@ -53,7 +56,6 @@ def collect(ctx: StageContext) -> None:
 
 def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> StageContext:
     """Execute a step and save a snapshot, even after a failure."""
-    mask = partial(mask_text, ctx.experiment)
     try:
         if step.after:
             wait_for(ctx, step.name, step.after, Baseline.capture(ctx), step.deadline_s)
@@ -62,7 +64,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
         before = Baseline.capture(ctx)
         started = time.monotonic()
         answer, ctx = execute(ctx, step)
-        ctx.save(f"{number}-answer.json", answer.serialize(mask))
+        ctx.save(f"{number}-answer.json", answer.serialize(build_masker(ctx.experiment)))
         _wait_for_effect(ctx, number, step, answer, before)
         duration_s = time.monotonic() - started
         ctx.save(f"{number}-duration.txt", f"{duration_s:.1f}\n")
@@ -70,7 +72,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
     except NodeFault:
         raise
     except NodeError as error:
-        ctx.save(f"{number}-problem.txt", mask(f"{error}\n"))
+        ctx.save(f"{number}-problem.txt", f"{error}\n")
         with suppress(CommandError):
             save_snapshot(ctx, number, step, journal)
         raise
@@ -81,7 +83,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
 def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionResult, before: Baseline) -> None:
     condition = step.wait or step.until
     if answer.exit != 0:
-        ctx.progress(mask_text(ctx.experiment, f"rejected: {answer.text}"))
+        ctx.progress(f"rejected: {answer.text}")
         if not answer.is_partial:
             return
         # The pod in the condition may be the rejected one.
@@ -94,9 +96,8 @@ def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionR
     try:
         wait_for(ctx, step.name, condition, before, step.deadline_s)
     except PodsStuck as error:
-        reasons = mask_text(ctx.experiment, str(error))
-        ctx.progress(f"stuck: {reasons}")
-        ctx.save(f"{number}-hangs.txt", f"{reasons}\n")
+        ctx.progress(f"stuck: {error}")
+        ctx.save(f"{number}-hangs.txt", f"{error}\n")
     if condition == SETTLED:
         inside.wait_for_writes(ctx, step.deadline_s)
 

@@ -14,7 +14,15 @@ from lab.experiment.schema import Press, Resize, Step
 from lab.nodes.host import Completed
 from lab.stages import by_name
 from lab.stages.common.context import StageContext
+from lab.stages.steps import stage
 from lab.stages.steps.actions import HOG_UNIT, execute
+
+
+@pytest.fixture(autouse=True)
+def keep_the_mock_context(monkeypatch):
+    """Masking copies the context, which a mock does not allow."""
+    monkeypatch.setattr(stage, "mask_output", lambda ctx: ctx)
+
 
 ADMITTED = 'kubelet_desired_pods{static=""} 1\n'
 CASES = """

@@ -8,6 +8,8 @@ import pytest
 
 from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
 from lab.experiment import Experiment
+from lab.experiment.cases import Case
+from lab.experiment.masking import Masker
 from lab.experiment.schema import Exec, Patch
 from lab.nodes.host import Completed
 from lab.nodes.own_host import HostOptions, OwnHostProvider
@@ -45,7 +47,7 @@ def read_step(answer):
     raw = read_raw("tests/captures/timeline")
     plan = json.loads(raw["plan.json"])
     plan["steps"][0] = {"name": "run", "exec": {"node": True, "command": "true"}}
-    raw |= {"plan.json": json.dumps(plan), "1-answer.json": answer.serialize(str)}
+    raw |= {"plan.json": json.dumps(plan), "1-answer.json": answer.serialize(Masker([]))}
     return stage.STAGE.view(stage.parse(raw))["steps"]["run"]
 
 
@@ -53,6 +55,14 @@ def test_a_failing_command_is_a_result_without_the_line_of_kubectl(ctx):
     respond(ctx, 3, "out\n", "err\ncommand terminated with exit code 3\n")
     step = read_step(run_command(ctx, Exec(pod="web", command="exit 3"), 5))
     assert [step[name] for name in ("answer", "exit_code", "output", "error_output")] == ["accepted", 3, "out", "err"]
+
+
+@pytest.mark.parametrize(("container", "expected"), [(None, "app"), ("proxy", "proxy")])
+def test_a_command_runs_in_the_named_container_or_else_in_the_first(ctx, container, expected):
+    ctx.experiment.cases["web"] = Case(name="web", spec={"containers": [{"name": "app"}, {"name": "proxy"}]})
+    respond(ctx, 0)
+    run_command(ctx, Exec(pod="web", container=container, command=["id"]), 5)
+    assert ctx.kubectl.call.call_args.args == ("exec", "web", "-n", "lab", "-c", expected, "--", "id")
 
 
 def test_a_command_that_cannot_start_is_refused_and_has_no_exit_code(ctx):
