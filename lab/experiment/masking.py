@@ -11,10 +11,10 @@ from urllib.parse import quote_plus, unquote, unquote_plus
 
 from lab.core.masks import MASK_PATTERN, format_mask
 from lab.core.model import JSON
+from lab.core.partial_text import ELLIPSIS, MAX_MESSAGE_CHARS
 from lab.experiment.escapes import list_readings, normalize
 from lab.experiment.secrets import list_values
 
-CUT = "…"
 MIN_LENGTH = 4
 """Shorter values, such as ``1``, occur in almost any text."""
 PIECE = 64
@@ -23,8 +23,6 @@ LOOKAHEAD = 65536
 """How far beyond a limit a text is searched, for a piece that begins before it."""
 CUT_REACH = 2 * PIECE
 """How far from a cut the remnant of a piece is searched."""
-LONG_MESSAGE = 1000
-"""A longer message may be only the start of a probe's output, or the end of a container's log."""
 _BROKEN_ESCAPE = re.compile(r'[\\%" uUxnrtv0-9a-fA-F\ufffd]*.?')
 """What a cut can leave of an escape or of a character of several bytes. Half of an escape can read as another."""
 _UNPRINTABLE = re.compile("[\x80-\xa0\xad]")
@@ -112,7 +110,7 @@ class Masker:
                 position = span.end
         parts.append(text[position:end])
         if end < len(text):
-            parts.append(CUT)
+            parts.append(ELLIPSIS)
         return "".join(parts)
 
     def mask_json(self, text: str, key: str, limit: int | None = None) -> str:
@@ -122,7 +120,8 @@ class Masker:
             if isinstance(value, list):
                 return [mask_value(item) for item in value]
             if isinstance(value, str):
-                return self.mask(value, limit, may_be_cut=len(value) > LONG_MESSAGE)
+                # The kubelet keeps only the start of a probe's output, and the end of a termination message.
+                return self.mask(value, limit, may_be_cut=len(value) > MAX_MESSAGE_CHARS)
             return value
 
         def mask_field(obj: JSON) -> JSON:
@@ -162,7 +161,7 @@ class Masker:
 
     def _find_remnants(self, text: str, may_be_cut: bool) -> Iterator[_Span]:
         """Yield the starts of values before a cut, and the ends of values after one."""
-        cuts = list(_find_all(text, CUT))
+        cuts = list(_find_all(text, ELLIPSIS))
         if may_be_cut:
             cuts += [-1, len(text)]
         for cut in cuts:

@@ -7,8 +7,9 @@ from dataclasses import replace
 import yaml
 
 from lab.core.model import JSON, ParseError
+from lab.core.partial_text import MAX_MESSAGE_CHARS
 from lab.experiment import HELPERS, Experiment
-from lab.experiment.masking import LONG_MESSAGE, Masker
+from lab.experiment.masking import Masker
 from lab.experiment.secrets import list_written_secrets
 from lab.stages.common.context import REJECTED_OBJECTS, StageContext
 
@@ -40,7 +41,7 @@ def mask_output(ctx: StageContext) -> StageContext:
     """Return a context that masks what it saves and prints. A stage needs it if it runs the user's programs."""
     masker = build_masker(ctx.experiment)
     # The node cuts log lines at twice this length, so that a value which crosses the limit is still recognized.
-    limit = LONG_MESSAGE if ctx.experiment.node.real_images else None
+    limit = MAX_MESSAGE_CHARS if ctx.experiment.node.real_images else None
 
     def save(name: str, text: str) -> None:
         try:

@@ -7,6 +7,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from lab.core.model import Cell, CommandError, UsageError, WaitTimeout
+from lab.core.partial_text import CUT, get_parts
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.masking import Masker
@@ -78,10 +79,11 @@ def test_a_command_that_does_not_end_names_the_deadline(ctx):
         run_command(ctx, Exec(pod="web", command="sleep 60"), 5)
 
 
-def test_output_that_was_cut_is_missing(ctx):
+def test_output_that_was_cut_is_known_to_be_partial(ctx):
     respond(ctx, 0, "x" * (MAX_OUTPUT_CHARS + 1), "short")
     step = read_step(run_command(ctx, Exec(pod="web", command="yes"), 5))
-    assert (step["output"], step["error_output"]) == (None, "short")
+    assert get_parts(step["output"]) == ("x" * MAX_OUTPUT_CHARS, CUT)
+    assert get_parts(step["error_output"]) == ("short",)
 
 
 @pytest.mark.parametrize(
