@@ -13,6 +13,7 @@ from typing import Any, ClassVar
 
 from lab.core.model import GATED_COMPONENTS, Cell, CommandError, Environment, NodeError, NodeFault, UsageError
 from lab.experiment import NODE
+from lab.kubernetes import pressure
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates
 from lab.kubernetes.kubectl import Kubectl, parse_object
@@ -110,8 +111,9 @@ class K3s(Distro):
             kubeconfig="/etc/rancher/k3s/k3s.yaml",
         )
         check = NodeCheck(host, kubectl, (UNIT,))
-        _start_with_retry(host, check)
-        _import_lab_images(host)
+        with pressure.prevent(node):
+            _start_with_retry(node, check)
+            _import_lab_images(host)
         environment, raw_output = read_back(
             node,
             kubectl,
@@ -182,18 +184,19 @@ def _build_gate_arguments(gates: Mapping[str, Mapping[str, bool]]) -> dict[str, 
     return arguments
 
 
-def _start_with_retry(host: Host, check: NodeCheck) -> None:
+def _start_with_retry(node: Node, check: NodeCheck) -> None:
     try:
-        _start(host, check)
+        _start(node, check)
     except (CommandError, NodeFault):
         # Some releases can exit during their first start (k3s-io/k3s#7328), which the installer's unit hides.
-        _start(host, check)
+        _start(node, check)
 
 
-def _start(host: Host, check: NodeCheck) -> None:
+def _start(node: Node, check: NodeCheck) -> None:
     command = Command(argv=("sh", f"{SCRIPTS}/k3s_start.sh"), timeout_s=START_S)
-    start_units(host, command, (UNIT,))
-    check.wait_ready("", Deadline.after(START_S))
+    start_units(node.host, command, (UNIT,))
+    relief = pressure.Relief(node, CREDENTIALS)
+    check.wait_ready("", Deadline.after(START_S), relief.observe)
 
 
 def _import_lab_images(host: Host) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -72,19 +72,26 @@ class Kubectl:
             args.append("--dry-run=server")
         return self.call(*args, "-o", "name", stdin=manifest, check=check, repeatable=dry_run)
 
-    def wait_ready(self, since: str, deadline: Deadline) -> None:
-        """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock."""
+    def wait_ready(self, since: str, deadline: Deadline, observe: Callable[[Status], None]) -> None:
+        """Wait for the service accounts, and for a Ready heartbeat at or after ``since`` on the node's clock.
+
+        ``observe`` receives every current status of the node.
+        """
         self.apply(f"apiVersion: v1\nkind: Namespace\nmetadata: {{name: {NAMESPACE}}}\n")
 
         def probe() -> tuple[bool, str]:
             items = self.get("nodes,serviceaccounts", "-A")["items"]
             accounts = {item["metadata"]["namespace"] for item in items if item["kind"] == "ServiceAccount"}
             node = read_status(_find_named(items, NODE))
-            is_current = _has_heartbeat_since(node, since)
-            has_accounts = {NAMESPACE, "kube-system"} <= accounts
-            is_ready = node.is_healthy and is_current and has_accounts
-            note = "" if is_current else " (outdated)"
-            return is_ready, f"{node.summarize_conditions()}{note}, {accounts}"
+            problems = node.list_node_problems()
+            if _has_heartbeat_since(node, since):
+                observe(node)
+            elif not problems:
+                problems.append("the kubelet has reported no status since its start")
+            for namespace in (NAMESPACE, "kube-system"):
+                if namespace not in accounts:
+                    problems.append(f"the namespace {namespace} has no ServiceAccount")
+            return not problems, ", ".join(problems)
 
         wait_until("the node to be Ready", probe, deadline, interval_s=0.3)
 

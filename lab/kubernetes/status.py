@@ -138,11 +138,6 @@ class Status(_Record, frozen=True):
         """Whether the pod is in a terminal phase."""
         return self.phase in ("Succeeded", "Failed")
 
-    @property
-    def is_healthy(self) -> bool:
-        """Whether the node is Ready and has no memory pressure."""
-        return self.is_ready is True and self.find("MemoryPressure").status == "False"
-
     def find(self, condition: str) -> Condition:
         """Return a condition; an empty one if it is absent."""
         for entry in self.conditions:
@@ -150,9 +145,21 @@ class Status(_Record, frozen=True):
                 return entry
         return Condition()
 
-    def summarize_conditions(self) -> dict[str, str]:
-        """Return the status of every condition by type."""
-        return {condition.type: condition.status for condition in self.conditions}
+    def describe_condition(self, name: str) -> str:
+        """Describe a condition of a node, with the kubelet's message."""
+        condition = self.find(name)
+        text = f"{name} is {condition.status or 'not reported'}"
+        return f"{text} ({condition.message})" if condition.message else text
+
+    def list_node_problems(self) -> list[str]:
+        """Describe why a node is not healthy; empty if it is Ready and has no memory pressure."""
+        if self.phase == "absent":
+            return ["the node has not registered"]
+        problems = []
+        for name, wanted in (("Ready", "True"), ("MemoryPressure", "False")):
+            if self.find(name).status != wanted:
+                problems.append(self.describe_condition(name))
+        return problems
 
     def summarize(self) -> str:
         """Describe a pod in a few words. It is ``Running`` only if every container is ready."""

@@ -24,7 +24,7 @@ from lab.observe.node import (
 )
 from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
-from lab.stages.common import inside
+from lab.stages.common import displacement, inside
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Stage, Table, Tone, format_known, label_pods
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
@@ -188,7 +188,9 @@ STAGE = Stage(
 
 def collect_for_try(ctx: StageContext) -> None:
     """Read the cgroups of the pods that run, and record why the others do not."""
-    failures = qos_class.measure_pods(ctx, "kernel")
+    with displacement.prevent(ctx.cluster, ctx.experiment):
+        ctx.wait_healthy()
+        failures = qos_class.measure_pods(ctx, "kernel")
     ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 
 

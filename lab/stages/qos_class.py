@@ -7,10 +7,11 @@ from functools import partial
 from typing import Any
 
 from lab.experiment import Experiment
+from lab.kubernetes.kubectl import parse_object
 from lab.observe.node import NodeSnapshot, parse_snapshot
 from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
-from lab.stages.common import inside
+from lab.stages.common import displacement, inside
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures
 from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
 from lab.stages.common.declarations import Field, Record
@@ -26,8 +27,10 @@ def manifests(experiment: Experiment) -> dict[str, str]:
 
 def collect(ctx: StageContext, stage: str = "class") -> None:
     """Start the pods and save their API objects and cgroups."""
-    ctx.ensure_critical()
-    if failures := measure_pods(ctx, stage):
+    with displacement.prevent(ctx.cluster, ctx.experiment):
+        ctx.ensure_critical()
+        failures = measure_pods(ctx, stage)
+    if failures:
         ctx.problems.append(describe_failures(failures))
 
 
@@ -41,6 +44,9 @@ def measure_pods(ctx: StageContext, stage: str) -> dict[str, str]:
         inside.wait_for_writes(ctx, POD_START_S)
     pod_list = ctx.kubectl.get_text("pods", "-A")
     ctx.save("pods.json", pod_list)
+    uids = {pod.uid for pod in running.values()}
+    started = [pod for pod in parse_object(pod_list)["items"] if pod["metadata"]["uid"] in uids]
+    displacement.check(ctx.cluster, ctx.experiment, started)
     if stage == "kernel":
         inside.save(ctx, pod_list)
     args = []

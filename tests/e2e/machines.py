@@ -27,6 +27,15 @@ CLOUD_CONFIG = {"datasource_list": ["NoCloud"], "network": {"config": "disabled"
 # New droplets answer "No journal files were found" until journald restarts (digitalocean/marketplace-partners#68).
 # A new machine ID at the first boot has that effect.
 VENDOR_DATA = "#!/bin/sh\ntr -d - </proc/sys/kernel/random/uuid >/etc/machine-id\n"
+# As a package update does. The kernel activates a page when it is read again, and the kubelet then counts it as used.
+FILL_CACHE_EVERY_MINUTE = """\
+truncate --size=1G /var/tmp/packages
+systemd-run --quiet sh -c '
+    while true; do
+        for pass in 1 2 3; do dd if=/var/tmp/packages of=/dev/null bs=4M status=none; done
+        sleep 60
+    done'
+"""
 
 
 def publish_fake_k3s(folder: Path, *versions: str) -> Path:
@@ -60,6 +69,7 @@ class BootingCloud(Cloud):
         self.disk = disk
         self.linux = linux
         self.releases = releases
+        self.vendor_data = VENDOR_DATA
         self.ports = folder / "ports"
         self.ports.mkdir()
         self.booted: dict[str, tuple[Path, ControlPlane]] = {}
@@ -91,7 +101,7 @@ class BootingCloud(Cloud):
         keys = [self.resources["account/keys"][str(number)]["public_key"] for number in request["ssh_keys"]]
         data = {
             "user-data": request["user_data"],
-            "vendor-data": VENDOR_DATA,
+            "vendor-data": self.vendor_data,
             "meta-data": json.dumps({"instance-id": droplet["id"], "public-keys": keys}),
         }
         texts, binaries = control_plane.list_files()

@@ -18,7 +18,7 @@ from lab.results.store import Store
 from tests.cli.conftest import POD
 from tests.conftest import ROOT, require_version
 from tests.e2e.fake_control_plane import ControlPlane
-from tests.e2e.machines import BootingCloud, build_cloud_image, publish_fake_k3s
+from tests.e2e.machines import FILL_CACHE_EVERY_MINUTE, BootingCloud, build_cloud_image, publish_fake_k3s
 from tests.nodes.cloud import TOKEN, serving
 from tests.platform_helper import run_lab
 
@@ -110,7 +110,8 @@ def account(cache, artifacts, releases, tmp_path, monkeypatch):
     assert cloud.against_description == []
 
 
-def test_a_quick_droplet_run_measures_all_five_stages(account, run):
+def test_a_quick_droplet_run_measures_all_five_stages_while_its_page_cache_keeps_filling(account, run):
+    account.vendor_data += FILL_CACHE_EVERY_MINUTE
     flags = "--quick", "--stages", ",".join(FIVE_STAGES), "--allow-from", "127.0.0.1", "--max-cost", "1"
     readings = run("--versions", FIXED, *flags, code=(0, 3))
 

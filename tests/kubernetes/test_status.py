@@ -47,9 +47,10 @@ def test_a_missing_pod_and_a_missing_exit_code_are_not_successes():
 
 def test_a_real_node_is_healthy_until_it_has_memory_pressure():
     node = json.loads((CAPTURES / "1-node.json").read_text())
-    assert read_status(node).is_healthy
+    assert read_status(node).list_node_problems() == []
     next(entry for entry in node["status"]["conditions"] if entry["type"] == "MemoryPressure")["status"] = "True"
-    assert not read_status(node).is_healthy
+    (problem,) = read_status(node).list_node_problems()
+    assert problem.startswith("MemoryPressure is True (kubelet has ")
 
 
 @given(st.sampled_from(PODS), st.sampled_from([None, 7, "text", [], {}, [None], True]), st.data())

@@ -15,13 +15,14 @@ import yaml
 from lab.core.model import JSON, CommandError, NodeError
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.experiment.substitution.real_rows import NO_SERVICES
+from lab.kubernetes import pressure
 from lab.kubernetes.contract import PROJECT_FOLDER, Cluster
 from lab.kubernetes.kubectl import Kubectl, require_response
 from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.stages.common import admission, quota_records, quota_trial
+from lab.stages.common import admission, displacement, quota_records, quota_trial
 from lab.stages.common.startup import StartWatch
 
 T = TypeVar("T")
@@ -190,9 +191,17 @@ class StageContext:
             self.kubectl.create(_get_last_object(manifest))
 
     def start_pods(self, cases: Sequence[str], **changes: Any) -> tuple[dict[str, RunningPod], dict[str, str]]:
-        """Create the pods that do not exist. Return those that run, and the reasons why the others do not."""
-        failures = self.create_pods(cases, **changes)
-        pods, stuck = self._wait_started([name for name in cases if name not in failures])
+        """Create the pods that do not exist. Return those that run, and the reasons why the others do not.
+
+        Pods that memory pressure displaces are created once more when it has ended. A second time raises NodeError.
+        """
+        failures, pods, stuck = self._create_and_wait(cases, changes)
+        if displaced := displacement.find_displaced(self.cluster, self.experiment, pods.values()):
+            self.progress(f"memory pressure on the node kept {', '.join(displaced)} from running; trying again")
+            self._delete_cases(displaced)
+            self.wait_healthy()
+            failures, pods, stuck = self._create_and_wait(cases, changes)
+            displacement.check(self.cluster, self.experiment, pods.values())
         running = {name: _read_running(name, pod) for name, pod in pods.items() if name not in stuck}
         engine = Engine.from_raw(self.cluster.texts)
         for name, reason in stuck.items():
@@ -200,6 +209,20 @@ class StageContext:
             causes = engine.explain(spec, [reason])
             failures[name] = "; ".join([reason, *causes])
         return running, failures
+
+    def _create_and_wait(
+        self, cases: Sequence[str], changes: Mapping[str, Any]
+    ) -> tuple[dict[str, str], dict[str, JSON], dict[str, str]]:
+        """Return why pods were not created, the existing pods, and why some of them do not run."""
+        failures = self.create_pods(cases, **changes)
+        pods, stuck = self._wait_started([name for name in cases if name not in failures])
+        return failures, pods, stuck
+
+    def _delete_cases(self, cases: Sequence[str]) -> None:
+        for name in cases:
+            namespace = self.experiment.cases[name].namespace
+            self.kubectl.request_deletion(namespace, [name])
+            self.wait_deleted([name], namespace)
 
     def create_pod(self, name: str, *, dry_run: bool = False, **changes: Any) -> Completed:
         """Create a pod without waiting. If the API server rejects it as it was written, return that response."""
@@ -331,14 +354,21 @@ class StageContext:
         poll(self, "pods to be deleted", probe, deadline, interval_s=0.2, trust_s=USUAL_S)
 
     def wait_healthy(self) -> None:
-        """Wait until the node is Ready and has neither memory pressure nor taints."""
+        """Wait until the node is Ready and has neither memory pressure nor taints. Drop the page cache if needed."""
+
+        def may_drop() -> bool:
+            return not self.experiment.writes_to_disk or not self.list_pods()
+
+        relief = pressure.Relief(self.cluster.node, self.cluster.credentials_folder, may_drop)
 
         def probe() -> tuple[bool, str]:
             node = self.kubectl.get("nodes", "-A")["items"][0]
             status = read_status(node)
-            taints = [taint["key"] for taint in node["spec"].get("taints", [])]
-            is_healthy = status.is_healthy and not taints
-            return is_healthy, f"{status.summarize_conditions()}, taints {taints}"
+            relief.observe(status)
+            problems = status.list_node_problems()
+            for taint in node["spec"].get("taints", []):
+                problems.append(f"the node has the taint {taint['key']}")
+            return not problems, ", ".join(problems)
 
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)
 

@@ -16,6 +16,7 @@ from lab.experiment.schema import to_tuple
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
+from lab.stages.common import displacement
 from lab.stages.common.contention import NEIGHBOURS, count_neighbour_processes, order_pods, sample_load
 from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import Options, Setup, Stage
@@ -82,6 +83,11 @@ def list_settings(experiment: Experiment) -> dict[str, Any]:
 
 def collect(ctx: StageContext) -> None:
     """Run one window per pod and pair. The neighbour is paused between windows, so that pods can start."""
+    with displacement.prevent(ctx.cluster, ctx.experiment):
+        _run_windows(ctx)
+
+
+def _run_windows(ctx: StageContext) -> None:
     ctx.ensure_critical(wait=False)
     ctx.apply_objects("cpu")
     neighbour = _start_neighbour(ctx)
@@ -102,6 +108,7 @@ def collect(ctx: StageContext) -> None:
             reasons = _run_window(ctx, f"{pair}-{name}-{attempt}", target, neighbour)
             if not reasons:
                 break
+            displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
             ctx.progress(f"window is invalid: {'; '.join(reasons)}")
         ctx.kill_pods([name])
         # The kubelet sets the weight of the Burstable slice when a pod starts, so this one must be gone by then.

@@ -24,6 +24,7 @@ from lab.rules import ranking
 from lab.rules.qos import classify, select_behaviour
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.ranking import RankedPod
+from lab.stages.common import displacement
 from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.eviction import headroom, working_sets
@@ -134,25 +135,26 @@ def collect(stage: str, ctx: StageContext) -> None:
     room = None
     for number in range(1, count + 1):
         _report(ctx, number, "resetting the node", 0.0)
-        with ctx.take_turn():
-            _reset_node(ctx)
-            if number == 1:
-                # This comes first, because a node that is too small may never leave memory pressure.
-                pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
-                room = headroom.check(ctx, pods_mib)
-            _wait_recovered(ctx, number)
-            _report(ctx, number, "starting pods", 0.1)
+        with displacement.prevent(ctx.cluster, ctx.experiment):
+            with ctx.take_turn():
+                _reset_node(ctx)
+                if number == 1:
+                    # This comes first, because a node that is too small may never leave memory pressure.
+                    pods_mib = sum(_compute_usage_mib(ctx.experiment, name) for name in cases)
+                    room = headroom.check(ctx, pods_mib)
+                _wait_recovered(ctx, number)
+                _report(ctx, number, "starting pods", 0.1)
+                with _explain_evictions(ctx, number, room):
+                    # The probe is BestEffort, so it starts only if the kubelet no longer reports memory pressure.
+                    started = ctx.ensure_pods(["probe", *cases])
+            ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
+            probe = started.pop("probe")
+            ctx.kill_pods([probe.name])
             with _explain_evictions(ctx, number, room):
-                # The probe is BestEffort: that it starts proves that the kubelet no longer reports memory pressure.
-                started = ctx.ensure_pods(["probe", *cases])
-        ctx.save(f"{number}-probe.json", ctx.kubectl.get_text("pod", "probe", "-n", NAMESPACE))
-        probe = started.pop("probe")
-        ctx.kill_pods([probe.name])
-        with _explain_evictions(ctx, number, room):
-            sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
-            working_sets.wait(ctx, started, sizes_mib, number)
-        ctx.wait_deleted(["probe"])
-        _save_state_before(ctx, number, room)
+                sizes_mib = {name: _compute_usage_mib(ctx.experiment, name) for name in started}
+                working_sets.wait(ctx, started, sizes_mib, number)
+            ctx.wait_deleted(["probe"])
+            _save_state_before(ctx, number, room)
         _run_hog(ctx, started, number)
 
 

@@ -57,8 +57,8 @@ def _read_statuses(ctx: StageContext) -> dict[str, Status]:
 def _probe_node(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:
     name, wanted = args
     node = ctx.kubectl.get("node", NODE)
-    conditions = read_status(node).summarize_conditions()
-    return conditions.get(name) == (wanted or "True"), str(conditions)
+    status = read_status(node)
+    return status.find(name).status == (wanted or "True"), status.describe_condition(name)
 
 
 def _probe_restart(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:

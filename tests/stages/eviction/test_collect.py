@@ -56,8 +56,9 @@ class FakeNode:
         self.pods = []
         self.working_sets = ""
         self.drop_error = ""
+        self.is_dropping = False
         ctx = self.ctx = Mock(experiment=EXPERIMENT, params=STAGE.params(Options(reps=2)), take_turn=nullcontext)
-        ctx.cluster.node = Mock(provider=provider, facts={"memory_mib": str(memory_mib)})
+        ctx.cluster.node = Mock(host=ctx.host, provider=provider, facts={"memory_mib": str(memory_mib)})
         config = {"evictionHard": {"memory.available": threshold}}
         ctx.cluster.texts = {"configz.json": json.dumps({"kubeletconfig": config})}
         ctx.save = self.save
@@ -73,6 +74,9 @@ class FakeNode:
         self.saved[name] = text
 
     def run(self, command):
+        if page_cache.UNIT in " ".join(command.argv):
+            self.is_dropping = command.argv[0] == "systemd-run"
+            return None
         if command.argv[-1] == page_cache.DROP:
             self.actions.append("drop")
             return Completed(exit_status=int(bool(self.drop_error)), stdout="", stderr=self.drop_error, seconds=0)
@@ -88,6 +92,7 @@ class FakeNode:
 
     def measure(self, script, save_as, *args, timeout_s):
         self.actions.append(script)
+        assert self.is_dropping == (script != "hog.py"), "the cache is kept small until the hog starts"
         if script == "working_set.py" and self.working_sets:
             return self.working_sets, "working_set.py exited with status 1: Killed"
         return "", ""

@@ -1,0 +1,49 @@
+"""Keep memory pressure of the node from displacing a stage's pods, and never record it as their behaviour.
+
+If the pods fill the page cache themselves, the cache and the pressure belong to the measurement and are left alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import AbstractContextManager, nullcontext
+
+from lab.core.model import JSON, NodeError
+from lab.experiment import NODE, Experiment
+from lab.kubernetes import pressure
+from lab.kubernetes.contract import Cluster
+from lab.kubernetes.status import read_status
+
+
+def prevent(cluster: Cluster, experiment: Experiment) -> AbstractContextManager[None]:
+    """Apply :func:`lab.kubernetes.pressure.prevent` to a block."""
+    if experiment.writes_to_disk:
+        return nullcontext()
+    return pressure.prevent(cluster.node)
+
+
+def find_displaced(cluster: Cluster, experiment: Experiment, pods: Iterable[JSON]) -> list[str]:
+    """Return the pods that memory pressure has evicted, or has kept from being scheduled or admitted."""
+    if experiment.writes_to_disk:
+        return []
+    names = []
+    for pod in pods:
+        status = read_status(pod)
+        # Recent schedulers do not name the taint.
+        is_repelled = "untolerated taint" in status.find("PodScheduled").message
+        if pressure.has_displaced(status) or (is_repelled and not _has_other_taints(cluster)):
+            names.append(pod["metadata"]["name"])
+    return names
+
+
+def check(cluster: Cluster, experiment: Experiment, pods: Iterable[JSON]) -> None:
+    """Raise NodeError if memory pressure has displaced one of these pods."""
+    if displaced := find_displaced(cluster, experiment, pods):
+        sample = pressure.read_sample(cluster.node, cluster.credentials_folder)
+        event = f"memory pressure on the node kept {', '.join(displaced)} from running"
+        raise NodeError(pressure.explain(event, cluster.node, sample))
+
+
+def _has_other_taints(cluster: Cluster) -> bool:
+    taints = cluster.kubectl.get("node", NODE)["spec"].get("taints", [])
+    return any(taint["key"] != pressure.TAINT for taint in taints)
