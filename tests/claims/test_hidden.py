@@ -13,7 +13,8 @@ from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, judge
 from lab.core.masks import format_mask
 from lab.core.model import Cell, Outcome
-from lab.core.partial_text import BARE_MASKS, TextReader
+from lab.core.partial_text import BARE_MASKS, MAX_MESSAGE_CHARS, TextReader
+from lab.experiment.masking import LONG_MESSAGE, Masker
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.bare_masks import read_with_bare_masks
 from lab.results.store import Store
@@ -161,6 +162,22 @@ def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
             stored[name] = chance.choice([reader.read(masked), reader.read_start(text[:start] + "…")])
         grammar = Grammar(chance, list(whole), list(whole.values()))
         outcomes[compare_verdicts(grammar, whole, stored)] += 1
+    assert min(outcomes[Outcome.HELD], outcomes[Outcome.FALSIFIED]) > 30
+
+
+def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_text():
+    assert LONG_MESSAGE == MAX_MESSAGE_CHARS
+    chance = random.Random(3)
+    outcomes = Counter()
+    for _ in range(300):
+        secrets = {"user": generate_text(chance), "password": generate_text(chance)}
+        masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": secrets}])
+        padding = "z" * chance.choice([0, 0, LONG_MESSAGE - 10])
+        text = padding + "".join(chance.choices([*secrets.values(), generate_text(chance)], k=3))
+        stored = TextReader().read_message(masker.mask(text, LONG_MESSAGE))
+        grammar = Grammar(chance, ["x"], [text[-30:], *secrets.values()])
+        for _ in range(3):
+            outcomes[compare_verdicts(grammar, {"x": text}, {"x": stored})] += 1
     assert min(outcomes[Outcome.HELD], outcomes[Outcome.FALSIFIED]) > 30
 
 

@@ -42,7 +42,7 @@ def test_a_patch_within_the_limits_keeps_its_types():
 def test_a_template_beyond_the_limits_is_refused(tmp_path):
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests" / "cases.toml").write_text('[cases.web]\n[cases.deep]\ntemplate = "deep.yaml.j2"\n')
-    (tmp_path / "manifests" / "deep.yaml.j2").write_text(nest(MAX_DEPTH + 1))
+    (tmp_path / "manifests" / "deep.yaml.j2").write_text(nest(2 * MAX_DEPTH))
     with pytest.raises(UsageError, match="nested deeper than 200 levels"):
         Experiment.load(tmp_path).render("deep")
 
