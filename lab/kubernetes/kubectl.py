@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from lab.core.formatting import keep_end
 from lab.core.model import JSON, CommandError, ParseError
 from lab.experiment import NAMESPACE, NODE
 from lab.kubernetes.status import Status, read_status
@@ -121,7 +122,7 @@ def _has_heartbeat_since(node: Status, since: str) -> bool:
 def require_response(result: Completed) -> Completed:
     """Raise CommandError unless kubectl succeeded or the API server rejected the request."""
     if result.exit_status != 0 and not REJECTION.search(result.stderr):
-        tail = result.stderr.strip()[-400:]
+        tail = keep_end(result.stderr.strip(), 400)
         raise CommandError(f"kubectl exited with status {result.exit_status}: {tail}")
     return result
 

@@ -7,10 +7,12 @@ import random
 import pytest
 
 from lab.core.formatting import keep_end
-from lab.core.model import ParseError
+from lab.core.model import CommandError, ParseError
 from lab.experiment.masking import Masker
 from lab.experiment.schema import Patch
 from lab.experiment.secrets import list_written_secrets, strip_step
+from lab.kubernetes.kubectl import require_response
+from lab.nodes.host import Completed
 from tests.password_helper import find_leaks, generate_password, marshal_as_go, quote_for_shell, spell
 
 MASK = "***[db/key]***"
@@ -89,6 +91,13 @@ def test_the_start_of_a_value_is_masked_only_at_a_cut():
     masker = build_masker("postgres://db")
     assert masker.mask("postgres is slow… postgres") == "postgres is slow… postgres"
     assert masker.mask("to postgres:/…") == f"to {MASK}…"
+
+
+def test_the_end_of_an_error_of_kubectl_may_begin_within_a_value():
+    failure = Completed(exit_status=1, stdout="", stderr="hunter2-and-more" + "." * 388, seconds=0)
+    with pytest.raises(CommandError) as error:
+        require_response(failure)
+    assert build_masker("hunter2-and-more").mask(str(error.value)).endswith(f": …{MASK}" + "." * 388)
 
 
 def test_a_termination_message_may_begin_within_a_value():
