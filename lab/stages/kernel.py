@@ -189,7 +189,7 @@ STAGE = Stage(
 def collect_for_try(ctx: StageContext) -> None:
     """Read the cgroups of the pods that run, and record why the others do not."""
     with displacement.prevent(ctx.cluster, ctx.experiment):
-        ctx.wait_healthy()
+        ctx.wait_healthy(allow_other_taints=True)
         failures = qos_class.measure_pods(ctx, "kernel")
     ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 

@@ -353,8 +353,11 @@ class StageContext:
         deadline = Deadline.after(POD_STOP_S + grace_s)
         poll(self, "pods to be deleted", probe, deadline, interval_s=0.2, trust_s=USUAL_S)
 
-    def wait_healthy(self) -> None:
-        """Wait until the node is Ready and has neither memory pressure nor taints. Drop the page cache if needed."""
+    def wait_healthy(self, *, allow_other_taints: bool = False) -> None:
+        """Wait until the node is Ready and has neither memory pressure nor taints. Drop the page cache if needed.
+
+        ``allow_other_taints`` is for stages in which a taint of the experiment's kubelet settings is a result.
+        """
 
         def may_drop() -> bool:
             return not self.experiment.writes_to_disk or not self.list_pods()
@@ -367,7 +370,8 @@ class StageContext:
             relief.observe(status)
             problems = status.list_node_problems()
             for taint in node["spec"].get("taints", []):
-                problems.append(f"the node has the taint {taint['key']}")
+                if taint["key"] == pressure.TAINT or not allow_other_taints:
+                    problems.append(f"the node has the taint {taint['key']}")
             return not problems, ", ".join(problems)
 
         poll(self, "the node to be Ready without memory pressure", probe, Deadline.after(180), interval_s=0.2)

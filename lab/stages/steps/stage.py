@@ -43,6 +43,8 @@ def collect(ctx: StageContext) -> None:
     ctx.delete_pods(list(ctx.list_pods()))
     ctx.delete_critical()
     ctx.cluster.restore_kubelet()
+    # Pressure from page cache or from an earlier stage would reject the pods of the first step.
+    ctx.wait_healthy(allow_other_taints=True)
     ctx.apply_objects("steps")
     # The events of an earlier stage would be taken for those of the first step.
     ctx.kubectl.call("delete", "--raw", EVENTS, repeatable=True)

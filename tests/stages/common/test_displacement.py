@@ -7,7 +7,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.core.model import NodeError
+from lab.core.model import NodeError, WaitTimeout
 from lab.experiment import Experiment
 from lab.nodes import host
 from lab.stages import qos_class
@@ -94,6 +94,19 @@ def test_an_eviction_just_before_the_snapshot_fails_the_stage(make_context):
 
     with pytest.raises(NodeError, match="memory pressure on the node kept web from running"):
         qos_class.measure_pods(ctx, "class")
+
+
+def test_only_the_taint_of_memory_pressure_has_to_end_before_the_steps(make_context, machine):
+    ctx = make_context()
+    machine.cache_mib = 0
+    taints = [{"key": "example.com/dedicated"}]
+    node = {**machine.describe_node(), "spec": {"taints": taints}}
+    machine.describe_node = lambda: node
+
+    ctx.wait_healthy(allow_other_taints=True)
+    taints.append({"key": "node.kubernetes.io/memory-pressure"})
+    with pytest.raises(WaitTimeout, match=r"last state: the node has the taint node\S+memory-pressure$"):
+        ctx.wait_healthy(allow_other_taints=True)
 
 
 def test_the_cache_of_pods_that_fill_it_themselves_is_left_alone(make_context, machine):
