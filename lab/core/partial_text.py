@@ -37,6 +37,7 @@ class Gap:
 
 Part = str | Gap
 CUT = Gap("was cut at its size limit")
+_CUT_QUOTE = Gap("quotes only a part of an error", "ask for the part that it shows")
 _UNNAMED = Gap("has ***, which may be a masked Secret", "measure again to find out", min_length=1)
 
 
@@ -114,6 +115,14 @@ class TextReader:
         """Read a text that is known to be cut."""
         visible = text.removesuffix(ELLIPSIS).rstrip()
         return build_text(text, [*self._split(visible), CUT])
+
+    def read_error(self, text: str) -> str:
+        """Read one of the lab's own errors, which marks every cut in what it quotes."""
+        first, *others = text.split(ELLIPSIS)
+        parts = self._split(first)
+        for other in others:
+            parts += [_CUT_QUOTE, *self._split(other)]
+        return build_text(text, parts)
 
     def _split(self, text: str) -> list[Part]:
         parts: list[Part] = []

@@ -14,7 +14,7 @@ from lab.claims.language import Claim, judge
 from lab.core.masks import format_mask
 from lab.core.model import Cell, Outcome
 from lab.core.partial_text import BARE_MASKS, MAX_MESSAGE_CHARS, TextReader
-from lab.experiment.masking import LONG_MESSAGE, Masker
+from lab.experiment.masking import Masker
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.bare_masks import read_with_bare_masks
 from lab.results.store import Store
@@ -166,15 +166,14 @@ def test_a_verdict_on_masked_or_cut_text_is_unknown_or_that_on_the_whole_text():
 
 
 def test_a_verdict_on_what_the_masker_stores_is_unknown_or_that_on_the_whole_text():
-    assert LONG_MESSAGE == MAX_MESSAGE_CHARS
     chance = random.Random(3)
     outcomes = Counter()
     for _ in range(300):
         secrets = {"user": generate_text(chance), "password": generate_text(chance)}
         masker = Masker([{"kind": "Secret", "metadata": {"name": "db"}, "stringData": secrets}])
-        padding = "z" * chance.choice([0, 0, LONG_MESSAGE - 10])
+        padding = "z" * chance.choice([0, 0, MAX_MESSAGE_CHARS - 10])
         text = padding + "".join(chance.choices([*secrets.values(), generate_text(chance)], k=3))
-        stored = TextReader().read_message(masker.mask(text, LONG_MESSAGE))
+        stored = TextReader().read_message(masker.mask(text, MAX_MESSAGE_CHARS))
         grammar = Grammar(chance, ["x"], [text[-30:], *secrets.values()])
         for _ in range(3):
             outcomes[compare_verdicts(grammar, {"x": text}, {"x": stored})] += 1
@@ -265,6 +264,12 @@ def test_every_text_of_a_step_knows_its_masks(mask, extra, expected):
         assert evaluate(f"'error' not in {name}", **view).value is expected, name
         assert evaluate(f"'Pod was' in {name}", **view).value is True, name
     assert evaluate("not steps.observe.rejected", **view).value is expected
+
+
+def test_an_error_that_quotes_the_end_of_a_message_may_lack_any_word():
+    view = view_step("", {"2-problem.txt": "kubectl failed: …not found"})
+    assert evaluate("'not found' in steps.observe.problem", **view).value is True
+    assert "only a part" in evaluate("'timeout' in steps.observe.problem", **view).reason
 
 
 def test_stars_are_masks_only_in_an_old_attempt_that_may_have_had_a_secret(tmp_path):
