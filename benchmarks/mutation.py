@@ -52,6 +52,37 @@ AREAS = {
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
     "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
     "timeline": ({"lab.observe.timeline": ["*"]}, ["tests/observe", "tests/stages/steps"]),
+    "caveats": (
+        {
+            "lab.claims.caveats": ["*"],
+            "lab.claims.reads": ["*"],
+            "lab.claims.step_reads": ["*"],
+            "lab.experiment.substitution.edited": ["*"],
+            "lab.experiment.substitution.records": ["*"],
+        },
+        [
+            "tests/claims/test_caveats.py",
+            "tests/claims/test_reads.py",
+            "tests/experiment/test_substitution_records.py",
+        ],
+    ),
+    "revisions": ({"lab.results.revisions": ["*"]}, ["tests/results"]),
+    "masking": (
+        {
+            "lab.core.masks": ["*"],
+            "lab.core.partial_text": ["*"],
+            "lab.experiment.escapes": ["*"],
+            "lab.experiment.masking": ["*"],
+            "lab.experiment.secrets": ["*"],
+            "lab.results.bare_masks": ["*"],
+            "lab.stages.common.masked_output": ["*"],
+        },
+        [
+            "tests/claims/test_hidden.py",
+            "tests/experiment/test_masking.py",
+            "tests/stages/common/test_masked_output.py",
+        ],
+    ),
 }
 PROPERTY = re.compile(r"^    @property\n(    def (\w+).*\n(?:\n*        .*\n)+)", re.MULTILINE)
 CACHE = re.compile(r"^@functools\.(lru_)?cache.*\n", re.MULTILINE)

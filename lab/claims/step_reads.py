@@ -66,8 +66,8 @@ def _trace_waits(step: JSON) -> Iterator[Read]:
     condition = step.get("wait") or step.get("until", "settled")
     match condition.split():
         case ["settled"]:
-            for pod in _list_unsettled(step):
-                yield Read(owner="pod", name="ready", pod=pod)
+            for unsettled in _list_unsettled(step):
+                yield Read(owner="pod", name="ready", pod=unsettled)
         case ["pod", pod, "started"]:
             yield Read(owner="container", name="started", pod=pod)
         case ["pod", pod, state]:

@@ -51,7 +51,7 @@ class EditedPod:
     def list_predecessors(self, name: str) -> list[str]:
         """Return the containers that can delay the start of this one: earlier init containers and postStart hooks."""
         init_containers = list_mappings(self.original, "initContainers")
-        names = []
+        names: list[str] = []
         for container in init_containers + list_mappings(self.original, "containers"):
             if container.get("name") == name:
                 return names
