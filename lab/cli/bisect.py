@@ -14,10 +14,11 @@ from lab.cli.provider_options import NodeFlags
 from lab.cli.results import ResultsOption
 from lab.cli.run_options import MAX_COST_HELP, Flags
 from lab.cli.setup import open_releases
-from lab.core.model import EXIT_OK, Cell, Outcome, UsageError
+from lab.core.model import EXIT_OK, Cell, NodeError, Outcome, UsageError
 
 if TYPE_CHECKING:
     from lab.claims.language import Claim
+    from lab.results.reading import Reading
     from lab.runner.bisect import Change
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
@@ -85,6 +86,8 @@ def bisect(
     change = search(releases, lambda release: judge.decide(cells[release]))
     if not quick:
         update_summary(lab)
+    if change is not None:
+        judge.warn_about_software(cells[change.before], cells[change.after])
     if as_json:
         console.show_json({"claim": chosen.id, "releases": releases, "change": _serialize_change(change)})
     elif change is None:
@@ -128,6 +131,7 @@ class _Judge:
         self._max_cost = max_cost
         self._reusable = find_reusable(plan, lab)
         self._measured: list[Cell] = []
+        self._judged: dict[Cell, Reading] = {}
 
     def confirm_cost(self, nodes: NodeFlags) -> None:
         """Print the estimate of the longest search, and raise UsageError if it costs too much."""
@@ -160,10 +164,34 @@ class _Judge:
             raise typer.Exit(code)
         [reading] = read_results(step, self._lab, reused)
         verdict = next(verdict for verdict in reading.verdicts if verdict.claim == self._claim.id)
+        self._require_comparable(reading)
+        self._judged[cell] = reading
         console.say(f"{cell.label}: {verdict.outcome.value}")
         if verdict.warning:
             console.warn(verdict.warning)
         return verdict.outcome
+
+    def _require_comparable(self, reading: Reading) -> None:
+        """Raise NodeError if the node differs from that of the first release, which no plan can rule out."""
+        from lab.runner.bisect import list_node_differences
+
+        first = next(iter(self._judged.values()), reading)
+        if differences := list_node_differences(first, reading):
+            raise NodeError(
+                f"the search stopped, because the nodes of {first.cell.label} and {reading.cell.label} differ in "
+                f"{', '.join(differences)}, which can decide the verdict. Correct what any warning above names, "
+                f"measure both with `lab run --versions {first.cell.version},{reading.cell.version}`, and search again"
+            )
+
+    def warn_about_software(self, before: Cell, after: Cell) -> None:
+        """Warn if more than Kubernetes differs between two judged releases."""
+        from lab.report.selection import get_software
+
+        old = get_software(self._judged[before])
+        new = get_software(self._judged[after])
+        for name, version in old.items():
+            if new.get(name, version) != version:
+                console.warn(f"{name} differs too ({version} / {new[name]}), so the cause may not be Kubernetes")
 
     def _add_cost(self, cell: Cell) -> None:
         """Every UNKNOWN verdict adds a step that the first estimate does not cover."""

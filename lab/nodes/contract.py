@@ -135,6 +135,10 @@ class Provider(ABC):
         """Return what :attr:`Node.kernel_lacks` will be for the next node."""
         return ()
 
+    def describe_own_kernel(self) -> str:
+        """Return the release of the next node's kernel if the lab builds that kernel, or else an empty string."""
+        return ""
+
     def engine(self) -> str | None:
         """Return the virtualization engine of the next node, or None if it is unknown before boot."""
         return None

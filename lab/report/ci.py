@@ -42,7 +42,7 @@ def render_junit(findings: Sequence[Finding], lost: Sequence[tuple[Cell, str]] =
     for finding in findings:
         # The first environment keeps the plain names, which CI systems use to follow a test over time.
         is_first = finding.group.facts == findings[0].group.facts
-        suffix = "" if is_first else f" ({format_facts(finding.group)})"
+        suffix = "" if is_first else f" ({format_facts(finding.group.facts)})"
         _add_finding(suites, finding, suffix)
     for cell, stage in lost:
         cases = suites.setdefault(cell.name, {})

@@ -19,7 +19,7 @@ from lab.core.model import JSON, Cell, UsageError
 from lab.report.finding import Finding, format_value
 from lab.report.selection import get_sort_key
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, build_side, load_published, parse_point
-from lab.results import identity
+from lab.results import identity, supplies
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
@@ -125,7 +125,8 @@ class Diff:
             new = self.b.inputs.get(name, old)
             if new != old:
                 inputs.append(f"{name} ({old[:40]} / {new[:40]})")
-        return [*self.software, *inputs, *self.stamp_differences]
+        # The lab's own kernel is both software and a supply.
+        return list(dict.fromkeys([*self.software, *inputs, *self.stamp_differences]))
 
     def as_json(self) -> JSON:
         """Return the JSON representation, including all data points."""
@@ -325,7 +326,10 @@ def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
     for stage in left.identities:
         if stage not in right.identities:
             continue
-        difference = identity.compare(left.identities[stage], right.identities[stage])
+        old = left.identities[stage]
+        new = right.identities[stage]
+        difference = identity.compare(old, new)
+        yield from supplies.format_differences(old.supplied, new.supplied)
         for name in difference.inputs:
             if not name.startswith("param/"):
                 yield f"{stage} {name}"

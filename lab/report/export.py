@@ -28,7 +28,7 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
             for name in COLUMNS:
                 columns[name].extend(_escape(value) for value in values[name])
             if len(selection.groups) > 1:
-                environment = format_facts(group)
+                environment = format_facts({**group.facts, **table.supplied})
                 inputs = table.format_inputs(table.attempts[0])
                 columns.setdefault("environment", []).extend([environment] * len(values))
                 columns.setdefault("inputs", []).extend([inputs] * len(values))

@@ -166,13 +166,18 @@ class Finding:
     def describe_release(self) -> str:
         """Return why superseded results are apart, and the command that measures them again."""
         labels = ", ".join(cell.label for cell in self.group.cells)
-        sentences = [f"Another release of the lab measured {labels}, so these results have separate tables."]
+        if self.group.is_of_other_release:
+            sentences = [f"Another release of the lab measured {labels}, so these results have separate tables."]
+        else:
+            sentences = [f"The lab set up other nodes for {labels}, so these results have separate tables."]
         changes: list[Change] = []
         for table in self.group.comparisons.values():
             changes.extend(table.missed_changes)
         if changes:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
+        for clause in self.group.describe_other_supplies():
+            sentences.append(f"For these, {clause}.")
         sentences.append(f"To join them, run `{self._format_run_command()}` with your usual options.")
         return " ".join(sentences)
 

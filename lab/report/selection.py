@@ -1,26 +1,29 @@
 """Select the stored attempts that may share a table.
 
 In each environment the newest attempt of a cell and stage is used. :mod:`lab.results.identity` decides which of them
-are comparable. A table holds attempts of one stage with the same stamp, which :class:`Comparison` enforces.
+are comparable. :class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import chain, zip_longest
 
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
+from lab.results import supplies
 from lab.results.identity import Identity, compare, identify, list_changes, mark_changes
 from lab.results.reading import Reading
 from lab.results.revisions import Change
 from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]
-NODE_SOFTWARE = ("kernel", "containerd", "runc")
-"""These may differ within a table, as they do between k3s releases. Reports then say so."""
+NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
+"""These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
+UNDER_TEST = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
+"""The other recorded facts. They describe the release of Kubernetes, which is meant to differ between columns."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -34,9 +37,9 @@ class Comparison:
     """By cell name."""
 
     def __post_init__(self) -> None:
-        stamps = {identity.stamp.digest for identity in self.identities.values()}
+        keys = {_get_table_key(identity) for identity in self.identities.values()}
         settings = {(attempt.stage, get_facts(attempt)) for attempt in self.attempts}
-        if len(stamps) > 1 or len(settings) > 1:
+        if len(keys) > 1 or len(settings) > 1:
             raise ResultsError("a table cannot mix stages, inputs or environments")
         cells = {attempt.cell.name for attempt in self.attempts}
         if len(cells) < len(self.attempts):
@@ -51,6 +54,11 @@ class Comparison:
     def missed_changes(self) -> tuple[Change, ...]:
         """The changes in the lab since these attempts that would have affected them."""
         return self.identities[self.attempts[0].cell.name].missed_changes
+
+    @property
+    def supplied(self) -> supplies.Supplies:
+        """What the lab supplied to the nodes of these attempts."""
+        return self.identities[self.attempts[0].cell.name].supplied
 
     @property
     def experiment_error(self) -> str:
@@ -69,12 +77,35 @@ class Comparison:
 class Group:
     """Results of one environment, which ``facts`` defines.
 
-    ``is_superseded`` marks those that are apart from the newest ones only because another lab release measured them.
+    ``main_tables`` is set for those that are apart only because of the lab: its release, or what it supplied. It holds
+    the tables from which they are apart, by stage.
     """
 
     facts: Mapping[str, str]
     comparisons: Mapping[str, Comparison]
-    is_superseded: bool = False
+    main_tables: Mapping[str, Comparison] = field(default_factory=dict)
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether the environment has other tables of the same stages, which come first."""
+        return bool(self.main_tables)
+
+    @property
+    def is_of_other_release(self) -> bool:
+        """Whether a table differs from the main one in what the stage does."""
+        for stage, table in self.comparisons.items():
+            main = self.main_tables[stage]
+            if table.format_inputs(table.attempts[0]) != main.format_inputs(main.attempts[0]):
+                return True
+        return False
+
+    def describe_other_supplies(self) -> list[str]:
+        """Describe how the nodes differed from those of the main tables."""
+        texts = []
+        for stage, table in self.comparisons.items():
+            main = self.main_tables[stage]
+            texts += supplies.explain_differences(table.supplied, main.supplied)
+        return list(dict.fromkeys(texts))
 
     @property
     def attempts(self) -> list[Reading]:
@@ -190,13 +221,13 @@ def _explain_refusal(attempts: Sequence[Reading], identities: Mapping[str, Ident
 def _split_by_release(
     attempts: Sequence[Reading], identities: Mapping[str, Identity], experiment: Experiment
 ) -> list[Comparison]:
-    """Return a table for every stamp of one stage: the newest first, but those that missed a change last."""
-    by_stamp: dict[str, list[Reading]] = {}
+    """Return the tables of one stage: the newest first, but those that missed a change last."""
+    by_key: dict[tuple[str, Facts], list[Reading]] = {}
     for attempt in attempts:
-        digest = identities[attempt.cell.name].stamp.digest
-        by_stamp.setdefault(digest, []).append(attempt)
+        key = _get_table_key(identities[attempt.cell.name])
+        by_key.setdefault(key, []).append(attempt)
     tables = []
-    for members in by_stamp.values():
+    for members in by_key.values():
         edited: list[str] = []
         for attempt in members:
             edited.extend(list_changes(attempt, experiment))
@@ -207,12 +238,17 @@ def _split_by_release(
     return sorted(tables, key=lambda table: bool(table.missed_changes))
 
 
+def _get_table_key(identity: Identity) -> tuple[str, Facts]:
+    return identity.stamp.digest, tuple(sorted(identity.supplied.items()))
+
+
 def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[Group]:
     """Return a group with the first table of every stage, followed by groups with their other tables."""
-    groups = []
-    for index, tables in enumerate(zip_longest(*stages)):
+    groups: list[Group] = []
+    for tables in zip_longest(*stages):
         comparisons = {table.stage: table for table in tables if table}
-        groups.append(Group(facts=dict(facts), comparisons=comparisons, is_superseded=index > 0))
+        main_tables = groups[0].comparisons if groups else {}
+        groups.append(Group(facts=dict(facts), comparisons=comparisons, main_tables=main_tables))
     return groups
 
 
@@ -240,9 +276,9 @@ def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
     return get_facts(attempt), attempt.cell.name, attempt.stage
 
 
-def format_facts(group: Group) -> str:
+def format_facts(facts: Mapping[str, str]) -> str:
     """Return a text that identifies an environment, such as ``engine=kvm provider=local``."""
-    return " ".join(f"{name}={value}" for name, value in sorted(group.facts.items()))
+    return " ".join(f"{name}={value}" for name, value in sorted(facts.items()))
 
 
 def get_software(attempt: Attempt) -> dict[str, str]:

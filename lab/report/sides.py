@@ -45,7 +45,7 @@ class CellResults:
     rules: Mapping[Key, Rule] = field(default_factory=dict)
     effects: Mapping[str, EffectValue] = field(default_factory=dict)
     software: Mapping[tuple[str, str], str] = field(default_factory=dict)
-    """The versions of kernel, containerd and runc, by stage and name."""
+    """The node's software and CPU model, by stage and name."""
     identities: Mapping[str, Identity] = field(default_factory=dict)
     """By stage."""
 

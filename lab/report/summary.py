@@ -169,7 +169,7 @@ def _add_label(outcome: Outcome, text: str) -> str:
 
 
 def list_software_differences(finding: Finding) -> list[str]:
-    """List the kernel, containerd and runc versions that differ between the cells of a stage."""
+    """List the node's software and CPU models that differ between the cells of a stage."""
     stages: dict[tuple[str, str], list[str]] = {}
     for stage, comparison in finding.group.comparisons.items():
         for name, versions in _describe_differing_software(comparison).items():

@@ -1,13 +1,14 @@
 """Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
 
-Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), or
-only in the lab's release: its node scripts, its constants, how it renders a pod, or what a step does.
+Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
+what the lab supplied to the node (:mod:`lab.results.supplies`), or only in the lab's release: its node scripts, its
+constants, how it renders a pod, or what a step does.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
@@ -19,9 +20,10 @@ from lab.experiment import HELPERS, Experiment
 from lab.experiment.legacy import restore_templates
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
-from lab.results import recorded
+from lab.results import recorded, supplies
 from lab.results.revisions import SOURCES, Change, find_revision, list_missed_changes
 from lab.results.store import Attempt
+from lab.results.supplies import Supplies
 from lab.stages import by_name
 from lab.stages.steps import upgrade
 
@@ -50,6 +52,7 @@ class Identity:
     environment: Mapping[str, str | None]
     stamp: Stamp
     settings: Mapping[str, Any]
+    supplied: Supplies = field(default_factory=dict)
     missed_changes: tuple[Change, ...] = ()
     is_legacy: bool = False
     is_edited: bool = False
@@ -63,6 +66,7 @@ class Difference:
 
     inputs: tuple[str, ...]
     environment: tuple[str, ...]
+    supplied: tuple[str, ...] = ()
     release: tuple[str, ...]
 
 
@@ -80,7 +84,12 @@ def compare(attempt: Identity, other: Identity) -> Difference:
     for name, value in attempt.settings.items():
         if name in other.settings and other.settings[name] != value:
             inputs.append(name)
-    return Difference(inputs=tuple(inputs), environment=tuple(facts), release=tuple(release))
+    return Difference(
+        inputs=tuple(inputs),
+        environment=tuple(facts),
+        supplied=supplies.list_differing(attempt.supplied, other.supplied),
+        release=tuple(release),
+    )
 
 
 def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identity:
@@ -126,6 +135,7 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
         environment=identity.environment,
         stamp=mark_changes(identity.stamp, missed_changes),
         settings=identity.settings or recorded.recover_settings(attempt, empty),
+        supplied=supplies.read(attempt),
         missed_changes=missed_changes,
         is_legacy=attempt.claim_digests is None,
         is_edited=True,
@@ -149,6 +159,7 @@ def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
         environment=identity.environment,
         stamp=mark_changes(identity.stamp, missed_changes),
         settings=identity.settings or recorded.recover_settings(attempt, experiment),
+        supplied=supplies.read(attempt),
         missed_changes=missed_changes,
         is_legacy=attempt.claim_digests is None,
         is_edited=not _has_digests(stored, manifests),

@@ -24,6 +24,11 @@ def list_step_pods(attempt: Attempt) -> list[JSON]:
     return pods
 
 
+def read_kubelet_config(attempt: Attempt) -> JSON:
+    """Return the configuration that the kubelet reported before the stage."""
+    return dict(_read_json(attempt, "raw/configz.json").get("kubeletconfig", {}))
+
+
 def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
     """Return what raw output says about the settings of an attempt whose stamp has none."""
     if attempt.stage == "cpu":

@@ -2,12 +2,14 @@
 
 An attempt records the lab's revision. It belongs to an earlier release if a later change would have affected it, and
 stays comparable otherwise. A change that affects every attempt of a stage increments the stage's version instead.
+An attempt of a revision that is newer than this release is always set apart.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import cache
 
 from lab.core.model import JSON
 from lab.experiment import Experiment
@@ -119,8 +121,21 @@ def find_revision(attempt: Attempt) -> int:
     return 2 if SOURCES in attempt.extra else 1
 
 
+@cache
+def _describe_unknown(revision: int) -> Change:
+    """Return a change that stands for those of a newer release. This one cannot tell which attempts they affect."""
+    return Change(
+        revision=revision,
+        name="unknown",
+        before=f"stages behave as in revision {revision}, which is newer than this lab, so consider updating it",
+        affects=lambda _attempt, _experiment: True,
+    )
+
+
 def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Change, ...]:
-    """Return the later changes because of which this release would measure an attempt differently."""
+    """Return the changes because of which this release would measure an attempt differently."""
     revision = find_revision(attempt)
+    if revision > CURRENT:
+        return (_describe_unknown(revision),)
     later = [change for change in CHANGES if change.revision > revision]
     return tuple(change for change in later if change.affects(attempt, experiment))

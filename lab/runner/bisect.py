@@ -10,6 +10,8 @@ from pathlib import Path
 from lab.core.model import Outcome, UsageError
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import fetch_newest_patch
+from lab.results import supplies
+from lab.results.store import Attempt
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -51,6 +53,17 @@ def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
     """Return the index closest to the middle between two others that is not ``unknown``, if there is one."""
     candidates = [index for index in range(low + 1, high) if index not in unknown]
     return min(candidates, key=lambda index: abs(2 * index - low - high), default=None)
+
+
+def list_node_differences(attempt: Attempt, other: Attempt) -> list[str]:
+    """Describe the differences between the nodes of two attempts that keep them out of one table."""
+    facts = attempt.environment.must_agree
+    other_facts = other.environment.must_agree
+    differences = []
+    for name in sorted({*facts, *other_facts}):
+        if facts.get(name) != other_facts.get(name):
+            differences.append(f"{name} ({facts.get(name, 'none')} / {other_facts.get(name, 'none')})")
+    return differences + supplies.format_differences(supplies.read(attempt), supplies.read(other))
 
 
 def count_steps(releases: int) -> int:

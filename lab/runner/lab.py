@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.claims import history
@@ -15,6 +15,7 @@ from lab.images.cache import Image
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
+from lab.results import supplies
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Turns
@@ -47,7 +48,18 @@ class Lab:
 
     def identify_plan(self, stage: Stage, cell: Cell, options: Options) -> Identity:
         """Return the identity of the attempt that a stage would store."""
-        return identify_plan(self.compute_stamp(stage, cell, options), self.provider.describe_node())
+        stamp = self.compute_stamp(stage, cell, options)
+        identity = identify_plan(stamp, self.provider.describe_node())
+        return replace(identity, supplied=self._describe_supplies())
+
+    def _describe_supplies(self) -> dict[str, str]:
+        """Return what the next node gets, provided that kube-proxy and CoreDNS can be obtained."""
+        missing = self.provider.list_missing_features()
+        return supplies.describe(
+            kernel_release=self.provider.describe_own_kernel(),
+            kernel_lacks=missing,
+            has_services=self.experiment.uses_services and kernel.KUBE_PROXY not in missing,
+        )
 
     def fetch_images(self) -> list[Image]:
         """Return the experiment's own images. Only the first call reads registries and archives."""

@@ -44,7 +44,9 @@ def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Att
     for attempt, difference in compare_newest(stored, cell, stage, plan, lab):
         if difference.release and not plan.reuses_other_releases:
             continue
-        if not difference.inputs and read(attempt, lab.claims).is_complete:
+        if difference.inputs or difference.supplied:
+            continue
+        if read(attempt, lab.claims).is_complete:
             return attempt
     return None
 

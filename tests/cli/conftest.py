@@ -144,6 +144,9 @@ class FakeBackend:
     def list_missing_features(self):
         return ()
 
+    def describe_own_kernel(self):
+        return ""
+
     def prepare_addons(self, cell):
         return Addons()
 

@@ -19,6 +19,7 @@ FOLDERS = {
     "e2b1922": "e2b1922-plain",
     "80304d0": "80304d0-plain",
     "0a67a5e7": "80304d0-plain",
+    "02cd1733": "80304d0-plain",
 }
 
 

@@ -128,6 +128,17 @@ lab why apps/ jobs.yaml
 lab why web.yaml
 lab why web.yaml --details
 """
+RELEASE_02CD1733 = """\
+lab plan my-question --versions 1.37
+lab run my-question --versions 1.37 --github
+lab scan . --render
+lab scan examples --render
+lab ssh NODE -- journalctl -u lab-kube-proxy -u lab-coredns
+lab try app.yaml --real-images --duration 120 --image-archive app:1=app.tar
+lab try examples/cache.yaml --real-images --find-limit
+lab try web.yaml --keep --node-memory 2Gi --image-archive web:1=web.tar
+"""
+DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733
 GONE = """\
 lab demo
 lab diff results article --html diff.html
@@ -160,7 +171,7 @@ def received_args(monkeypatch):
     return arguments
 
 
-@pytest.mark.parametrize("line", [*F2E5EA6.splitlines(), *E38F15D.splitlines(), *RELEASE_0A67A5E7.splitlines()])
+@pytest.mark.parametrize("line", DOCUMENTED.splitlines())
 def test_documented_command_lines_are_accepted(received_args, capfd, line):
     assert main(shlex.split(line)[1:]) == EXIT_OK, capfd.readouterr().err
     assert received_args or line.endswith(("nodes", "doctor"))

@@ -46,7 +46,7 @@ def make_lab(tmp_path):
 
         (tmp_path / "manifests/cases.toml").write_text(cases)
         return Lab(
-            provider=SimpleNamespace(describe_node=lambda: facts),
+            provider=SimpleNamespace(list_missing_features=tuple, describe_own_kernel=str, describe_node=lambda: facts),
             kubernetes=SimpleNamespace(images=SimpleNamespace(fetch=fetch)),
             experiment=Experiment.load(tmp_path),
             scripts=SCRIPTS | dict(scripts),

@@ -94,6 +94,9 @@ class Provider:
     def list_missing_features(self):
         return self.node_changes.get("kernel_lacks", ())
 
+    def describe_own_kernel(self):
+        return ""
+
     def engine(self):
         return self.engine_name
 

@@ -1,6 +1,7 @@
 """The User-Mode Linux kernel, unpacked from the artifacts or built once into the cache.
 
 ``kernel.sh`` builds it from Debian's source package with ``node.config``. ``kernel.patch`` halves a node's CPU time.
+The kernel's release ends with a digest of these files, so that a node's ``uname -r`` tells which build it runs.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pathlib import Path
 
 from lab.core.model import NodeError, UsageError
 from lab.nodes import integrity
-from lab.nodes.local.debian import APT_TOOLS, fetch_package, find_missing_packages, run_tool
+from lab.nodes.local.debian import APT_TOOLS, TESTED, fetch_package, find_missing_packages, run_tool
 from lab.nodes.local.image import HERE
 
 TOOLS = {
@@ -69,14 +70,38 @@ def list_missing_features(binary: Path) -> tuple[str, ...]:
     return tuple(missing)
 
 
+def read_release(binary: Path) -> str:
+    """Return what ``uname -r`` prints on a node with this kernel."""
+    result = subprocess.run([binary, "--version"], capture_output=True, text=True, errors="replace", check=False)
+    words = result.stdout.split()
+    if result.returncode != 0 or not words:
+        raise NodeError(f"the kernel {binary} does not start: {result.stderr.strip()}")
+    return words[-1]
+
+
+def predict_release() -> str:
+    """Return the release of a kernel that is not built yet, if it is built from the tested source."""
+    version, _, _ = TESTED["linux-source"].partition("-")
+    return version + _name_build(is_patched=True)
+
+
+def _name_build(*, is_patched: bool) -> str:
+    """Return the suffix of the kernel's release."""
+    name = f"-node-lab-{_hash_recipe()[:8]}"
+    return name if is_patched else f"{name}-unpatched"
+
+
+def _hash_recipe() -> str:
+    recipe = b"".join((HERE / name).read_bytes() for name in RECIPE)
+    return hashlib.sha256(recipe).hexdigest()
+
+
 def find(cache: Path, artifacts: Path | None) -> tuple[Path, Path | None]:
     """Return the kernel's cache path, and the archive to unpack or None if it is built from source.
 
     A local build takes precedence over the artifacts, which may be outdated.
     """
-    recipe = b"".join((HERE / name).read_bytes() for name in RECIPE)
-    digest = hashlib.sha256(recipe).hexdigest()
-    built = cache / "kernels" / f"linux-{digest[:12]}"
+    built = cache / "kernels" / f"linux-{_hash_recipe()[:12]}"
     prebuilt = sorted(artifacts.glob("uml-v*-linux-amd64.xz")) if artifacts is not None else []
     if prebuilt and not built.exists():
         return cache / "kernels" / prebuilt[-1].stem, prebuilt[-1]
@@ -129,7 +154,7 @@ def _build(target: Path, log: Path, progress: Callable[[str], None]) -> str:
         package = fetch_package("linux-source", folder, log, progress)
         _run_step(folder, log, "unpack", package)
         if problem := _prepare_patched(folder, log):
-            _configure(folder, log)
+            _configure(folder, log, is_patched=False)
             _run_step(folder, log, "prepare")
             progress(f"warning: kernel.patch {problem}; without it, nodes use up to twice the CPU time (log: {log})")
         with _report_progress(log, progress):
@@ -150,7 +175,7 @@ def _prepare_patched(folder: Path, log: Path) -> str | None:
     except NodeError:
         return "no longer applies to Debian's kernel source"
     run_tool(patch, log)
-    _configure(folder, log)
+    _configure(folder, log, is_patched=True)
     try:
         _run_step(folder, log, "prepare")
     except NodeError:
@@ -159,10 +184,13 @@ def _prepare_patched(folder: Path, log: Path) -> str | None:
     return None
 
 
-def _configure(folder: Path, log: Path) -> None:
+def _configure(folder: Path, log: Path, *, is_patched: bool) -> None:
     """Configure the kernel and check the result: Kconfig silently drops renamed options and unmet dependencies."""
-    _run_step(folder, log, "configure", HERE / "node.config")
     wanted = _read_config(HERE / "node.config")
+    wanted["CONFIG_LOCALVERSION"] = f'"{_name_build(is_patched=is_patched)}"'
+    config = folder / "wanted.config"
+    config.write_text("".join(f"{option}={value}\n" for option, value in wanted.items()))
+    _run_step(folder, log, "configure", config)
     actual = _read_config(folder / "obj" / ".config")
     unmet = []
     for option, value in wanted.items():

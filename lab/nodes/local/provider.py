@@ -95,6 +95,14 @@ class LocalProvider(folders.FolderProvider):
             return ()
         return kernel.list_missing_features(self._ensure_kernel())
 
+    def describe_own_kernel(self) -> str:
+        """See :class:`lab.nodes.contract.Provider`."""
+        if not self._uses_user_mode():
+            return ""
+        if self._lacks_kernel():
+            return kernel.predict_release()
+        return kernel.read_release(self._ensure_kernel())
+
     def _warn(self, checks: Sequence[Check]) -> None:
         for check in checks:
             if check.is_warning and check.name not in self._warned:
@@ -149,8 +157,7 @@ class LocalProvider(folders.FolderProvider):
         image.export(disk, folder)
         network.export(self._artifacts, folder)
         linux = self._ensure_kernel()
-        result = subprocess.run([linux, "--version"], capture_output=True, text=True, check=True)
-        release = result.stdout.split()[-1]
+        release = kernel.read_release(linux)
         # The name is the cache key on the other machine, so it includes the checksum.
         name = f"uml-v{release}+lab.{compute_sha256(linux)[:12]}-linux-amd64.xz"
         with exported.add(folder, name) as target:

@@ -73,6 +73,28 @@ def test_an_unusable_patch_is_reported_and_left_out(tmp_path, recipe, old, new, 
 
 
 @needs_tools
+@pytest.mark.parametrize(("old", "ending"), [(ORIGINAL, ""), ("other", "-unpatched")])
+def test_the_release_names_the_recipe_and_a_missing_patch(tmp_path, recipe, monkeypatch, old, ending):
+    before = kernel.predict_release()
+    (recipe / "kernel.patch").write_text(f"--- a/main.c\n+++ b/main.c\n@@ -1 +1 @@\n-{old}\n+{PATCHED}\n")
+    run_step = kernel._run_step
+    configured = []
+
+    def record_configuration(folder, log, step, *args):
+        if step == "compile":
+            configured.append((folder / "obj/.config").read_text())
+        run_step(folder, log, step, *args)
+
+    monkeypatch.setattr(kernel, "_run_step", record_configuration)
+    kernel.ensure(tmp_path, None, print)
+
+    version, _, suffix = kernel.predict_release().partition("-")
+    assert kernel.predict_release() != before
+    assert debian.TESTED["linux-source"].startswith(f"{version}-")
+    assert f'CONFIG_LOCALVERSION="-{suffix}{ending}"' in configured[0]
+
+
+@needs_tools
 def test_options_that_kconfig_changes_stop_the_build(tmp_path, recipe):
     (recipe / "node.config").write_text("CONFIG_ON=y\nCONFIG_OFF=n\nCONFIG_RENAMED=y\nCONFIG_FORCED=n\n")
 

@@ -1,0 +1,89 @@
+"""What the lab itself supplied to a node: the build of its kernel, and the Services that the experiment needs.
+
+The user chose neither, and both can decide a measurement, so attempts share a table only if they agree in them. Unlike
+a provider or a node size, they are no place to return to: a newer attempt of a cell replaces an older one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from lab.kubernetes.node_facts import KERNEL_LACKS
+from lab.kubernetes.pod_network import DNS_ADDRESS
+from lab.results import recorded
+from lab.results.store import Attempt, read_text
+
+Supplies = Mapping[str, str]
+
+KERNEL = "kernel"
+SERVICES = "services"
+"""Also the key in an attempt's ``extra`` that says whether kube-proxy and CoreDNS ran."""
+SUBJECTS = {KERNEL: "the kernel was", SERVICES: "Services were"}
+ABSENT = {KERNEL: "not the lab's own", SERVICES: "not running"}
+
+
+def describe(*, kernel_release: str, kernel_lacks: Sequence[str], has_services: bool) -> dict[str, str]:
+    """Return the supplies of a node. ``kernel_release`` is empty unless the kernel is the lab's own.
+
+    A release names its build, as in ``7.2.12-node-lab-0a1b2c3d``. Builds from before that suffix differ only in what
+    they lack.
+    """
+    supplies = {}
+    if kernel_release and kernel_lacks:
+        supplies[KERNEL] = f"{kernel_release} without {', '.join(kernel_lacks)}"
+    elif kernel_release:
+        supplies[KERNEL] = kernel_release
+    if has_services:
+        supplies[SERVICES] = "running"
+    return supplies
+
+
+def read(attempt: Attempt) -> dict[str, str]:
+    """Return the supplies of a stored attempt."""
+    environment = attempt.environment
+    is_own_kernel = environment.must_agree.get("engine") == "user-mode"
+    release = environment.shown.get("kernel", "unknown") if is_own_kernel else ""
+    return describe(
+        kernel_release=release,
+        kernel_lacks=_read_kernel_lacks(attempt),
+        has_services=_had_services(attempt),
+    )
+
+
+def _read_kernel_lacks(attempt: Attempt) -> list[str]:
+    name = f"raw/{KERNEL_LACKS}"
+    if name not in attempt.files:
+        return []
+    return read_text(attempt.path / name).strip().split(", ")
+
+
+def _had_services(attempt: Attempt) -> bool:
+    if SERVICES in attempt.extra:
+        return bool(attempt.extra[SERVICES])
+    # Release 0.4.0 did not record it, but gave the kubelet the address of CoreDNS only if that ran.
+    is_upstream = attempt.cell.distro == "upstream"
+    return is_upstream and recorded.read_kubelet_config(attempt).get("clusterDNS") == [DNS_ADDRESS]
+
+
+def list_differing(supplies: Supplies, other: Supplies) -> tuple[str, ...]:
+    """Return the names of the supplies that differ."""
+    return tuple(name for name in ABSENT if supplies.get(name) != other.get(name))
+
+
+def get_text(supplies: Supplies, name: str) -> str:
+    """Return the value of a supply in words, also if the node did not have it."""
+    return supplies.get(name, ABSENT[name])
+
+
+def explain_differences(supplies: Supplies, main: Supplies) -> list[str]:
+    """Return a clause for every supply of some nodes that differs from that of the ``main`` ones."""
+    clauses = []
+    for name in list_differing(supplies, main):
+        clauses.append(f"{SUBJECTS[name]} {get_text(supplies, name)}, and {get_text(main, name)} for the others")
+    return clauses
+
+
+def format_differences(supplies: Supplies, other: Supplies) -> list[str]:
+    """Return a text such as ``services (running / not running)`` for every supply that differs."""
+    names = list_differing(supplies, other)
+    return [f"{name} ({get_text(supplies, name)} / {get_text(other, name)})" for name in names]
