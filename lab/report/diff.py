@@ -14,7 +14,7 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from lab.core.markdown import bullets, escape, table
+from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, Cell, UsageError
 from lab.report.finding import Finding, format_value
 from lab.report.selection import get_sort_key
@@ -385,7 +385,8 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
     effects = []
     for effect in diff.effects:
         if effect.a != effect.b:
-            effects.append([effect.label, effect.version, effect.a.format(), effect.b.format()])
+            texts = [protect(side.format()) for side in (effect.a, effect.b)]
+            effects.append([effect.label, effect.version, *texts])
     blocks = [f"## {escape(diff.summarize())}", _format_table(diff, ["What happens"], effects)]
     if inputs := diff.inputs():
         names = escape(", ".join(inputs))
@@ -412,8 +413,8 @@ def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, li
             _get_owner(pod, labels),
             quantity,
             ", ".join(row.versions),
-            _format_points(row.a, row.unit),
-            _format_points(row.b, row.unit),
+            protect(_format_points(row.a, row.unit)),
+            protect(_format_points(row.b, row.unit)),
         ]
         by_stage.setdefault(stage, []).append(texts)
     return by_stage

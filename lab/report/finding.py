@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from lab.claims.language import NOT_MEASURED, Claim, evaluate_effect
 from lab.core.formatting import count
-from lab.core.markdown import strip_markup
+from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
 from lab.report.selection import Group
@@ -22,6 +22,8 @@ from lab.stages.common.contract import Stage
 
 PLACEHOLDER = "-"
 MAX_REASON_CHARS = 200
+MAX_UNKNOWN_CHARS = 300
+"""The reason for an UNKNOWN ends with what to do."""
 SIGNS = {True: "✅ ", False: "❌ ", None: ""}
 """The prefix of a good, bad or neutral effect."""
 WORST_FIRST = (Outcome.FALSIFIED, Outcome.UNKNOWN, Outcome.MISSED, Outcome.HELD)
@@ -257,7 +259,7 @@ class Finding:
             for cell, verdict in verdicts.items():
                 if verdict.outcome is Outcome.HELD and not verdict.warning:
                     continue
-                key = (verdict.outcome, _shorten_reason(verdict))
+                key = (verdict.outcome, _format_reason(verdict))
                 claims.setdefault(key, []).append(f"`{claim}`")
                 versions.setdefault(key, []).append(labels[cell])
         remarks = []
@@ -297,9 +299,14 @@ def _join_distinct(names: Iterable[str]) -> str:
     return ", ".join(dict.fromkeys(names))
 
 
-def _shorten_reason(verdict: Verdict) -> str:
-    """A warning starts the reason and ends with its remedy, so it does not count against the limit."""
-    return textwrap.shorten(verdict.reason, MAX_REASON_CHARS + len(verdict.warning))
+def _format_reason(verdict: Verdict) -> str:
+    """Return the reason as Markdown. Only its warning has markup.
+
+    A warning starts the reason and ends with its remedy, so it does not count against the limit.
+    """
+    limit = MAX_UNKNOWN_CHARS if verdict.outcome is Outcome.UNKNOWN else MAX_REASON_CHARS
+    reason = textwrap.shorten(verdict.reason, limit + len(verdict.warning))
+    return protect(reason).replace(protect(verdict.warning), verdict.warning, 1)
 
 
 def build_findings(

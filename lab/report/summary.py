@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from lab.core.markdown import bullets, escape, escape_controls, paragraph, table
+from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
 from lab.core.model import Cell, Outcome
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import Column, Grid, fits_page, split
@@ -156,7 +156,7 @@ def list_failures(finding: Finding) -> list[str]:
         if remark.outcome is not Outcome.MISSED:
             lines.append(_add_label(remark.outcome, remark.text))
     for text in finding.list_failed_stages():
-        lines.append(_add_label(Outcome.UNKNOWN, text))
+        lines.append(_add_label(Outcome.UNKNOWN, protect(text)))
     for text in finding.doubts:
         lines.append(f"⚠️ {text}")
     for text in finding.list_changes():
@@ -218,7 +218,8 @@ def _render_evidence(finding: Finding, level: str, *, with_charts: bool) -> list
         blocks += _render_grids(build_grids(finding, name))
         if with_charts and name in list_charted_stages(finding):
             blocks.append(f"![{title}]({name}.svg)")
-        blocks.append(bullets(list_notes(finding, finding.group.comparisons[name])))
+        notes = list_notes(finding, finding.group.comparisons[name])
+        blocks.append(bullets(map(protect, notes)))
         detail_grids = build_grids(finding, name, "details") + later_pods.get(name, [])
         if details := _render_grids(detail_grids):
             blocks.append(_collapse("Details", details))
@@ -254,7 +255,8 @@ def _render_grids(grids: Iterable[Grid]) -> list[str]:
 
 
 def _highlight(entry: Entry) -> str:
-    return f"**{entry.text}**" if entry.tone == "bad" else entry.text
+    text = protect(entry.text)
+    return f"**{text}**" if entry.tone == "bad" else text
 
 
 def _collapse(title: str, blocks: Iterable[str]) -> str:

@@ -10,6 +10,7 @@ import dataclasses
 import io
 import json
 import re
+from html import unescape
 from html.parser import HTMLParser
 from pathlib import Path
 from xml.etree import ElementTree
@@ -585,6 +586,37 @@ def test_headlines_and_effect_labels_are_escaped(text):
     assert all(target.startswith("#") for target, _ in Links(html).links)
     if "`" not in text:
         assert all(document.count("<code>code</code> <em>stress</em>") >= 3 for document in (rendered, html))
+
+
+OUTPUT = r"**/*.log ~~old~~ `id` &amp; **new** C:\*.txt ***[db/user]*** and ***[db/user]***"
+
+
+def render_text(markdown: str) -> str:
+    return unescape(MarkdownIt().enable(["table", "strikethrough"]).render(markdown))
+
+
+def test_a_reason_is_literal_in_markdown_and_html():
+    reading = with_outcome(attempt(BEFORE, "class"), "class-controls", Outcome.FALSIFIED, OUTPUT)
+    assert OUTPUT in render_text(summary.render([build_finding(reading)], select([reading])))
+    assert OUTPUT in unescape(page.render([build_finding(reading)], select([reading])))
+
+
+def test_a_problem_is_literal_among_the_failures_and_the_notes():
+    reading = attempt(BEFORE, "class", problem=OUTPUT)
+    text = render_text(summary.render([build_finding(reading)], select([reading])))
+    assert f"failed on {BEFORE}: {OUTPUT}" in text
+    assert f"problem: {OUTPUT}" in text
+
+
+def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
+    show = json.dumps("'**a** `b`' if minor == 34 else '~~c~~'")
+    claim = ONE_CLAIM.replace("is BestEffort", f"is BestEffort\neffect: {{label: value, show: {show}}}", 1)
+    readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
+    findings = [build_finding(*readings, text=claim)]
+    sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in (BEFORE, AFTER)]
+    for markdown in (summary.render(findings, select(readings)), diff.render(diff.compare(*sides), LABELS)):
+        assert "**a** `b`" in render_text(markdown)
+        assert "~~c~~" in render_text(markdown)
 
 
 def test_control_characters_in_labels_leave_the_svg_files_well_formed():
