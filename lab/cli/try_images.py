@@ -95,6 +95,16 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     return [*admission.remarks, *deciding]
 
 
+def describe_network(has_services: Mapping[str, bool]) -> str:
+    """Say whether Services ran, given by version. One version can lack kube-proxy while another has it."""
+    without = [version for version, is_running in has_services.items() if not is_running]
+    if len(without) == len(has_services):
+        return "without Services or DNS"
+    if without:
+        return f"but without Services or DNS on {', '.join(without)} only, which can explain a difference"
+    return "with the Services of the input"
+
+
 def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], duration_s: float) -> None:
     """Print the substitutions, the node, and the objects that could not be created."""
     substitutions = {}
@@ -110,7 +120,8 @@ def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], dura
     first = _get_watched(readings[0])
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
-    network = "with the Services of the input" if first.has_services else "without Services or DNS"
+    has_services = {run.cell.version: _get_watched(run).has_services for run in readings}
+    network = describe_network(has_services)
     console.show(f"Watched for up to {duration_s:g} s on a node with {node}, {network}.", "dim")
     if first.is_user_mode:
         console.show(f"* {UNREPRESENTATIVE}", "dim")

@@ -7,6 +7,7 @@ import pytest
 import yaml
 
 from lab.cli.main import main
+from lab.cli.try_images import describe_network
 from lab.results.store import Store
 from lab.stages.watch.stage import STAGE
 from tests.conftest import NEWEST
@@ -30,6 +31,11 @@ MANIFEST = str(Path(__file__).with_name("real_images.yaml"))
 def test_invalid_flags(flags, message, capsys):
     assert main(["try", "absent.yaml", *flags.split()]) == 2
     assert message in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("has_services", [{"v1.36.5": True, "v1.37.1": False}, {"v1.37.1": False, "v1.36.5": True}])
+def test_a_version_that_alone_had_no_services_is_named(has_services):
+    assert "without Services or DNS on v1.37.1 only" in describe_network(has_services)
 
 
 def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys):
