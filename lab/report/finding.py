@@ -178,8 +178,7 @@ class Finding:
         if changes:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
-        for clause in self.group.describe_other_supplies():
-            sentences.append(f"For these, {clause}.")
+        sentences += self.group.describe_other_supplies()
         sentences.append(f"To join them, run `{self._format_run_command()}` with your usual options.")
         return " ".join(sentences)
 

@@ -76,11 +76,13 @@ def get_text(supplies: Supplies, name: str) -> str:
 
 
 def explain_differences(supplies: Supplies, main: Supplies) -> list[str]:
-    """Return a clause for every supply of some nodes that differs from that of the ``main`` ones."""
-    clauses = []
+    """Return a sentence for every supply of some nodes that differs from that of the ``main`` ones."""
+    sentences = []
     for name in list_differing(supplies, main):
-        clauses.append(f"{SUBJECTS[name]} {get_text(supplies, name)}, and {get_text(main, name)} for the others")
-    return clauses
+        own = f"{SUBJECTS[name]} {get_text(supplies, name)}"
+        other = f"{SUBJECTS[name]} {get_text(main, name)}"
+        sentences.append(f"For these, {own}; for the others, {other}.")
+    return sentences
 
 
 def format_differences(supplies: Supplies, other: Supplies) -> list[str]:

@@ -100,7 +100,7 @@ def test_kernels_of_the_same_name_differ_in_what_they_lack(machine):
     main([*RUN, "v1.37.8"])
     machine.update(lacks=())
     main([*RUN, "v1.37.9"])
-    assert "the kernel was 7.2.12-node-lab without IPv6, and 7.2.12-node-lab for the others" in read_summary()
+    assert "the kernel was 7.2.12-node-lab without IPv6; for the others, the kernel was 7.2.12-node-lab." in read_summary()
 
 
 def test_an_outdated_kernel_reuses_its_own_attempts(machine, node):
@@ -126,7 +126,7 @@ def test_an_attempt_without_the_services_that_it_needs_is_apart(machine, node, b
     machine.update(services=True, without_services=["v1.37.8"])
     node.texts_by_version = {"v1.37.8": UNFIXED_TEXTS}
     main([*RUN, BOTH, "--parallel", "1"])
-    assert "Services were not running, and running for the others" in read_summary()
+    assert "Services were not running; for the others, Services were running." in read_summary()
     assert list_differing_inputs(capfd) == ["services (not running / running)"]
 
     assert main(bisect) == EXIT_NODE
