@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import json
 import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
@@ -92,11 +91,6 @@ def strip_step(table: JSON) -> JSON:
     name = find_patched_secret(patch)
     body = _convert_body(patch.read_body(), lambda field, key, value: format_mask([f"{name}/{key}"]))
     return {**table, "patch": {**table["patch"], "body": body}}
-
-
-def format_steps(tables: Iterable[JSON]) -> str:
-    """Return the text that stands for the steps in a stamp."""
-    return json.dumps([strip_step(table) for table in tables])
 
 
 def _convert_body(body: Any, convert: _Convert) -> Any:

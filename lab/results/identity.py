@@ -124,7 +124,7 @@ def describe_input_error(error: Exception) -> str:
 
 def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
     """Return what an attempt itself says about its identity."""
-    identity = identify_plan(recorded.read_stamp(attempt), attempt.environment.must_agree)
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
     empty = Experiment.from_error(folder, error)
     missed_changes = list_missed_changes(attempt, empty)
     # Releases differ in the built-in cases that a stage uses.
@@ -146,7 +146,7 @@ def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
 def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
     experiment = _restore_path(attempt, experiment)
     stage = by_name[attempt.stage]
-    identity = identify_plan(recorded.read_stamp(attempt), attempt.environment.must_agree)
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
     current = stage.hash_inputs(experiment)
     manifests = {}
     for name, digest in current.items():

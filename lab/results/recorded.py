@@ -5,28 +5,14 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from lab.core.model import JSON, Stamp, sha256_text
+from lab.core.model import JSON
 from lab.experiment import NODE, Experiment
-from lab.experiment.secrets import format_steps
 from lab.results.store import Attempt
-
-STEPS_INPUT = "manifest/steps"
 
 
 def read_steps(attempt: Attempt) -> list[JSON]:
     """Return the steps as they were written; none for another stage."""
     return list(_read_json(attempt, "raw/plan.json").get("steps", ()))
-
-
-def read_stamp(attempt: Attempt) -> Stamp:
-    """Return an attempt's stamp without the values that steps write to Secrets, which earlier releases hashed too."""
-    inputs = attempt.stamp.inputs
-    if STEPS_INPUT not in inputs:
-        return attempt.stamp
-    steps = read_steps(attempt)
-    if inputs[STEPS_INPUT] != sha256_text(json.dumps(steps)):
-        return attempt.stamp
-    return Stamp(inputs={**inputs, STEPS_INPUT: sha256_text(format_steps(steps))})
 
 
 def list_step_pods(attempt: Attempt) -> list[JSON]:

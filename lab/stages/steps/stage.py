@@ -14,7 +14,7 @@ from typing import Any
 from lab.core.model import CommandError, NodeError, NodeFault
 from lab.experiment import Experiment
 from lab.experiment.schema import Step, to_tuple
-from lab.experiment.secrets import format_steps, strip_step
+from lab.experiment.secrets import strip_step
 from lab.stages.common import inside
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Stage
@@ -115,7 +115,7 @@ def manifests(experiment: Experiment) -> dict[str, str]:
     texts = experiment.render_stage("steps", *pods(experiment), *objects, "namespace")
     if experiment.node.real_images:
         texts = strip_secrets(experiment, texts)
-    steps = format_steps(experiment.step_tables)
+    steps = json.dumps(experiment.step_tables)
     return {**texts, "steps": steps, **list_extra_files(experiment, "steps")}
 
 

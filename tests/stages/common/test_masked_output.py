@@ -9,7 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.core.model import CommandError, Stamp
+from lab.core.model import CommandError
 from lab.runner.bug_report import BugReport
 from lab.stages import by_name
 from lab.stages.common.context import StageContext
@@ -141,12 +141,3 @@ def test_a_bug_report_has_no_password(tmp_path, seed):
     assert {file.name for file in files} == {"error.txt", *logs}
     for file in files:
         assert [find_leaks(password, file.read_text()) for password in passwords] == [[], []], file.name
-
-
-def test_the_stamp_has_the_key_of_a_patch_but_not_its_value(tmp_path):
-    def stamp(name, cases, value):
-        return Stamp(inputs=by_name["steps"].hash_inputs(load(tmp_path / name, cases, b"first", value)))
-
-    original = stamp("original", STEPS, b"hunter2")
-    assert original == stamp("value", STEPS, b"hunter3")
-    assert original != stamp("key", STEPS.replace("next =", "other ="), b"hunter2")
