@@ -305,6 +305,12 @@ def test_a_claim_template_decides_an_exit_only_if_it_differs_from_an_empty_dir(w
     assert bool(warning) == bool(action)
 
 
+@pytest.mark.parametrize("value", ["restarts", "exit_code", "log_tail"])
+def test_what_holds_back_an_init_container_decides_the_values_of_later_containers(warn, value):
+    spec = {"initContainers": [{"name": "wait", "image": "any", **ABSENT}]}
+    assert "web/wait" in warn(f"{WEB}.containers.app.{value}", spec=spec, cases=REAL)
+
+
 def test_an_init_container_without_a_load_does_not_hide_the_program(warn):
     spec = {"initContainers": [{"name": "migrate", "image": "any"}]}
     assert "program" in warn(f"{WEB}.shutdown_s", container={"image": "nginx"}, spec=spec)
