@@ -43,7 +43,10 @@ def _list_forms(value: bytes) -> set[str]:
     if len(text) < MIN_LENGTH:
         return set()
     forms = {text, *(line.strip() for line in text.splitlines())}
-    forms.add(base64.b64encode(value).decode())
+    # `echo` appends a newline, and `base64` wraps its output.
+    for encoded in (value, value + b"\n"):
+        forms.add(base64.b64encode(encoded).decode())
+        forms.update(base64.encodebytes(encoded).decode().split())
     # A query has a plus sign for a space.
     forms.add(unquote(quote_plus(text)))
     for pattern in _PASSWORDS:

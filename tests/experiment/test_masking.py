@@ -49,6 +49,14 @@ def test_exactly_the_spelling_is_replaced(value, spelling):
     assert build_masker(value).mask(text.format(spelling)) == text.format(MASK)
 
 
+@pytest.mark.parametrize("ending", [b"", b"\n"])
+@pytest.mark.parametrize("length", [11, 57, 58, 98, 300])
+def test_the_output_of_base64_is_masked_on_every_line(length, ending):
+    value = random.Random(length).randbytes(length).hex()[:length]
+    output = base64.encodebytes(value.encode() + ending).decode()
+    assert build_masker(value).mask(output).replace(MASK, "").strip() == ""
+
+
 def test_a_short_value_is_not_masked():
     assert build_masker("123").mask("count=123") == "count=123"
 
