@@ -13,6 +13,7 @@ from typing import Any
 
 from lab.core.model import CommandError, NodeError, NodeFault
 from lab.experiment import Experiment
+from lab.experiment.masking import Masker
 from lab.experiment.schema import Step, to_tuple
 from lab.experiment.secrets import strip_step
 from lab.stages.common import inside
@@ -66,7 +67,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
         before = Baseline.capture(ctx)
         started = time.monotonic()
         answer, ctx = execute(ctx, step)
-        ctx.save(f"{number}-answer.json", answer.serialize(build_masker(ctx.experiment)))
+        ctx.save(f"{number}-answer.json", answer.serialize(_choose_masker(ctx.experiment, answer)))
         _wait_for_effect(ctx, number, step, answer, before)
         duration_s = time.monotonic() - started
         ctx.save(f"{number}-duration.txt", f"{duration_s:.1f}\n")
@@ -80,6 +81,13 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
         raise
     save_snapshot(ctx, number, step, journal)
     return ctx
+
+
+def _choose_masker(experiment: Experiment, answer: ActionResult) -> Masker:
+    """Without real images, only the experiment's own command prints a Secret, and its claims compare that output."""
+    if answer.command and not experiment.node.real_images:
+        return Masker(())
+    return build_masker(experiment)
 
 
 def _wait_for_effect(ctx: StageContext, number: int, step: Step, answer: ActionResult, before: Baseline) -> None:

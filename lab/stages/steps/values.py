@@ -157,13 +157,15 @@ def _view_log(instance: Instance) -> Mapping[str, Any]:
 
 
 def _declare_stream(name: str, stream: str, select: Callable[[CommandResult], str]) -> Field[StepResult]:
-    """Reports leave out a stream that was cut, but claims can read its start."""
+    """Claims read what is visible of a masked or cut stream. Reports leave it out, because two may only look equal."""
 
     def view(step: StepResult) -> str | None:
         return select(step.command) if step.command else None
 
     def read(step: StepResult) -> str | None:
-        return None if step.command and stream in step.command.cut else view(step)
+        is_cut = step.command is not None and stream in step.command.cut
+        text = view(step)
+        return None if is_cut or find_gap(text) else text
 
     return Field(name, read, _locate_answer, view=view)
 

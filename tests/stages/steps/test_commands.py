@@ -43,13 +43,24 @@ def respond(ctx, status, stdout="", stderr=""):
     ctx.kubectl.call.return_value = Completed(exit_status=status, stdout=stdout, stderr=stderr, seconds=0)
 
 
-def read_step(answer):
-    """Return what claims see of a stored answer."""
+def parse_answer(answer):
     raw = read_raw("tests/captures/timeline")
     plan = json.loads(raw["plan.json"])
     plan["steps"][0] = {"name": "run", "exec": {"node": True, "command": "true"}}
     raw |= {"plan.json": json.dumps(plan), "1-answer.json": answer.serialize(Masker([]))}
-    return stage.STAGE.view(stage.parse(raw))["steps"]["run"]
+    return stage.parse(raw)
+
+
+def read_step(answer):
+    """Return what claims see of a stored answer."""
+    return stage.STAGE.view(parse_answer(answer))["steps"]["run"]
+
+
+@pytest.mark.parametrize(("output", "is_compared"), [("colour: green", True), ("colour: ***[theme/colour]***", False)])
+def test_masked_output_is_no_value_for_a_diff(ctx, output, is_compared):
+    respond(ctx, 0, output)
+    observation = parse_answer(run_command(ctx, Exec(pod="web", command="cat colour"), 5))
+    assert (output in [value.value for value in stage.STAGE.values(observation)]) == is_compared
 
 
 def test_a_failing_command_is_a_result_without_the_line_of_kubectl(ctx):
