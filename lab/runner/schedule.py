@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
+from lab.results import revisions
 from lab.results.identity import Difference, compare, identify
 from lab.results.reading import read
 from lab.results.store import Attempt
@@ -45,6 +46,8 @@ def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Att
         if difference.release and not plan.reuses_other_releases:
             continue
         if difference.inputs or difference.supplied:
+            continue
+        if revisions.find_revision(attempt) > revisions.CURRENT:
             continue
         if read(attempt, lab.claims).is_complete:
             return attempt

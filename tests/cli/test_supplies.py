@@ -100,7 +100,9 @@ def test_kernels_of_the_same_name_differ_in_what_they_lack(machine):
     main([*RUN, "v1.37.8"])
     machine.update(lacks=())
     main([*RUN, "v1.37.9"])
-    assert "the kernel was 7.2.12-node-lab without IPv6; for the others, the kernel was 7.2.12-node-lab." in read_summary()
+    assert (
+        "the kernel was 7.2.12-node-lab without IPv6; for the others, the kernel was 7.2.12-node-lab." in read_summary()
+    )
 
 
 def test_an_outdated_kernel_reuses_its_own_attempts(machine, node):
@@ -167,7 +169,7 @@ def test_an_attempt_records_its_revision(machine):
     assert revisions.find_revision(attempt) == revisions.CURRENT
 
 
-def test_an_attempt_of_a_newer_revision_is_apart(machine, node, bisect, monkeypatch):
+def test_an_attempt_of_a_newer_revision_is_apart(machine, node, monkeypatch):
     main([*RUN, "v1.37.8"])
     with monkeypatch.context() as newer_lab:
         newer_lab.setattr(revisions, "CURRENT", 99)
@@ -176,8 +178,9 @@ def test_an_attempt_of_a_newer_revision_is_apart(machine, node, bisect, monkeypa
     assert main(["summary"]) == EXIT_OK
     assert f"Another release of the lab measured v1.37.9, {APART}" in read_summary()
     assert "revision 99" in read_summary()
-    assert main(bisect) == EXIT_OK
+    assert main([*RUN, BOTH, "--missing"]) == EXIT_OK
     assert node.count_nodes() == 3
+    assert APART not in read_summary()
 
 
 @pytest.mark.parametrize(("release", "has_services"), [("02cd1733", True), ("0a67a5e7", False)])
