@@ -260,8 +260,8 @@ def test_the_error_and_the_logs_of_a_failed_stage_contain_no_secret(lab, tmp_pat
 
     run(plan(replaying("class", raising(NodeError("the kubelet logged hunter2")))), lab)
 
-    assert next(lab.logs.rglob("journal.log")).read_text().endswith("probe output: ***")
-    assert "the kubelet logged ***\n" in lab.store.attempts()[0].raw().values()
+    assert next(lab.logs.rglob("journal.log")).read_text().endswith("probe output: ***[db/password]***")
+    assert "the kubelet logged ***[db/password]***\n" in lab.store.attempts()[0].raw().values()
 
 
 def test_a_signal_does_not_interrupt_node_deletion(lab, notes):

@@ -311,6 +311,7 @@ def test_an_invalid_window_is_tried_at_most_three_times(monkeypatch):
     context = Mock(experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1)
     context.cluster.node.facts = {"vcpus": "2"}
     context.ensure_pods = lambda names, **changes: dict.fromkeys(names, pod)
+    context.list_pods.return_value = {}
     cpu.collect(context)
 
     assert ran == ["1-cpu-ctl-1", "1-cpu-ctl-2", "1-cpu-emp-1", "1-cpu-emp-2", "1-cpu-emp-3"]
