@@ -23,8 +23,8 @@ configure)
     kbuild KCONFIG_ALLCONFIG="$PWD/node.config" allnoconfig
     ;;
 prepare)
-    # Compile the patched folder first, so that a broken patch fails early. fs/open.o also precompiles the headers.
-    kbuild arch/um/os-Linux/ fs/open.o
+    # Compile the patched folders first, so that a broken patch fails early. fs/open.o also precompiles the headers.
+    kbuild arch/um/kernel/ arch/um/os-Linux/ fs/open.o
     ;;
 compile)
     kbuild linux

@@ -19,7 +19,7 @@ allnoconfig:
 \tmkdir $(O); grep -v -e RENAMED -e =n $(KCONFIG_ALLCONFIG) >$(O)/.config; echo CONFIG_FORCED=y >>$(O)/.config
 arch/um/os-Linux/ linux:
 \t$(CC) -o $(O)/linux main.c
-fs/open.o:
+arch/um/kernel/ fs/open.o:
 """
 ORIGINAL = "int main() { return 1; }"
 PATCHED = "int main() { return 2; }"
