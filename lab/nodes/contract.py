@@ -57,6 +57,8 @@ class Node:
     cpu_s: Callable[[], float | None] = lambda: None
     set_up: Callable[[], None] = lambda: None
     explain_exit: Callable[[], str] = lambda: ""
+    explain_hang: Callable[[], str] | None = None
+    """Set if the engine can make a program hang. Returns the cause while one does."""
     kernel_lacks: tuple[str, ...] = ()
     """The features of the lab's own kernel that this one lacks, if it is from an older exported folder."""
 

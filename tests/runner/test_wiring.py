@@ -2,6 +2,7 @@
 
 import os
 import signal
+import threading
 import time
 from contextlib import contextmanager
 from dataclasses import replace
@@ -14,7 +15,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.images.reference import Reference
-from lab.runner import cores, lifecycle, pauses
+from lab.runner import cores, hangs, lifecycle, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan
 from lab.stages import by_name
@@ -221,3 +222,21 @@ def test_a_run_with_a_failure_ends_with_the_folder_of_its_logs(lab):
     run_plan(plan(replaying("class", raising(NodeError("no pod came up")))), lab, print)
 
     assert closing_lines[0].endswith(str(lab.logs / "run"))
+
+
+@pytest.mark.parametrize("lasts", [True, False])
+def test_a_program_that_the_engine_makes_hang_gives_no_result(lab, tmp_path, monkeypatch, lasts):
+    monkeypatch.setattr(hangs, "INTERVAL_S", 600 if lasts else 0.01)
+    was_seen = threading.Event()
+
+    def explain_hang():
+        is_over = was_seen.is_set() and not lasts
+        was_seen.set()
+        return "" if is_over else "cannot tell"
+
+    stage = replace(by_name["class"], collect=lambda ctx: lasts or was_seen.wait(60))
+    change_node(lab, explain_hang=explain_hang)
+
+    with pytest.raises(NodeFault, match="cannot tell"):
+        measure_cell(NEW, plan(stage, cells=(NEW,)), with_experiment(lab, tmp_path, real_images=True), print)
+    assert lab.store.attempts() == []

@@ -100,12 +100,24 @@ def _find_pids(folder: Path) -> list[int]:
 def read_group_cpu_s(leader: int) -> float:
     """Return the CPU seconds used by a process group, including reaped children."""
     ticks = 0
+    for fields in _read_group(leader).values():
+        ticks += sum(map(int, fields[STAT_CPU_TICKS]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def list_group(leader: int) -> list[int]:
+    """Return the PIDs in a process group."""
+    return list(_read_group(leader))
+
+
+def _read_group(leader: int) -> dict[int, list[str]]:
+    stats = {}
     for proc in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             fields = _read_stat(proc)
             if int(fields[STAT_GROUP]) == leader:
-                ticks += sum(map(int, fields[STAT_CPU_TICKS]))
-    return ticks / os.sysconf("SC_CLK_TCK")
+                stats[int(proc.name)] = fields
+    return stats
 
 
 def _read_stat(proc: Path) -> list[str]:

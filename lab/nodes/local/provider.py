@@ -18,7 +18,7 @@ from lab.nodes import artifacts as exported
 from lab.nodes import folders, kernel_parameters
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
-from lab.nodes.local import debian, image, kernel, kvm, network, processes, system
+from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
 from lab.nodes.local.image import Image
 from lab.nodes.local.machine import explain_exit, start_qemu, start_user_mode, wait_booted, write_seed
 from lab.nodes.preflight import Check, check_system, require
@@ -222,8 +222,15 @@ class LocalProvider(folders.FolderProvider):
             cpu_s=lambda: sum(processes.read_group_cpu_s(process.pid) for process in running),
             set_up=partial(_add_swap, host, options.swap_mib),
             explain_exit=partial(explain_exit, folder, running),
+            explain_hang=self._build_hang_check(running[0].pid),
             kernel_lacks=self.list_missing_features(),
         )
+
+    def _build_hang_check(self, machine_pid: int) -> Callable[[], str] | None:
+        release = self.describe_own_kernel()
+        if release and mappings.can_hang(release):
+            return partial(mappings.explain_hang, machine_pid, self._options.memory_mib)
+        return None
 
     def _start_machine(self, engine: str, folder: Path, disk: Image, port: int) -> list[subprocess.Popen[bytes]]:
         if engine == KVM:
@@ -268,12 +275,20 @@ class LocalProvider(folders.FolderProvider):
         return Check("image", "built")
 
     def _describe_kernel(self) -> list[Check]:
+        memory_mib = self._options.memory_mib
         if self._lacks_kernel():
-            return [Check("kernel", f"will be built {kernel.describe_build_time()}")]
+            pending = Check("kernel", f"will be built {kernel.describe_build_time()}")
+            return [pending, mappings.check_limit(kernel.predict_release(), memory_mib)]
         binary, _ = kernel.find(self._cache, self._artifacts)
-        # One that is not unpacked yet is checked before the first boot.
-        warnings = self._check_kernel() if binary.exists() else []
-        return warnings or [Check("kernel", "available")]
+        # One that is not unpacked yet is checked before the first boot. The name of an export has its release.
+        if binary.exists():
+            warnings = self._check_kernel()
+            release = self.describe_own_kernel()
+        else:
+            warnings = []
+            release, _, _ = binary.name.partition("+")
+        checks = warnings or [Check("kernel", "available")]
+        return [*checks, mappings.check_limit(release, memory_mib)]
 
     def _check_engine(self) -> Check:
         disk = image.cached(self._cache)
