@@ -92,6 +92,8 @@ def describe_kept_node(cell: Cell, node: Node, cluster: Cluster | None, lab: Lab
         lines = [f"{cell.label} is kept for eight hours. The lab's pods are in {_describe_namespaces(lab)}."]
         lines += _describe_access(cluster)
         lines.append(limits)
+    if node.explain_hang:
+        lines.append("On this node's kernel, a large program can hang while its pod is Ready: see `lab doctor`.")
     if node.facts.get("engine") == "user-mode":
         lines.append("Run only images that you trust: without KVM, a node is not a security boundary.")
     if price := describe_price(lab):

@@ -240,3 +240,11 @@ def test_a_program_that_the_engine_makes_hang_gives_no_result(lab, tmp_path, mon
     with pytest.raises(NodeFault, match="cannot tell"):
         measure_cell(NEW, plan(stage, cells=(NEW,)), with_experiment(lab, tmp_path, real_images=True), print)
     assert lab.store.attempts() == []
+
+
+@pytest.mark.parametrize("explain_hang", [None, str])
+def test_a_kept_node_says_if_its_programs_can_hang(lab, explain_hang):
+    change_node(lab, explain_hang=explain_hang)
+    kept = []
+    measure_cell(NEW, plan(replaying("class"), cells=(NEW,), keep="always"), lab, kept.append)
+    assert ("can hang" in kept[0]) == bool(explain_hang)

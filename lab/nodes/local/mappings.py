@@ -36,9 +36,9 @@ def check_limit(kernel_release: str, node_mib: int) -> Check:
     if limit is None:
         return Check("mappings", "vm.max_map_count cannot be read")
     if limit >= node_mib * PAGES_PER_MIB:
-        return Check("mappings", f"vm.max_map_count is {limit}, which covers the node's memory")
+        return Check("mappings", f"vm.max_map_count is {limit}, which is enough for most programs")
     subject = f"with a vm.max_map_count of {limit}, a program that uses over {limit // PAGES_PER_MIB} MiB"
-    advice = f"to avoid that, run `{_format_command(node_mib)}`"
+    advice = f"to avoid that, run `{_format_command(node_mib, limit)}`"
     if can_hang(kernel_release):
         return Check("mappings", f"{subject} can hang on this kernel; {advice}", is_warning=True)
     return Check("mappings", f"{subject} can slow down; {advice}")
@@ -53,19 +53,22 @@ def explain_hang(kernel_pid: int, node_mib: int) -> str:
         return ""
     return (
         f"cannot tell what the pods do: a program has reached this machine's vm.max_map_count of {limit}, where this "
-        f"kernel makes it hang. Run `{_format_command(node_mib)}`, or use a kernel that this version of the lab builds"
+        f"kernel makes it hang. Run `{_format_command(node_mib, limit)}`, "
+        "or use a kernel that this version of the lab builds"
     )
 
 
-def _format_command(node_mib: int) -> str:
-    return f"sudo sysctl -w vm.max_map_count={node_mib * PAGES_PER_MIB}"
+def _format_command(node_mib: int, limit: int) -> str:
+    # Pages that are only read need mappings but no memory, so a limit that covers the node can still be reached.
+    wanted = max(node_mib * PAGES_PER_MIB, 2 * limit)
+    return f"sudo sysctl -w vm.max_map_count={wanted}"
 
 
 def _is_at_limit(pid: int, limit: int) -> bool:
     # The process may have exited.
     with contextlib.suppress(OSError):
-        _, resident_pages, *_ = (PROC / f"{pid}/statm").read_text().split()
-        # Listing the mappings of every process would take CPU time from the node.
-        if int(resident_pages) >= limit // 2:
+        mapped_pages, *_ = (PROC / f"{pid}/statm").read_text().split()
+        # Listing the mappings of every process would take CPU time from the node. Each has at least one page.
+        if int(mapped_pages) >= limit - 1:
             return (PROC / f"{pid}/maps").read_bytes().count(b"\n") >= limit
     return False

@@ -23,7 +23,7 @@ def proc(tmp_path, monkeypatch):
         (CURRENT, 4096, "over 255 MiB can slow down; to avoid that, run `sudo sysctl -w vm.max_map_count=1048576`", False),
         (f"{CURRENT}-unpatched", 4096, "can hang", True),
         ("7.2.12-node-lab", 4096, "can hang", True),
-        ("7.2.12-node-lab", 255, "covers the node's memory", False),
+        ("7.2.12-node-lab", 255, "enough for most programs", False),
     ],
 )  # fmt: skip
 def test_the_check_says_what_the_limit_does(proc, release, node_mib, text, is_warning):
@@ -35,11 +35,13 @@ def test_the_check_says_what_the_limit_does(proc, release, node_mib, text, is_wa
 @pytest.mark.parametrize(("count", "hangs"), [(65532, True), (60000, False)])
 def test_only_a_process_at_the_limit_hangs(proc, monkeypatch, count, hangs):
     (proc / "8").mkdir()
-    (proc / "8/statm").write_text("102400 65800 65800 1 0 0 0\n")
+    # After a fork, hardly any of the mapped pages are resident.
+    (proc / "8/statm").write_text("102400 5300 5300 1 0 0 0\n")
     (proc / "8/maps").write_text("a mapping\n" * count)
     # Process 7 has exited.
     monkeypatch.setattr(processes, "list_group", lambda leader: [7, 8])
     assert mappings.explain_hang(1, 4096).startswith("cannot tell") == hangs
+    assert ("vm.max_map_count=131060" in mappings.explain_hang(1, 128)) == hangs
 
 
 def test_a_process_is_in_its_group():
