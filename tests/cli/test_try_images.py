@@ -56,7 +56,8 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
     web = pods["web-1"]["containers"]
     hog = pods["hog-2"]["containers"]["app"]
-    assert (web["app"]["ready"], web["app"]["log"]) == (True, {"workers": 7, "password": None})
+    assert (web["app"]["ready"], web["app"]["log"]["workers"]) == (True, 7)
+    assert web["app"]["log"]["password"].cause == "hides key PASSWORD of Secret login"
     assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)
     assert 30 < hog["peak_mib"] < 33
     assert hog["run_s"] is not None
