@@ -1,8 +1,8 @@
 """The User-Mode Linux kernel, unpacked from the artifacts or built once into the cache.
 
 ``kernel.sh`` builds it from Debian's source package with ``node.config``. ``kernel.patch`` halves a node's CPU time,
-and keeps large programs from hanging (:mod:`lab.nodes.local.mappings`). The kernel's release ends with a digest of
-these files, so that a node's ``uname -r`` tells which build it runs.
+and keeps large programs from hanging (:mod:`lab.nodes.local.mappings`) or crashing. The kernel's release ends with a
+digest of these files, so that a node's ``uname -r`` tells which build it runs.
 """
 
 from __future__ import annotations
@@ -157,7 +157,7 @@ def _build(target: Path, log: Path, progress: Callable[[str], None]) -> str:
         if problem := _prepare_patched(folder, log):
             _configure(folder, log, is_patched=False)
             _run_step(folder, log, "prepare")
-            effect = "nodes use up to twice the CPU time, and large programs can hang"
+            effect = "nodes use up to twice the CPU time, and large programs can hang or crash"
             progress(f"warning: kernel.patch {problem}; without it, {effect} (log: {log})")
         with _report_progress(log, progress):
             _run_step(folder, log, "compile", target.absolute())
