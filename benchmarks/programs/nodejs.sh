@@ -1,0 +1,2 @@
+#!/bin/sh
+exec node /programs/cache.js
