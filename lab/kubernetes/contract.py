@@ -50,8 +50,11 @@ DISK_THRESHOLDS: Mapping[str, str] = {
 class Extend(Protocol):
     """Starts all default controllers and routes the pods' traffic. Restarts the kubelet if its settings change."""
 
-    def __call__(self, *, with_services: bool, disk_thresholds: bool) -> None:
-        """Return once it works. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node."""
+    def __call__(self, *, with_services: bool, is_for_work: bool) -> None:
+        """Return once it works. ``with_services`` needs the files of :mod:`lab.kubernetes.addons` on the node.
+
+        If the cluster ``is_for_work``, its kubelet gets the default disk thresholds and accepts tokens.
+        """
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

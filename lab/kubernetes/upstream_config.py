@@ -11,6 +11,7 @@ from typing import Any
 
 from lab.kubernetes import pod_network
 from lab.kubernetes.contract import KUBELET_VERBOSITY, SANDBOX_IMAGE
+from lab.kubernetes.pki import SUBJECTS
 from lab.nodes.local import network
 
 CREDENTIALS = "/etc/lab"
@@ -39,6 +40,22 @@ KUBELET: Mapping[str, Any] = {
     "failSwapOn": False,
     "logging": {"verbosity": KUBELET_VERBOSITY},
 }
+
+KUBELET_WITH_TOKENS: Mapping[str, Any] = {
+    "authentication": {**KUBELET["authentication"], "webhook": {"enabled": True}},
+    "authorization": {"mode": "Webhook"},
+}
+"""Those of a stock kubelet, which asks the API server. A measurement must not depend on that: steps restart it."""
+
+_KUBELET_USER, _ = SUBJECTS["kubelet"]
+READER_BINDING = f"""\
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {{name: "lab:kubelet-reader"}}
+roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: "system:kubelet-api-admin"}}
+subjects: [{{apiGroup: rbac.authorization.k8s.io, kind: User, name: "{_KUBELET_USER}"}}]
+"""
+"""The lab queries the kubelet with the kubelet's own certificate."""
 
 CONTROLLERS = (
     "resourcequota-controller", "namespace-controller", "node-lifecycle-controller", "taint-eviction-controller",

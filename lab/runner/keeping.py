@@ -19,6 +19,7 @@ from lab.runner.lab import Lab
 SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
+NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
 NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
 NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
@@ -40,12 +41,14 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
         return f"This cluster lacks DNS, {ALWAYS_LACKING}."
     with_services = is_for_work and not missing_services
     with _lift_system_quotas(cluster.kubectl, lab.experiment):
-        cluster.extend(with_services=with_services, disk_thresholds=is_for_work)
+        cluster.extend(with_services=with_services, is_for_work=is_for_work)
     lacking = []
     if not with_services and not cluster.has_services:
         lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")
     if is_isolated:
         lacking.append("access from pods to the node, the API and other networks")
+    if cluster.node.facts.get("engine") == "user-mode":
+        lacking.append(NO_APPARMOR)
     lacking.append(ALWAYS_LACKING)
     return f"This cluster lacks {'; '.join(lacking)}."
 

@@ -155,7 +155,7 @@ def _start_services(node: Node, run: CellRun) -> None:
         run.log(f"warning: the pods have no Services or DNS: {reason}")
         return
     run.show_status("install", "starting kube-proxy and CoreDNS")
-    cluster.extend(with_services=True, disk_thresholds=False)
+    cluster.extend(with_services=True, is_for_work=False)
     run.cluster = cluster.read_again()
 
 

@@ -222,7 +222,7 @@ def test_user_access_gets_rbac(install, machine):
 
 @pytest.mark.parametrize(("isolated", "forwards"), [(True, False), (False, True)])
 def test_the_dns_server_of_real_images_forwards_no_query(install, machine, isolated, forwards):
-    install(isolated=isolated).extend(with_services=True, disk_thresholds=False)
+    install(isolated=isolated).extend(with_services=True, is_for_work=False)
     corefile, _mode = machine.files["/etc/lab/Corefile"]
     assert ("forward" in corefile) == forwards
 
@@ -243,7 +243,7 @@ def test_a_restart_of_the_control_plane_replaces_every_process_except_etcd(insta
 
 
 def test_all_controllers_replace_the_first_controller_manager(install, machine):
-    install().extend(with_services=False, disk_thresholds=False)
+    install().extend(with_services=False, is_for_work=False)
     (manager,) = machine.list_running("kube-controller-manager")
     assert manager.read_flag("controllers") == "*"
 
@@ -263,12 +263,26 @@ def test_a_restarted_kubelet_must_become_ready(install, machine):
         cluster.restart_kubelet([])
 
 
+def read_kubelet_access(machine):
+    text, _mode = machine.files["/etc/lab/kubelet.json"]
+    config = json.loads(text)
+    return config["authentication"]["webhook"]["enabled"], config["authorization"]["mode"]
+
+
+def test_only_a_cluster_for_work_accepts_tokens(install, machine):
+    cluster = install(user_access=True)
+    cluster.extend(with_services=True, is_for_work=False)
+    assert read_kubelet_access(machine) == (False, "AlwaysAllow")
+    cluster.extend(with_services=True, is_for_work=True)
+    assert read_kubelet_access(machine) == (True, "Webhook")
+
+
 def test_an_exit_ends_the_wait_for_a_kubelet_with_disk_thresholds(install, machine):
     cluster = install()
     machine.failing_programs.add("curl")
     machine.unit_states["lab-kubelet"] = "failed"
     with pytest.raises(NodeFault, match=r"^kubelet exited"):
-        cluster.extend(with_services=False, disk_thresholds=True)
+        cluster.extend(with_services=False, is_for_work=True)
     config, _mode = machine.files["/etc/lab/kubelet.json"]
     assert "nodefs.available" in json.loads(config)["evictionHard"]
 
@@ -280,7 +294,7 @@ def test_an_exit_ends_the_wait_for_cluster_dns(install, machine, component):
     machine.failing_programs.add("timeout")
     machine.unit_states[f"lab-{component}"] = "failed"
     with pytest.raises(NodeFault, match=f"^{component} exited"):
-        cluster.extend(with_services=True, disk_thresholds=False)
+        cluster.extend(with_services=True, is_for_work=False)
 
 
 def test_a_program_that_does_not_become_ready_is_an_error(installer, install, machine, tmp_path):

@@ -114,7 +114,7 @@ def test_a_kept_cluster_has_services_or_says_why_not(lab, keep, problem, kernel_
 
     measure_cell(NEW, plan(replaying("class", raising(NodeError("slow"))), keep=keep), lab, kept.append)
 
-    extend.assert_called_once_with(with_services=not reason, disk_thresholds=keep == "always")
+    extend.assert_called_once_with(with_services=not reason, is_for_work=keep == "always")
     assert ("lacks Services, DNS" in kept[0]) == bool(reason)
     assert reason in kept[0]
     assert lab.kubernetes.prepare_addons.called == (keep == "always" and not kernel_lacks)
@@ -131,7 +131,7 @@ def test_a_failed_hand_over_does_not_replace_the_fault_of_the_node(lab):
             NEW, plan(replaying("class", raising(NodeFault("the kubelet exited"))), keep="always"), lab, kept.append
         )
 
-    extend.assert_called_once_with(with_services=False, disk_thresholds=False)
+    extend.assert_called_once_with(with_services=False, is_for_work=False)
     assert "could not be prepared" in kept[0]
 
 

@@ -77,7 +77,7 @@ def install(host: RecordingHost, cell: Cell, experiment: Experiment, folder: Pat
     isolated = experiment.node.real_images
     cluster = installer.install(node, cell, experiment.kubelet, user_access=user_access, isolated=isolated)
     if experiment.uses_services:
-        cluster.extend(with_services=True, disk_thresholds=False)
+        cluster.extend(with_services=True, is_for_work=False)
         cluster = cluster.read_again()
     return _record_calls(cluster, host)
 
