@@ -16,6 +16,7 @@ from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
 from lab.nodes.host import Completed, Deadline, wait_until
+from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_homes
 
 PREFIX = "admission-"
@@ -48,6 +49,7 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     if not original.exit_status:
         substituted = dry_run(kubectl, pod.pod)
         record["substituted"] = asdict(substituted)
+        record["dropped"] = list_dropped(pod.original["spec"], parse_object(original.stdout)["spec"])
     if replicas:
         record["replicas"] = replicas
     save(json.dumps(record, indent=1) + "\n")
@@ -187,6 +189,8 @@ class Admission:
     substitutions: list[str]
     """The sentences of the release that measured the pod."""
     effects: dict[str, Effect] = field(default_factory=dict)
+    dropped: list[str] = field(default_factory=list)
+    """The fields that the API server did not store. Releases up to 0.5.0 did not record them."""
     edited: EditedPod | None = None
     """None unless the API server accepted both pods."""
     replicas: JSON | None = None
@@ -195,8 +199,11 @@ class Admission:
 
     @property
     def remarks(self) -> list[str]:
-        """The API server's warnings, and whether the replicas and a rollout fit into the quotas."""
+        """What the API server warned about or dropped, and whether the replicas and a rollout fit into the quotas."""
         lines = [f"API server warning: {text}" for text in self.warnings]
+        if self.dropped:
+            fields = ", ".join(self.dropped)
+            lines.append(f"the API server dropped {fields}, as it does with the fields of a feature that is disabled")
         if self.replicas and self.replicas["wanted"] > 1:
             lines.append(_describe_replicas(self.replicas))
         if self.rollout and self.qos:
@@ -234,6 +241,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 warnings=list_warnings(response["stderr"]),
                 substitutions=list(record["substitutions"]),
                 effects=read_effects(record),
+                dropped=list(record.get("dropped", ())),
                 edited=_read_edited(record),
                 replicas=record.get("replicas", replicas),
                 rollout=rollouts.get(record["pod"], ""),
