@@ -14,6 +14,7 @@ from lab.core.texts import printable
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.engine import LIST_CONTROLLERS
 from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
@@ -151,7 +152,9 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
     line = f"{title}: {sentence}."
     pods = [watch.pods[name] for watch in rounds.values()]
     is_rising = _is_rising(name, rounds)
-    if any(map(_is_out_of_memory, pods)):
+    if any(pod.jvm_kills for pod in pods):
+        line += f" That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
+    elif any(map(_is_out_of_memory, pods)):
         line += " Add --find-limit to test higher limits."
     elif is_rising:
         line += " Use a longer --duration, or --find-limit."

@@ -12,6 +12,7 @@ from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.engine import LIST_CONTROLLERS
 from lab.results.reading import Reading
 from lab.rules.expected import CONTAINER
 from lab.stages.common.admission import read_admissions
@@ -37,7 +38,9 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
         remarks = list_remarks(search.rounds[-1].pods[name]) + try_images.list_remarks(workload, admissions.get(name))
-        for remark in remarks:
+        for watch in search.rounds:
+            remarks += watch.pods[name].jvm_kills
+        for remark in dict.fromkeys(remarks):
             console.show(printable(remark), "yellow")
         _show_rounds(search, name)
     try_quotas.show(workloads, [reading])
@@ -114,6 +117,9 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
         if name not in found:
             text = _explain_no_limit(candidate)
             console.show(printable(f"{title}: no limit is recommended for {_name_target(name)}: {text}"), "bold red")
+    if any(watch.pods[pod].jvm_kills for watch in search.rounds):
+        advice = f"compare with --kernel-parameter {LIST_CONTROLLERS}"
+        console.show(f"The JVM may need less on a node with another kernel: {advice}.", "yellow")
     return EXIT_OK if len(found) == len(candidates) else EXIT_UNKNOWN
 
 

@@ -1,8 +1,10 @@
-"""Recognize the failures of a pod that User-Mode Linux can cause, and an ordinary node would not."""
+"""Recognize the failures of a pod that the kernel of a local node can cause, and another node might not."""
 
 from __future__ import annotations
 
+import json
 import re
+import signal
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -11,6 +13,7 @@ from fractions import Fraction
 from lab.core.model import ParseError, Raw
 from lab.kubernetes.node_facts import KERNEL_LACKS, split_sections
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.observe.timeline import Event
 from lab.rules.quantities import parse_quantity
 
 UNSUPPORTED = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
@@ -20,6 +23,11 @@ SMALL_CPU_LIMIT = Fraction(1, 2)
 _MISSING_CALL = re.compile(r"function not implemented|ENOSYS|\b(rseq|perf_event_open|[gs]et_mempolicy|mbind)\b", re.I)
 _MISSING_IPV6 = re.compile(r"address family not supported|EAFNOSUPPORT|net\.ipv6\.", re.I)
 _SLOW = re.compile(r"deadline ?exceeded|timed out|probe failed|did not start in time| after \d+ s\b", re.I)
+_CRASH_CODES = (128 + signal.SIGILL, 128 + signal.SIGABRT, 128 + signal.SIGSEGV)
+LIST_CONTROLLERS = "cgroup_v1_proc=true"
+"""The kernel parameter that lists the memory controller in /proc/cgroups, as all kernels before 6.12 do."""
+_LISTS_CONTROLLERS = re.compile(r"\bcgroup_v1_proc=(1|y|t|on)", re.I)
+_FIXED_HEAP = re.compile(r"-Xmx\d|-XX:(MaxHeapSize|MaxRAM)=")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -28,17 +36,44 @@ class Engine:
 
     is_user_mode: bool = False
     kernel_lacks: str = ""
+    is_unpatched: bool = False
+    """Whether the lab had to build its kernel without ``kernel.patch``."""
+    hides_controllers: bool = False
+    """Whether /proc/cgroups lacks the memory controller. Only local nodes run a JVM, and both their kernels do."""
 
     @classmethod
     def from_raw(cls, raw: Raw) -> Engine:
         """Read the output that describes a node. If that is damaged, nothing is explained."""
         try:
-            cpu_model = split_sections(raw.get("node-facts.txt", "")).get("cpu-model")
+            sections = split_sections(raw.get("node-facts.txt", ""))
         except ParseError:
             return cls()
-        return cls(is_user_mode=cpu_model == "UML", kernel_lacks=raw.get(KERNEL_LACKS, "").strip())
+        return cls(
+            is_user_mode=sections.get("cpu-model") == "UML",
+            kernel_lacks=raw.get(KERNEL_LACKS, "").strip(),
+            is_unpatched=sections.get("kernel", "").endswith("-unpatched"),
+            hides_controllers=not _LISTS_CONTROLLERS.search(sections.get("cmdline", "")),
+        )
 
-    def explain(self, spec: Object, messages: Iterable[str], log: Iterable[str] = ()) -> list[str]:
+    def explain_jvm_kills(self, spec: Object, events: Iterable[Event]) -> list[str]:
+        """Return a sentence for each container whose OOM-killed JVM may not have seen its limit."""
+        if not self.hides_controllers:
+            return []
+        killed = {event.container for event in events if event.process == "java"}
+        sentences = []
+        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+            if container["name"] in killed and not _FIXED_HEAP.search(json.dumps(container)):
+                sentences.append(
+                    f"the OOM kill of the JVM in container {container['name']} can depend on the node's kernel. "
+                    "On this one, Java before 25 without the fix JDK-8349988 does not see its limit, and sizes its "
+                    "heap from the node's memory. It does see it on kernels before 6.12: for that case, add "
+                    f"--kernel-parameter {LIST_CONTROLLERS}, or kernel_parameters under [node] in an experiment"
+                )
+        return sentences
+
+    def explain(
+        self, spec: Object, messages: Iterable[str], log: Iterable[str] = (), events: Iterable[Event] = ()
+    ) -> list[str]:
         """Return the possible causes of a failure. ``messages`` are from Kubernetes, and ``log`` from the pod."""
         if not self.is_user_mode:
             return []
@@ -52,6 +87,9 @@ class Engine:
             causes.append(cause)
         if _MISSING_IPV6.search(output) and "IPv6" in self.kernel_lacks:
             causes.append("the kernel from the exported folder is outdated and lacks IPv6")
+        has_crashed = any(event.exit_code in _CRASH_CODES for event in events)
+        if has_crashed and (self.kernel_lacks or self.is_unpatched):
+            causes.append("its kernel lacks the lab's current patch, and can crash a program that is short of memory")
         if _SLOW.search(reported) and (limit := _find_small_cpu_limit(spec)):
             causes.append(
                 f"starts and exec probes count against the CPU limit of {limit}, "

@@ -26,6 +26,8 @@ File = tuple[str, str]
 NO_POD = "node"
 UNKNOWN_CONTAINER = "?"
 VICTIM = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
+OOM_KILL_MARK = "oom-kill:"
+_PROCESS = re.compile(r",task=(.*),pid=\d+")
 _PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
 _UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
 _RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
@@ -73,6 +75,8 @@ class Event:
     container: str = ""
     message: str = ""
     exit_code: int | None = None
+    process: str = ""
+    """The name of the process that the kernel chose to kill."""
     source: str = ""
 
 
@@ -219,11 +223,13 @@ class Timeline:
         """Yield every killed process."""
         file, text = log
         for number, line in enumerate(text.splitlines(), start=1):
-            if "oom-kill:" not in line:
+            if OOM_KILL_MARK not in line:
                 continue
             time = _KERNEL_TIME.match(line)
             time_s = float(time[0]) if time else None
-            event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, source=f"{file}:{number}")
+            task = _PROCESS.search(line)
+            process = task[1] if task else ""
+            event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, process=process, source=f"{file}:{number}")
             victim = VICTIM.search(line)
             if victim is None:
                 yield event(pod=NO_POD, uid="")

@@ -190,7 +190,9 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
             for instances in pod.ending.logs.values():
                 for instance in instances:
                     log += instance.log.tail
-        for cause in engine.explain(pod.listed.spec, messages, log):
+        events = [event for event in step.snapshot.events if event.pod == name]
+        spec = pod.listed.spec
+        for cause in engine.explain(spec, messages, log, events) + engine.explain_jvm_kills(spec, events):
             yield name, cause
 
 

@@ -8,6 +8,7 @@ from dataclasses import replace
 from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment import Experiment
+from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
 from lab.stages.common.contention import summarize_load
@@ -23,6 +24,7 @@ _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
     r"(not|n't) (resolve|translate) host|lookup \S+ on |host not found"
 )
+_API_SERVER = re.compile(rf"\b{re.escape(API_ADDRESS)}\b|\bkubernetes\.default\.svc\b")
 
 
 def manifests(experiment: Experiment) -> dict[str, str]:
@@ -136,9 +138,12 @@ def list_remarks(pod: WatchedPod) -> list[str]:
         if any(map(_DNS_ERROR.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
             remarks.append(f"{name} logged a failed name lookup: {cause}")
+        if pod.has_trouble and any(map(_API_SERVER.search, container.tail or ())):
+            remarks.append(f"{name} logged the address of the API server, which pods with real images cannot reach")
     if pod.has_trouble and not pod.problem:
         remarks += pod.warnings
     remarks += pod.node_causes
+    remarks += pod.jvm_kills
     remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
     return list(map(printable, remarks))
 
