@@ -126,6 +126,7 @@ def _parse_archives(texts: Sequence[str]) -> dict[str, str]:
 def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     """Build the plan and its services, for a temporary experiment in ``folder``."""
     from lab.runner import adhoc
+    from lab.runner.networks import keep_networks
     from lab.runner.sizing import Size, add_room_to_grow
     from lab.stages.limits.stage import SAMPLING_STAGE, SEARCH_STAGE
 
@@ -135,6 +136,8 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     user_mode_cpus = _find_cpu_limit(flags, provider)
 
     experiment = adhoc.build_experiment(workloads, folder, **_build_tables(flags, size))
+    if provider.is_local:
+        experiment = keep_networks(experiment)
     archives = _parse_archives(flags.image_archive or ())
     experiment, kept_images = adhoc.add_archives(experiment, archives, keep=flags.keep)
     experiment = adhoc.fit_node(experiment, workloads, size, user_mode_cpus, cpu=flags.cpu)

@@ -72,6 +72,8 @@ class Experiment:
     """The hash of the files in ``manifests/``. Unlike their rendering, it does not depend on the lab's release."""
     renders_legacy: bool = False
     """Whether to render as the releases of formats 1 and 2 did, which only serves to recognize their stamps."""
+    renders_retired_rows: bool = False
+    """Whether to substitute real images as releases up to 0.5.0 did, which also only serves that purpose."""
     _renderings: dict[Hashable, str] = field(default_factory=dict, init=False, repr=False, compare=False)
     """Every stored attempt is compared with the same pods, and rendering them took most of the time of a summary."""
 
@@ -304,6 +306,7 @@ class Experiment:
             has_driver=self.program is not None,
             real_images=self.node.real_images,
             hosts=hosts,
+            with_retired_rows=self.renders_retired_rows,
         )
 
     def index_objects(self, namespace: str = NAMESPACE) -> dict[tuple[str, str], JSON]:

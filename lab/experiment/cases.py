@@ -43,6 +43,8 @@ class Case(TemplateCase, frozen=True):
     """The volumes for which its StatefulSet creates an empty filesystem."""
     home: str = ""
     """The namespace in which the API server judges the original, if the pod runs in another."""
+    keeps_network: bool = False
+    """Whether a pod with the lab's image keeps its own network, instead of using the node's."""
     is_optional: bool = False
     """Whether the pods are measured even if the API server rejects these ``objects``."""
     replicas: int = 0

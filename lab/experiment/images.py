@@ -8,6 +8,7 @@ from pathlib import Path
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.images.reference import Reference
+from lab.manifest.workloads import get_mapping, list_mappings
 
 BUILT_IN = Reference("lab.local/busybox", "1")
 
@@ -36,9 +37,10 @@ def list_sources(experiment: Experiment) -> dict[Reference, Path | None]:
 
 
 def _list_names(spec: JSON) -> Iterator[str]:
-    for key in ("initContainers", "containers"):
-        for container in spec.get(key) or ():
-            image = container.get("image")
-            # The API server reports a container without an image.
-            if image and isinstance(image, str):
-                yield image
+    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
+    names = [container.get("image") for container in containers]
+    names += [get_mapping(volume, "image").get("reference") for volume in list_mappings(spec, "volumes")]
+    for name in names:
+        # The API server reports a container or volume without an image.
+        if name and isinstance(name, str):
+            yield name

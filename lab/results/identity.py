@@ -180,11 +180,13 @@ def _update_digests(
         for name, digest in manifests.items():
             if name.removeprefix("manifest/") in HELPERS:
                 built_in[name] = digest
-    elif find_revision(attempt) <= LAST_BARE_REVISION and not _has_digests(stored, manifests):
-        bare_cases = restore_templates(experiment.folder, experiment.cases)
-        as_rendered_then = stage.hash_inputs(replace(experiment, cases=bare_cases))
-    else:
+    elif _has_digests(stored, manifests):
         return dict(stored)
+    else:
+        earlier = replace(experiment, renders_retired_rows=True)
+        if find_revision(attempt) <= LAST_BARE_REVISION:
+            earlier = replace(earlier, cases=restore_templates(experiment.folder, experiment.cases))
+        as_rendered_then = stage.hash_inputs(earlier)
     updated = {**built_in, **stored}
     for name, digest in manifests.items():
         if stored.get(name) == as_rendered_then[name]:

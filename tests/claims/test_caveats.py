@@ -78,7 +78,7 @@ EXAMPLES = {
     "placement": (f"{WEB}.phase", {"spec": {"nodeSelector": {"disk": "ssd"}}}),
     "devices": (f"{WEB}.phase", {"container": GPU}),
     "device quota": ("steps.a.preempted", {"container": GPU, "objects": [QUOTA]}),
-    "API token": (f"{WEB}.restarts", {"spec": {"serviceAccountName": "shop"}, "cases": REAL}),
+    "API server": (f"{WEB}.restarts", {"spec": {"serviceAccountName": "shop"}, "cases": REAL}),
     "new volumes": ("steps.a.evicted", {"container": MOUNT, "spec": EPHEMERAL, "cases": REAL}),
     "persistent volumes": (f"{WEB}.restarts", {"container": MOUNT, "spec": CLAIM, "cases": REAL}),
     "missing objects": (f"{WEB}.phase", {"container": ABSENT, "cases": REAL}),

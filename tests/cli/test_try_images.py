@@ -14,6 +14,7 @@ from tests.conftest import NEWEST
 from tests.image_helper import build_shell_image
 
 MANIFEST = str(Path(__file__).with_name("real_images.yaml"))
+STOCK_PODS = str(Path(__file__).with_name("stock_pods.yaml"))
 
 
 @pytest.mark.parametrize(
@@ -44,7 +45,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     results = tmp_path / "results"
     flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
 
-    code = main(["try", MANIFEST, "--real-images", "--duration=12", "--versions", NEWEST, *flags])
+    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=12", "--versions", NEWEST, *flags])
 
     output = " ".join(capsys.readouterr().out.split())
     assert code == 1
@@ -59,6 +60,9 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert (web["app"]["ready"], web["app"]["log"]["workers"]) == (True, 7)
     assert web["app"]["log"]["password"].cause == "hides key PASSWORD of Secret login"
     assert (web["setup"]["exit_code"], hog["exit_code"]) == (0, 137)
+    assert pods["files-3"]["containers"]["app"]["log"] == {"namespace": "lab", "volume": "sh"}
+    assert "the OOM kill of the JVM in container app can depend on the node's kernel" in output
+    assert output.count("compare with --kernel-parameter cgroup_v1_proc=true") == 1
     assert 30 < hog["peak_mib"] < 33
     assert hog["run_s"] is not None
 

@@ -21,10 +21,12 @@ from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
 from lab.results.identity import identify_plan
 from lab.stages import STAGES, by_name
+from lab.stages.common.admission import read_admissions
 from lab.stages.common.contract import Options
 from lab.stages.steps.upgrade import add_upgrade_steps
 from tests.captures_helper import EXPERIMENT, ROOT
 from tests.pod_strategies import pods
+from tests.raw_helper import read_raw
 
 PAIRS = [("ctl-burstable", "emp-burstable"), ("ctl-guaranteed", "emp-guaranteed"), ("cpu-ctl", "cpu-emp")]
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}
@@ -300,9 +302,14 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
 STORED = sorted(ROOT.glob("experiments/*/results/*/*/*/stamp.json")) + sorted(ROOT.glob("results/*/*/*/stamp.json"))
 
 
+def _has_retired_rows(attempt):
+    admissions = read_admissions(read_raw(attempt / "raw"))
+    return any("api-token" in admission.effects for admission in admissions.values())
+
+
 @pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
-    """The bundled ones must share a table with new attempts. Others may be results of earlier node scripts."""
+    """The bundled ones must share a table with new attempts. Others may be results of earlier releases."""
     experiment = Experiment.load(folder)
     newest = {path.parents[1]: path for path in STORED if path.parents[4] == folder}
     for path in newest.values():
@@ -319,6 +326,8 @@ def test_stored_results_have_the_current_stamps(folder):
             # The API server and the kubelet each have a step for every change.
             changes = targets[::2]
             effective = add_upgrade_steps(experiment, [stored["cell"]["version"], *changes])
+        if folder != ROOT and _has_retired_rows(path.parent):
+            effective = replace(effective, renders_retired_rows=True)
         stamp = by_name[stored["stage"]].stamp(effective, SCRIPTS, Options(**options))
 
         # The runner adds the digests of images, whose archives are not in the repository.

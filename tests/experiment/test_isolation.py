@@ -71,7 +71,8 @@ def test_an_accepted_pod_stays_isolated_after_substitution(tmp_path):
     isolation.validate(experiment)
     applied = experiment.render_spec("web")
     assert not list(isolation.find_node_access(applied))
-    assert all("emptyDir" in volume for volume in applied["volumes"])
+    assert [volume["name"] for volume in applied["volumes"] if "emptyDir" not in volume] == ["image"]
+    assert applied["volumes"][2]["image"] == {"pullPolicy": "Never"}
     assert applied["containers"][0]["imagePullPolicy"] == "Never"
 
 

@@ -1,12 +1,16 @@
 """Substitutions, Secrets and validation for pods with their own images."""
 
+import json
+
 import pytest
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
+from lab.experiment.images import list_sources
 from lab.experiment.secrets import validate_values
 from lab.experiment.substitution.needs import find_hosts
+from lab.images.reference import Reference
 from lab.manifest.workloads import CONFIG_KINDS
 from lab.runner.adhoc import build_experiment
 from lab.runner.sizing import measure_limits
@@ -100,3 +104,33 @@ def test_invalid_settings(tmp_path, tables, message):
 def test_a_neighbour_needs_a_quiet_machine(tmp_path, settings):
     (stage,) = select(None, build(tmp_path, MANIFEST.read_text(), stages={"watch": settings}))
     assert stage.quiet is bool(settings)
+
+
+def write_pod(**spec):
+    containers = [{"name": "app", "image": "app:1"}]
+    return json.dumps(
+        {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": containers, **spec}}
+    )
+
+
+@pytest.mark.parametrize(
+    ("spec", "is_named"),
+    [
+        ({}, False),
+        ({"serviceAccountName": "operator"}, True),
+        ({"serviceAccountName": "operator", "automountServiceAccountToken": True}, True),
+        ({"serviceAccountName": "operator", "automountServiceAccountToken": False}, False),
+    ],
+)
+def test_the_token_stays_and_a_pod_that_may_need_the_api_server_is_named(tmp_path, spec, is_named):
+    result = build(tmp_path, write_pod(**spec)).substitute("web-1")
+
+    assert result.pod["spec"].get("automountServiceAccountToken") == spec.get("automountServiceAccountToken")
+    assert ("api-access" in result.effects) == is_named
+
+
+def test_the_image_of_a_volume_is_imported(tmp_path):
+    experiment = build(tmp_path, write_pod(volumes=[{"name": "model", "image": {"reference": "model:2"}}]))
+
+    assert list(list_sources(experiment)) == [Reference.parse("app:1"), Reference.parse("model:2")]
+    assert experiment.render_spec("web-1")["volumes"][0]["image"] == {"reference": "model:2", "pullPolicy": "Never"}

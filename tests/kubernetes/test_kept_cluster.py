@@ -40,7 +40,8 @@ server.serve_forever()
 @pytest.fixture(scope="module")
 def cluster(cache, artifacts, tmp_path_factory):
     folder = tmp_path_factory.mktemp("kept")
-    (folder / "idle.json").write_text(json.dumps(build_pod("idle")))
+    idle = build_pod("idle", {"ports": [{"containerPort": 80}]}, hostUsers=False, hostnameOverride="other.example")
+    (folder / "idle.json").write_text(json.dumps(idle))
     archive = f"--image-archive=example.com/mine:1={build_shell_image(folder / 'mine.tar')}"
     with keep_cluster(cache, artifacts, str(folder / "idle.json"), archive, "--node-memory=2Gi") as kept:
         web = {"command": SERVE, "ports": [{"containerPort": 8080, "hostPort": 18080}]}
@@ -59,7 +60,9 @@ def cluster(cache, artifacts, tmp_path_factory):
 
 def test_the_closing_lines_and_lab_nodes_say_how_to_use_it(cluster):
     assert cluster.exit_code == 0
-    assert "This cluster lacks a storage provisioner," in cluster.output
+    lacking = cluster.output.partition("This cluster lacks ")[2]
+    is_user_mode = "without KVM, a node is not" in cluster.output
+    assert lacking.startswith("AppArmor" if is_user_mode else "a storage provisioner,")
     assert f"export KUBECONFIG={cluster.kubeconfig}\n" in cluster.lab("nodes").stdout
     records = json.loads(cluster.lab("nodes", "--json").stdout)
     assert {record["id"]: record["kubeconfig"] for record in records}[cluster.node] == cluster.kubeconfig
@@ -84,6 +87,36 @@ def test_a_pod_reaches_the_api_and_its_certificate_has_the_usual_names(cluster):
     for host in ("10.96.0.1", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local"):
         curl = f"curl -sS -H @- --cacert /etc/lab/ca.crt --connect-to ::10.96.0.1: https://{host}/version"
         assert "gitVersion" in cluster.run_on_node(curl, stdin=f"Authorization: Bearer {token}")
+
+
+def test_the_kubelet_accepts_a_token_for_what_rbac_allows(cluster):
+    cluster.kubectl("create", "serviceaccount", "scraper")
+    cluster.kubectl("create", "clusterrole", "scraper", "--verb=get", "--resource=nodes/metrics")
+    cluster.kubectl(
+        "create", "clusterrolebinding", "scraper", "--clusterrole=scraper", "--serviceaccount=default:scraper"
+    )
+    scraper = cluster.kubectl("create", "token", "scraper").strip()
+    other = cluster.kubectl("create", "token", "default").strip()
+
+    def get(path, token):
+        curl = f"curl -sS -H @- --cacert /etc/lab/ca.crt -o /dev/null -w '%{{http_code}}' https://{NODE_ADDRESS}:10250"
+        return cluster.run_on_node(curl + path, stdin=f"Authorization: Bearer {token}")
+
+    assert get("/metrics", scraper) == "200"
+    assert get("/pods", scraper) == "403"
+    assert get("/metrics", other) == "403"
+    assert get("/metrics", "invalid") == "401"
+
+
+def test_the_measured_pod_keeps_its_network(cluster):
+    (pod,) = json.loads(cluster.kubectl("get", "pods", "-n", "lab", "-o", "json"))["items"]
+    assert pod["spec"]["containers"][0]["ports"][0]["containerPort"] == 80
+    script = "hostname; cat /proc/self/uid_map"
+    hostname, _, host_uid, _ = cluster.kubectl(
+        "exec", "-n", "lab", pod["metadata"]["name"], "--", "sh", "-c", script
+    ).split()
+    assert hostname == "other.example"
+    assert host_uid != "0"
 
 
 @pytest.mark.parametrize("target", ["pods/web:8080", "services/web:80"])

@@ -22,6 +22,7 @@ from lab.results.identity import list_changes
 from lab.results.reading import Reading, read_all
 from lab.results.revisions import CHANGES, list_missed_changes
 from lab.results.store import Store
+from lab.stages import by_name
 
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/views.json"))
 
@@ -88,3 +89,16 @@ def test_steps_that_already_had_the_changes_of_delete_and_after_stay_current():
     for attempt in attempts.values():
         assert list_changes(attempt, experiment) == ()
         assert names.isdisjoint(change.name for change in list_missed_changes(attempt, experiment))
+
+
+def test_pods_that_ran_without_a_token_are_of_an_earlier_release_and_not_edited(tmp_path):
+    folder = Path(shutil.copytree(Path(__file__).parent / "02cd1733", tmp_path / "experiment"))
+    with (folder / "manifests/cases.toml").open("a") as cases:
+        cases.write("# A comment changes no pod.\n")
+    experiment = Experiment.load(folder)
+    attempts = Store(folder / "results").attempts()
+
+    assert attempts
+    for attempt in attempts:
+        assert list_changes(attempt, experiment) == ()
+        assert attempt.stamp.inputs["manifest/web"] != by_name["steps"].hash_inputs(experiment)["manifest/web"]

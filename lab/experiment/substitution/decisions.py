@@ -145,7 +145,7 @@ NOTHING: tuple[Decision, ...] = ()
 ACCOUNT = _affect_programs(
     "gives {pods} the token of the default ServiceAccount",
     "add the ServiceAccount to manifests/",
-    lambda pod: bool(pod.substituted.get("automountServiceAccountToken")),
+    lambda pod: pod.substituted.get("automountServiceAccountToken") is not False,
 )
 PRIORITY = (
     Decision(
@@ -266,6 +266,9 @@ DEVICE_QUOTA = (
 )
 TOKEN = _affect_programs(
     "gives {pods} no API token", "set automountServiceAccountToken in the manifest", _has_own_account
+)
+API_ACCESS = _affect_programs(
+    "keeps {pods} from the API server", "apply the manifest with kubectl after `lab try --keep`"
 )
 _REPLACE_NEW_VOLUMES = "replaces the new volumes of {pods} with an emptyDir"
 NEW_VOLUMES = (

@@ -15,10 +15,20 @@ from lab.manifest.workloads import get_mapping
 def _edit_pull_policy(draft: Draft) -> None:
     for container in draft.containers:
         container["imagePullPolicy"] = "Never"
+    for volume in draft.spec.get("volumes", ()):
+        if "image" in volume:
+            volume["image"]["pullPolicy"] = "Never"
 
 
-def _edit_token(draft: Draft) -> None:
-    draft.spec.setdefault("automountServiceAccountToken", False)
+def _list_api_account(draft: Draft) -> list[str]:
+    """A pod that names a ServiceAccount and mounts its token may well call the API server."""
+    written = draft.case.spec or {}
+    name = written.get("serviceAccountName") or written.get("serviceAccount") or "default"
+    if name == "default":
+        return []
+    account = draft.objects.get(("ServiceAccount", name), {})
+    is_mounted = (account | draft.spec).get("automountServiceAccountToken") is not False
+    return [f"ServiceAccount {name}"] if is_mounted else []
 
 
 def _replace_volumes(draft: Draft, is_selected: Callable[[JSON], bool]) -> list[str]:
@@ -41,7 +51,7 @@ def _edit_new_volumes(draft: Draft) -> list[str]:
 
 def _edit_storage(draft: Draft) -> list[str]:
     # hostPath stays, so that the pod is refused.
-    local = {"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "hostPath"}
+    local = {"name", "emptyDir", "downwardAPI", "configMap", "secret", "projected", "image", "hostPath"}
     return _replace_volumes(draft, lambda volume: bool(volume.keys() - local))
 
 
@@ -121,6 +131,15 @@ NO_SERVICES = Substitution(
 )
 """Applies to every pod if the node turns out to lack them."""
 
+API_ACCESS = Substitution(
+    id="api-access",
+    name="API server",
+    reason="the pod has a token, but pods with real images cannot connect to the API server",
+    decides=decisions.API_ACCESS,
+    edit=_list_api_account,
+    real_images=True,
+)
+
 REAL_ROWS = (
     Substitution(
         id="image-pull",
@@ -128,20 +147,39 @@ REAL_ROWS = (
         reason="imagePullPolicy is Never, because the lab imports the images",
         decides=decisions.NOTHING,
         removes=("spec.imagePullSecrets",),
-        edits=("container.imagePullPolicy",),
+        edits=("container.imagePullPolicy", "spec.volumes"),
         edit=_edit_pull_policy,
         routine=True,
         real_images=True,
     ),
+    API_ACCESS,
+    *NEEDS,
+)
+
+
+def _withhold_token(draft: Draft) -> None:
+    draft.spec.setdefault("automountServiceAccountToken", False)
+
+
+RETIRED_ROWS = (
     Substitution(
         id="api-token",
         name="API token",
         reason="none unless the pod asks for one",
         decides=decisions.TOKEN,
         edits=("spec.automountServiceAccountToken",),
-        edit=_edit_token,
+        edit=_withhold_token,
         routine=True,
         real_images=True,
     ),
-    *NEEDS,
+    Substitution(
+        id="image-volumes",
+        name="image volumes",
+        reason="replaced by an emptyDir",
+        decides=decisions.STORAGE,
+        edits=("spec.volumes",),
+        edit=lambda draft: _replace_volumes(draft, lambda volume: "image" in volume),
+        real_images=True,
+    ),
 )
+"""Releases up to 0.5.0 applied these instead of API_ACCESS. They serve to read and recognize their attempts."""

@@ -14,7 +14,7 @@ from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
 from lab.experiment.substitution.edited import IMAGE, Effect
-from lab.experiment.substitution.real_rows import NO_SERVICES, REAL_ROWS
+from lab.experiment.substitution.real_rows import API_ACCESS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
 from lab.manifest.workloads import drop_nulls
 
 NODE = "node"
@@ -97,7 +97,8 @@ def _edit_program(draft: Draft) -> None:
 def _edit_defaults(draft: Draft) -> None:
     draft.spec.update(DEFAULTS | draft.spec)
     sysctls = draft.spec.get("securityContext", {}).get("sysctls", ())
-    if not any(sysctl["name"].startswith("net") for sysctl in sysctls):
+    needs_own_network = any(sysctl["name"].startswith("net") for sysctl in sysctls)
+    if not needs_own_network and not draft.case.keeps_network:
         draft.spec["hostNetwork"] = True
 
 
@@ -141,6 +142,11 @@ def _edit_volumes(draft: Draft) -> None:
 
 
 def _edit_network(draft: Draft) -> None:
+    if draft.case.keeps_network:
+        return
+    draft.spec.pop("hostnameOverride", None)
+    for container in draft.containers:
+        container.pop("ports", None)
     if draft.spec.get("hostUsers") is False:
         del draft.spec["hostUsers"]
         for container in draft.containers:
@@ -270,7 +276,7 @@ AFTER_DRY_RUN = (
     Substitution(
         id="defaults",
         name="defaults",
-        reason="hostNetwork, except with net.* sysctls; no API token, service links or grace period unless set",
+        reason="no API token, service links or grace period unless set; hostNetwork unless the pod keeps its network",
         decides=decisions.DEFAULTS,
         edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
         edit=_edit_defaults,
@@ -319,10 +325,9 @@ AFTER_DRY_RUN = (
     Substitution(
         id="network",
         name="network",
-        reason="ports and user namespaces are removed, because most pods share the node's network",
+        reason="ports and user namespaces are removed, because the pod shares the node's network",
         decides=decisions.NETWORK,
-        removes=("container.ports", "spec.hostnameOverride"),
-        edits=("spec.hostUsers", "container.securityContext"),
+        edits=("container.ports", "spec.hostnameOverride", "spec.hostUsers", "container.securityContext"),
         edit=_edit_network,
         real_images=False,
     ),
@@ -385,7 +390,8 @@ HANDLER = Substitution(
     reason="the pod runs on runc, with the overhead of its RuntimeClass",
     decides=decisions.HANDLER,
 )
-ROWS = {row.id: row for row in (*TABLE, HANDLER, NO_SERVICES)}
+ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES)}
+_RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row is not API_ACCESS))
 
 
 def list_applied(effects: Mapping[str, Effect]) -> list[tuple[Substitution, Effect]]:
@@ -408,6 +414,7 @@ def substitute(
     has_driver: bool,
     real_images: bool = False,
     hosts: Collection[str] = (),
+    with_retired_rows: bool = False,
 ) -> Substituted:
     """Apply the table to the manifest of a case. ``has_driver`` keeps devices, which a node program may provide."""
     # The round trip separates values that share a YAML anchor, and turns dates back into strings.
@@ -426,7 +433,7 @@ def substitute(
     )
     changes = dict(apply_rows(BEFORE_DRY_RUN, draft))
     original = draft.to_pod()
-    changes |= apply_rows(AFTER_DRY_RUN, draft)
+    changes |= apply_rows(_RETIRED_AFTER_DRY_RUN if with_retired_rows else AFTER_DRY_RUN, draft)
     runtime = objects.get(("RuntimeClass", str(spec.get("runtimeClassName"))), {})
     if substitute_object(runtime) != runtime:
         changes[HANDLER] = [str(runtime.get("handler"))]

@@ -1,0 +1,35 @@
+"""Decide which pods of `lab try` keep their network settings. The others share the node's network, without ports."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import structs
+
+from lab.core.model import JSON
+from lab.experiment import Experiment
+from lab.kubernetes.contract import KUBELET_PORT
+from lab.manifest.workloads import list_mappings
+
+NODE_PORTS = frozenset(map(str, (22, 53, 10248, KUBELET_PORT)))
+"""Those of sshd, CoreDNS and the kubelet. A host port would redirect the lab's own connections to the pod."""
+
+
+def keep_networks(experiment: Experiment) -> Experiment:
+    """Return the experiment in which a pod keeps its network, unless the node or an earlier pod has its host port."""
+    cases = dict(experiment.cases)
+    taken = set(NODE_PORTS)
+    for name in experiment.pods:
+        ports = _list_host_ports(cases[name].spec or {})
+        if taken.isdisjoint(ports):
+            taken.update(ports)
+            cases[name] = structs.replace(cases[name], keeps_network=True)
+    return replace(experiment, cases=cases)
+
+
+def _list_host_ports(spec: JSON) -> list[str]:
+    key = "containerPort" if spec.get("hostNetwork") else "hostPort"
+    numbers = []
+    for container in list_mappings(spec, "containers") + list_mappings(spec, "initContainers"):
+        numbers += [str(port[key]) for port in list_mappings(container, "ports") if port.get(key)]
+    return numbers
