@@ -64,6 +64,23 @@ static int check_dirty_pages(void)
 	return memory[0] != 'b';
 }
 
+/* After an almost empty range has been moved over a full one, no page of the full one may be visible. */
+static int check_page_tables(void)
+{
+	enum { BYTES = 8 << 20, PAGE = 4096 };
+	char *full = mmap(NULL, BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+	char *sparse = mmap(NULL, BYTES, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+
+	memset(full, 'a', BYTES);
+	sparse[BYTES / 2] = 'b';
+	if (mremap(sparse, BYTES, BYTES, MREMAP_MAYMOVE | MREMAP_FIXED, full) != full)
+		return 2;
+	for (long offset = 1; offset < BYTES; offset += PAGE)
+		if (full[offset])
+			return 1;
+	return 0;
+}
+
 static double to_seconds(struct timeval time)
 {
 	return time.tv_sec + time.tv_usec / 1e6;
@@ -86,6 +103,8 @@ int main(int count, char **arguments)
 		return check_flush();
 	if (!strcmp(arguments[1], "dirty-pages"))
 		return check_dirty_pages();
+	if (!strcmp(arguments[1], "page-tables"))
+		return check_page_tables();
 	if (!strcmp(arguments[1], "user-time"))
 		return check_user_time();
 	return 2;
