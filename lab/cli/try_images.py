@@ -154,7 +154,7 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
     is_rising = _is_rising(name, rounds)
     if any(pod.jvm_kills for pod in pods):
         line += f" That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
-    elif any(map(_is_out_of_memory, pods)):
+    if any(map(_is_out_of_memory, pods)):
         line += " Add --find-limit to test higher limits."
     elif is_rising:
         line += " Use a longer --duration, or --find-limit."

@@ -137,7 +137,7 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
 
     experiment = adhoc.build_experiment(workloads, folder, **_build_tables(flags, size))
     if provider.is_local:
-        experiment = keep_networks(experiment)
+        experiment = keep_networks(experiment, is_kept=flags.keep)
     archives = _parse_archives(flags.image_archive or ())
     experiment, kept_images = adhoc.add_archives(experiment, archives, keep=flags.keep)
     experiment = adhoc.fit_node(experiment, workloads, size, user_mode_cpus, cpu=flags.cpu)

@@ -21,7 +21,7 @@ from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.walk import Walker
-from lab.manifest.workloads import PROGRAM_KINDS, Workload
+from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 
 if TYPE_CHECKING:
@@ -105,7 +105,7 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     """Return the workloads of the input, and what the answer will not cover."""
     # With --live, -n only selects where the dry run takes place.
     namespace = None if flags.live else flags.namespace
-    extra_kinds = PROGRAM_KINDS if flags.real_images else ()
+    extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
     walker = Walker(flags.paths, "try", namespace, extra_kinds, render=flags.render)
     source = "<stdin>" if flags.paths == ["-"] else ", ".join(flags.paths)
     workloads = collect_workloads(walker, walker.stream(), source)

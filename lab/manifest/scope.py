@@ -21,6 +21,7 @@ from lab.manifest.origins import Group, Origins, is_helm_output
 from lab.manifest.podspecs import search
 from lab.manifest.read import Item
 from lab.manifest.workloads import (
+    ACCOUNT,
     CLUSTER_KINDS,
     NAMESPACED_KINDS,
     PROGRAM_KINDS,
@@ -153,7 +154,7 @@ class Scopes:
 
     def _add_member(self, member: _Member) -> None:
         obj = member.obj
-        if obj["kind"] in (*CLUSTER_KINDS, *PROGRAM_KINDS):
+        if obj["kind"] in (*CLUSTER_KINDS, *PROGRAM_KINDS, ACCOUNT):
             self._by_name.append(member)
             return
         self._by_unit[member.unit].append(member)
@@ -354,7 +355,7 @@ def _assume_namespace(namespace: str | None, named: Collection[str | None]) -> s
 
 def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: Sequence[Located]) -> bool:
     """Return whether a patch may apply to a workload, or to an object that decides its resources."""
-    deciding = [obj for obj in context if obj["kind"] not in PROGRAM_KINDS]
+    deciding = [obj for obj in context if obj["kind"] not in (*PROGRAM_KINDS, ACCOUNT)]
     for patch in inclusion.patches:
         if patch.matches(kind, name):
             return True

@@ -12,6 +12,7 @@ CONFIG_KINDS = ("ConfigMap", "Secret")
 SERVICE = "Service"
 PROGRAM_KINDS = (*CONFIG_KINDS, SERVICE)
 """The objects that matter only to a pod's own program, which finds them by name in its namespace."""
+ACCOUNT = "ServiceAccount"
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")
 _BUILT_IN_GROUPS = ("", "apps", "batch", "extensions", "apps.openshift.io")
 _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")

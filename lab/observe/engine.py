@@ -27,7 +27,7 @@ _CRASH_CODES = (128 + signal.SIGILL, 128 + signal.SIGABRT, 128 + signal.SIGSEGV)
 LIST_CONTROLLERS = "cgroup_v1_proc=true"
 """The kernel parameter that lists the memory controller in /proc/cgroups, as all kernels before 6.12 do."""
 _LISTS_CONTROLLERS = re.compile(r"\bcgroup_v1_proc=(1|y|t|on)", re.I)
-_FIXED_HEAP = re.compile(r"-Xmx\d|-XX:(MaxHeapSize|MaxRAM)=")
+_FIXED_HEAP = re.compile(r"-Xmx[\d$]|-XX:(MaxHeapSize|MaxRAM)=")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,12 +62,14 @@ class Engine:
         killed = {event.container for event in events if event.process == "java"}
         sentences = []
         for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
-            if container["name"] in killed and not _FIXED_HEAP.search(json.dumps(container)):
+            is_limited = _has_memory_limit(container) or _has_memory_limit(spec)
+            if container["name"] in killed and is_limited and not _FIXED_HEAP.search(json.dumps(container)):
                 sentences.append(
                     f"the OOM kill of the JVM in container {container['name']} can depend on the node's kernel. "
-                    "On this one, Java before 25 without the fix JDK-8349988 does not see its limit, and sizes its "
-                    "heap from the node's memory. It does see it on kernels before 6.12: for that case, add "
-                    f"--kernel-parameter {LIST_CONTROLLERS}, or kernel_parameters under [node] in an experiment"
+                    "On this one, Java before 25 without the fix JDK-8349988 does not see its limit, and without "
+                    "-Xmx sizes its heap from the node's memory. It does see the limit on kernels before 6.12: "
+                    f"for that case, add --kernel-parameter {LIST_CONTROLLERS}, "
+                    "or kernel_parameters under [node] in an experiment"
                 )
         return sentences
 
@@ -96,6 +98,11 @@ class Engine:
                 "and cost far more under User-Mode Linux; try a higher limit or a node with KVM"
             )
         return [f"the node may be the cause: {cause}" for cause in causes]
+
+
+def _has_memory_limit(owner: Object) -> bool:
+    resources = get_mapping(owner, "resources")
+    return "memory" in get_mapping(resources, "limits")
 
 
 def _find_small_cpu_limit(spec: Object) -> str:

@@ -17,7 +17,7 @@ from lab.manifest.controllers import list_new_volumes
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
 from lab.manifest.rollouts import has_controller_among, select_rollout
 from lab.manifest.scope import cite, select_security_labels
-from lab.manifest.workloads import SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
+from lab.manifest.workloads import ACCOUNT, SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_memory_bytes
 from lab.runner import namespaces, sizing
@@ -68,7 +68,7 @@ def _build_pod_case(
     return Case(
         name=make_pod_name(workload),
         namespace=namespace.name,
-        spec=pod["spec"],
+        spec=_read_account_settings(workload) | pod["spec"],
         metadata=select_metadata(pod),
         origin=workload.origin,
         new_volumes=list_new_volumes(workload.owner),
@@ -76,6 +76,15 @@ def _build_pod_case(
         replicas=workload.parallel_pods if is_counted else 0,
         rollout=select_rollout(workload) if is_counted else None,
     )
+
+
+def _read_account_settings(workload: Workload) -> JSON:
+    """The pod uses the default ServiceAccount, so it has to carry what its own one says about the token."""
+    name = workload.spec.get("serviceAccountName") or workload.spec.get("serviceAccount") or "default"
+    for account in workload.get_context(ACCOUNT):
+        if get_name(account) == name and account.get("automountServiceAccountToken") is False:
+            return {"automountServiceAccountToken": False}
+    return {}
 
 
 def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:

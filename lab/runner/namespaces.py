@@ -9,7 +9,7 @@ from lab.core.model import JSON
 from lab.experiment import NAMESPACE
 from lab.experiment.substitution.needs import find_references
 from lab.manifest.scope import cite
-from lab.manifest.workloads import CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
+from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS, SERVICE, Object, Workload, get_mapping, get_namespace
 
 ADMITTING = ("Namespace", "ResourceQuota")
 """These judge the original pods in a namespace of their own."""
@@ -84,7 +84,7 @@ def _select_objects(workloads: Sequence[Workload]) -> list[list[Object]]:
     def is_needed(obj: Object) -> bool:
         if obj["kind"] in CONFIG_KINDS:
             return (obj["kind"], get_name(obj)) in used
-        return obj["kind"] not in ADMITTING
+        return obj["kind"] not in (*ADMITTING, ACCOUNT)
 
     return [list(filter(is_needed, workload.context)) for workload in workloads]
 

@@ -11,17 +11,21 @@ from lab.experiment import Experiment
 from lab.kubernetes.contract import KUBELET_PORT
 from lab.manifest.workloads import list_mappings
 
-NODE_PORTS = frozenset(map(str, (22, 53, 10248, KUBELET_PORT)))
-"""Those of sshd, CoreDNS and the kubelet. A host port would redirect the lab's own connections to the pod."""
+NODE_PORTS = ("22/TCP", "10248/TCP", f"{KUBELET_PORT}/TCP")
+"""Those of sshd and the kubelet. A host port would redirect the lab's own connections to the pod."""
 
 
-def keep_networks(experiment: Experiment) -> Experiment:
-    """Return the experiment in which a pod keeps its network, unless the node or an earlier pod has its host port."""
+def keep_networks(experiment: Experiment, *, is_kept: bool) -> Experiment:
+    """Return the experiment in which a pod keeps its network, unless the node or an earlier pod has its host port.
+
+    In a cluster that ``is_kept``, all host ports stay free for the pods that the user applies.
+    """
     cases = dict(experiment.cases)
     taken = set(NODE_PORTS)
     for name in experiment.pods:
         ports = _list_host_ports(cases[name].spec or {})
-        if taken.isdisjoint(ports):
+        is_blocking = is_kept and ports
+        if taken.isdisjoint(ports) and not is_blocking:
             taken.update(ports)
             cases[name] = structs.replace(cases[name], keeps_network=True)
     return replace(experiment, cases=cases)
@@ -29,7 +33,10 @@ def keep_networks(experiment: Experiment) -> Experiment:
 
 def _list_host_ports(spec: JSON) -> list[str]:
     key = "containerPort" if spec.get("hostNetwork") else "hostPort"
-    numbers = []
+    ports = []
     for container in list_mappings(spec, "containers") + list_mappings(spec, "initContainers"):
-        numbers += [str(port[key]) for port in list_mappings(container, "ports") if port.get(key)]
-    return numbers
+        for port in list_mappings(container, "ports"):
+            if port.get(key):
+                protocol = port.get("protocol") or "TCP"
+                ports.append(f"{port[key]}/{protocol}")
+    return ports

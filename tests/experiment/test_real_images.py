@@ -11,7 +11,7 @@ from lab.experiment.images import list_sources
 from lab.experiment.secrets import validate_values
 from lab.experiment.substitution.needs import find_hosts
 from lab.images.reference import Reference
-from lab.manifest.workloads import CONFIG_KINDS
+from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS
 from lab.runner.adhoc import build_experiment
 from lab.runner.sizing import measure_limits
 from lab.stages import select
@@ -25,7 +25,7 @@ MANIFEST = ROOT / "tests" / "cli" / "real_images.yaml"
 
 def build(tmp_path, text, **tables):
     (tmp_path / "pods.yaml").write_text(text)
-    workloads = load_workloads(str(tmp_path / "pods.yaml"), extra_kinds=CONFIG_KINDS)
+    workloads = load_workloads(str(tmp_path / "pods.yaml"), extra_kinds=(*CONFIG_KINDS, ACCOUNT))
     return build_experiment(workloads, tmp_path, node={"real_images": True}, **tables)
 
 
@@ -127,6 +127,22 @@ def test_the_token_stays_and_a_pod_that_may_need_the_api_server_is_named(tmp_pat
 
     assert result.pod["spec"].get("automountServiceAccountToken") == spec.get("automountServiceAccountToken")
     assert ("api-access" in result.effects) == is_named
+
+
+@pytest.mark.parametrize(
+    ("account", "spec", "mounted"),
+    [
+        ("default", {}, False),
+        ("quiet", {"serviceAccountName": "quiet"}, False),
+        ("quiet", {"serviceAccountName": "quiet", "automountServiceAccountToken": True}, True),
+        ("quiet", {}, None),
+    ],
+)
+def test_a_service_account_in_the_input_can_withhold_the_token(tmp_path, account, spec, mounted):
+    obj = {"apiVersion": "v1", "kind": ACCOUNT, "metadata": {"name": account}, "automountServiceAccountToken": False}
+    experiment = build(tmp_path, f"{write_pod(**spec)}\n---\n{json.dumps(obj)}")
+
+    assert experiment.render_spec("web-1").get("automountServiceAccountToken") is mounted
 
 
 def test_the_image_of_a_volume_is_imported(tmp_path):

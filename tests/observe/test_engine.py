@@ -89,6 +89,9 @@ def test_it_is_not_named_where_the_kernel_cannot_be_the_cause():
     assert "JVM" not in list_watch_remarks("node")
     assert "JVM" not in list_watch_remarks("java", parameter="cgroup_v1_proc=true")
     assert "JVM" not in list_watch_remarks("java", args=["-Xmx2g"])
+    assert "JVM" not in list_watch_remarks("java", args=["-Xmx$(HEAP)"])
+    kill = Event(kind=Kind.OOM_KILL, time_s=1, pod="web", uid="1", container="app", process="java")
+    assert Engine(hides_controllers=True).explain_jvm_kills({"containers": [{"name": "app"}]}, [kill]) == []
 
 
 def test_the_steps_stage_names_the_kernel_parameter():

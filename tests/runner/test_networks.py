@@ -14,9 +14,9 @@ def build_pod(*ports, **spec):
     return {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": containers, **spec}}
 
 
-def render(tmp_path, *pods):
+def render(tmp_path, *pods, is_kept=False):
     workloads = parse_workloads(json.dumps(pods), "pods.json")
-    experiment = keep_networks(adhoc.build_experiment(workloads, tmp_path))
+    experiment = keep_networks(adhoc.build_experiment(workloads, tmp_path), is_kept=is_kept)
     return [experiment.substitute(name) for name in experiment.pods]
 
 
@@ -45,6 +45,17 @@ def test_a_pod_whose_host_port_is_taken_loses_its_ports_and_is_reported(tmp_path
     assert "network" not in first.effects
     assert "ports" not in result.pod["spec"]["containers"][0]
     assert result.effects["network"].names == ("ports",)
+
+
+def test_a_kept_cluster_has_its_host_ports_free(tmp_path):
+    pods = build_pod({"containerPort": 80, "hostPort": 80}), build_pod({"containerPort": 80})
+    assert ["network" in result.effects for result in render(tmp_path, *pods, is_kept=True)] == [True, False]
+
+
+def test_protocols_do_not_conflict(tmp_path):
+    port = {"containerPort": 8125, "hostPort": 8125}
+    pods = build_pod(port), build_pod(port | {"protocol": "UDP"})
+    assert ["network" in result.effects for result in render(tmp_path, *pods)] == [False, False]
 
 
 def test_container_ports_do_not_conflict(tmp_path):

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+_FALSE_MATTERS = ("spec.hostUsers",)
+"""Fields that ask for their feature with the value false."""
+
 
 def list_dropped(sent: Any, stored: Any, path: str = "spec") -> list[str]:
     """Return the paths of what was sent and is not stored, such as ``spec.volumes[tools]``.
 
     Empty, false and zero values do not count, because the API server leaves most of them out of its responses.
     """
-    if not _has_content(sent):
+    if not _has_content(sent) and path not in _FALSE_MATTERS:
         return []
     if stored is None:
         return [path]

@@ -46,6 +46,12 @@ def test_only_fields_with_content_are_named(stored, dropped):
     assert list_dropped(SENT, yaml.safe_load(stored)) == dropped
 
 
+def test_a_user_namespace_is_asked_for_with_false():
+    sent = {"hostUsers": False, "hostNetwork": False, "hostname": "a"}
+    assert list_dropped(sent, {"hostname": "a"}) == ["spec.hostUsers"]
+    assert list_dropped(sent, {"hostname": "a", "hostUsers": False}) == []
+
+
 def test_a_real_api_server_with_its_defaults_drops_nothing():
     responses = {name.rpartition("-")[0]: record["original"] for name, record in RECORDS.items()}
     stored = {name: json.loads(item["stdout"])["spec"] for name, item in responses.items() if not item["exit_status"]}
