@@ -13,8 +13,8 @@ from lab.experiment.secrets import strip_values, validate_values
 from lab.stages.common.masked_output import build_masker, list_objects
 
 UNREPRESENTATIVE = (
-    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls cost about "
-    "25 times more, and the threads of a process share one CPU."
+    "Without KVM, timings and throttling are unrepresentative, and probes may time out: system calls and clock "
+    "readings cost over 100 times more, and the threads of a process share one CPU."
 )
 
 
