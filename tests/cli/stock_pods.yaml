@@ -25,5 +25,5 @@ spec:
   containers:
   - name: app
     image: lab.local/busybox:1
-    command: [sh, -c, 'printf java >/proc/$$/comm; text=x; while :; do text=$text$text; done']
+    command: [sh, -c, 'printf java >/proc/self/comm; text=x; while :; do text=$text$text; done']
     resources: {limits: {memory: 32Mi}}
