@@ -8,6 +8,7 @@ from typing import Any
 from msgspec import Struct, ValidationError, convert, field
 
 from lab.core.model import JSON, ParseError
+from lab.rules.statuses import Termination
 
 
 class _Record(Struct, frozen=True, rename="camel"):
@@ -31,7 +32,7 @@ class StateDetails(_Record, frozen=True):
 
     reason: str = ""
     message: str = ""
-    exit_code: int | None = None
+    written_exit_code: int | None = field(default=None, name="exitCode")
     started_at: str | None = None
     finished_at: str | None = None
     container_id: str = field(default="", name="containerID")
@@ -40,6 +41,16 @@ class StateDetails(_Record, frozen=True):
     def id(self) -> str:
         """The ID of a terminated container; empty if the kubelet has lost it."""
         return strip_runtime(self.container_id)
+
+    @property
+    def meaning(self) -> Termination:
+        """What the fields of a terminated container say."""
+        return Termination(self.reason, self.message, self.written_exit_code)
+
+    @property
+    def exit_code(self) -> int | None:
+        """The exit code of a terminated container, unless it is the kubelet's placeholder."""
+        return self.meaning.exit_code
 
 
 class ContainerState(_Record, frozen=True):
@@ -85,6 +96,20 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     def terminations(self) -> list[StateDetails]:
         """The terminations of the current and the previous instance, the newest first."""
         return [state.terminated for state in (self.state, self.last_state) if state.terminated]
+
+    @property
+    def reason(self) -> str | None:
+        """The reason of its last termination, or else its state. None if the runtime has not created it."""
+        if self.last_termination.reason:
+            return self.last_termination.reason
+        return self.describe_state() if self.ids else None
+
+    def describe_state(self) -> str:
+        """Return ``Running``, ``Terminated``, or the reason why it waits."""
+        if self.is_running:
+            return "Running"
+        waiting = self.state.waiting or StateDetails()
+        return waiting.reason or "Terminated"
 
     @property
     def last_termination(self) -> StateDetails:

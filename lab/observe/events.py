@@ -28,6 +28,7 @@ class ProbeFailure:
     probe: str
     could_run: bool
     count: int
+    first_time: str
     time: str
     message: str
 
@@ -47,7 +48,8 @@ def list_probe_failures(events: Iterable[JSON]) -> list[ProbeFailure]:
             continue
         key = (failure.uid, failure.container, failure.probe, failure.could_run)
         if earlier := failures.pop(key, None):
-            failure = replace(failure, count=earlier.count + failure.count)
+            first_time = min(earlier.first_time, failure.first_time)
+            failure = replace(failure, count=earlier.count + failure.count, first_time=first_time)
         failures[key] = failure
     return list(failures.values())
 
@@ -64,6 +66,7 @@ def _read_probe_failure(event: JSON) -> ProbeFailure | None:
         probe=match[1].lower(),
         could_run=match[2] == "failed",
         count=event.get("count") or 1,
+        first_time=event.get("firstTimestamp") or event.get("lastTimestamp") or "",
         time=event.get("lastTimestamp") or "",
         message=_EXEC_WRAPPER.sub("", message).strip(": \n"),
     )

@@ -10,6 +10,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
+from lab.rules.statuses import OOM_KILLED
 
 FILE = "inside.jsonl"
 WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
@@ -138,6 +139,6 @@ def _read_write(pod: ListedPod, container: Container, record: Record | None) -> 
     ended = container.status.last_termination
     if match := WRITE_REPORT.search(ended.message):
         return Sourced(match[1], pod.source(*container.path))
-    if ended.reason == "OOMKilled":
-        return Sourced(ended.reason, pod.source(*container.path))
+    if ended.meaning.is_oom_kill:
+        return Sourced(OOM_KILLED, pod.source(*container.path))
     return Sourced()

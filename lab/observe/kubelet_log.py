@@ -21,11 +21,14 @@ MESSAGES = {
     PREFIX + "threshold observed resource": ("observation", "available"),
     PREFIX.strip(): ("observation", "available"),
     "SyncLoop DELETE": ("deleted", "pods"),
+    "Killing container with a grace period": ("signalled", "containerID"),
+    "PreStop hook not completed in grace period": ("hook_overran", "containerID"),
     "Container exited normally": ("exited", "containerID"),
     "Generic (PLEG): container finished": ("finished", "exitCode"),
 }
 MARKS = ("eviction_manager.go:", '"Eviction manager:')
 LIFECYCLE_MARKS = ('"SyncLoop DELETE"', '"Container exited normally"', '"Generic (PLEG): container finished"')
+STOP_MARKS = ('"Killing container with a grace period"', '"PreStop hook not completed in grace period"')
 VALUE = r'"(?:[^"\\]|\\.)*"|\[[^]]*\]|[^\s"\[]+'
 KLOG = r"[IWEF]\d{4} [\d:.]+ +\d+ \S+:\d+\] "
 LOGRUS = r'time="[^"]+" level=\w+ msg='

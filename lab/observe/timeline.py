@@ -8,17 +8,17 @@ from __future__ import annotations
 import json
 import re
 import sys
-from collections.abc import Hashable, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
 from typing import NamedTuple
 
-from lab.core.model import JSON
+from lab.core.model import JSON, Raw
 from lab.kubernetes.status import ContainerStatus, strip_runtime
 from lab.observe.events import list_probe_failures, read_container_name
-from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, EvictionEvent, parse_events
+from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
 
 File = tuple[str, str]
@@ -47,9 +47,11 @@ class Kind(StrEnum):
     EVICTING = "chosen for eviction"
     DELETED = "deletion requested"
     HOOK_FAILED = "failed a hook"
+    HOOK_OVERRAN = "was still in its preStop hook at the end of the grace period"
     PROBE_ERROR = "has a probe that cannot run"
     PROBE_FAILED = "failed a probe"
     PROBE_KILL = "killed by a probe"
+    SIGNALLED = "got its stop signal"
     OOM_KILL = "OOM-killed"
     TERMINATED = "terminated"
     EVICTED = "evicted"
@@ -62,17 +64,27 @@ class Kind(StrEnum):
 
 
 _LOGGED_KINDS = {"evicting": Kind.EVICTING, "evicted": Kind.EVICTED, "deleted": Kind.DELETED}
+_LOGGED_CONTAINER_KINDS = {"signalled": Kind.SIGNALLED, "hook_overran": Kind.HOOK_OVERRAN}
+_COUNTED_KINDS = (Kind.HOOK_FAILED, Kind.PROBE_ERROR, Kind.PROBE_FAILED, Kind.PROBE_KILL)
+"""The API server keeps one event for all repetitions of these."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Event:
-    """One thing that happened to a pod, or to its ``container``. ``message`` is that of the reporting component."""
+    """One thing that happened to a pod, or to its ``container``. ``message`` is that of the reporting component.
+
+    It stands for ``count`` repetitions, the last one at ``time_s``. The first one was at ``first_time_s``, which is
+    None if it is unknown because the series began in an earlier period.
+    """
 
     kind: Kind
     time_s: float | None
     pod: str
     uid: str
     container: str = ""
+    container_id: str = ""
+    count: int = 1
+    first_time_s: float | None = None
     message: str = ""
     exit_code: int | None = None
     process: str = ""
@@ -88,6 +100,26 @@ class Evidence:
     events: File | None = None
     kubelet_logs: Sequence[File] = ()
     kernel_log: File | None = None
+    history: File | None = None
+    """The earlier statuses of the pods, as a pod list."""
+    containers: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    """The pod's UID and the container's name by ID, for instances that no status may have shown."""
+
+    @classmethod
+    def from_window(cls, raw: Raw, name: object) -> Evidence:
+        """Return the files of a window of the watch stage. Releases up to 0.5.0 stored only pods and events."""
+
+        def find(file: str) -> File | None:
+            return (file, raw[file]) if file in raw else None
+
+        kubelet_log = find(f"kubelet-{name}.log")
+        return cls(
+            pods=(f"pods-{name}.json", raw[f"pods-{name}.json"]),
+            events=(f"events-{name}.json", raw[f"events-{name}.json"]),
+            kubelet_logs=[kubelet_log] if kubelet_log else [],
+            kernel_log=find(f"kernel-{name}.log"),
+            history=find(f"history-{name}.json"),
+        )
 
 
 Candidate = tuple[Hashable, Event]
@@ -111,35 +143,52 @@ class Timeline:
         self._uids: dict[str, str] = {}
         self._containers: dict[str, _ContainerName] = {}
         """The pod's UID and the container's name by container ID."""
+        self._counts: dict[tuple[Kind, str, str, str], int] = {}
 
     def add(self, evidence: Evidence) -> tuple[Event, ...]:
         """Add a period and return its events."""
-        pods_file, pods_text = evidence.pods
-        pods = [pod for pod in parse_pod_list(pods_text, pods_file) if pod.is_measured]
+        pods = _parse_pods(evidence.pods)
+        statuses = _parse_pods(evidence.history) + pods
         lines = _parse_kubelet_logs(evidence.kubelet_logs)
         earlier_uids = dict(self._uids)
-        self._learn(pods, lines)
-
-        candidates = list(self._read_kubelet_log(lines, earlier_uids))
-        candidates += self._read_terminations(pods, lines, infers_oom=evidence.kernel_log is None)
-        if evidence.events:
-            _, events_text = evidence.events
-            candidates += _read_api_events(events_text, pods)
-        # The status comes last: it reports a preemption or an eviction only after the containers have ended.
-        for pod in pods:
-            candidates += _read_status_events(pod)
+        self._learn(statuses, lines)
+        for container_id, (uid, name) in evidence.containers.items():
+            if uid in self._names:
+                self._containers[container_id] = _ContainerName(uid, name)
 
         new: list[Event] = []
         if evidence.kernel_log:
             new += self._read_kernel_log(evidence.kernel_log, pods)
+        candidates = list(self._read_kubelet_log(lines, earlier_uids))
+        candidates += self._read_stop_lines(lines)
+        candidates += self._read_terminations(statuses, lines, [*self.events, *new])
+        if evidence.events:
+            _, events_text = evidence.events
+            candidates += _read_api_events(events_text, pods)
+        # The status comes last: it reports a preemption or an eviction only after the containers have ended.
+        for pod in statuses:
+            candidates += _read_status_events(pod)
+
         for key, event in candidates:
             identity = (event.kind, event.uid, event.container, key)
             if identity not in self._seen:
                 self._seen.add(identity)
-                new.append(event)
+                new.append(self._count_new(event))
         new.sort(key=_rank_event)
         self.events += new
         return tuple(new)
+
+    def _count_new(self, event: Event) -> Event:
+        """Return an event without the repetitions that an earlier period has reported."""
+        if event.kind not in _COUNTED_KINDS:
+            return event
+        subject, _, _ = event.message.partition(" ")
+        series = (event.kind, event.uid, event.container, subject)
+        earlier = self._counts.get(series, 0)
+        self._counts[series] = event.count
+        if not 0 < earlier < event.count:
+            return event
+        return replace(event, count=event.count - earlier, first_time_s=None)
 
     def compute_shutdown_s(self, uid: str) -> float | None:
         """Return the time from the decision to evict or the deletion request until the last container had ended."""
@@ -175,13 +224,14 @@ class Timeline:
             if not line.pods or not uid:
                 continue
             name = strip_namespace(line.pods[0])
-            self._names[uid] = name
+            self._names.setdefault(uid, name)
             self._uids[name] = uid
-            if line.kind == "exited":
+            if line.kind in ("exited", "signalled"):
                 self._containers[_get_id(line)] = _ContainerName(uid, line.detail["containerName"])
         for pod in pods:
             self._names[pod.uid] = pod.name
             self._uids[pod.name] = pod.uid
+            self._uids[f"{pod.namespace}/{pod.name}"] = pod.uid
             for container in pod.containers:
                 for container_id in container.status.ids:
                     self._containers[container_id] = _ContainerName(pod.uid, container.name)
@@ -200,23 +250,46 @@ class Timeline:
                     # The kubelet logs a deletion again when it is complete,
                     # possibly after a new pod has taken the name.
                     uid = earlier_uids.get(name, uid)
+                name = self._names.get(uid, name)
                 yield key, Event(kind=kind, time_s=line.time_s, pod=name, uid=uid, message=message, source=source)
 
+    def _read_stop_lines(self, lines: Sequence[LogLine]) -> Iterator[Candidate]:
+        for source, line in lines:
+            kind = _LOGGED_CONTAINER_KINDS.get(line.kind)
+            if kind is None:
+                continue
+            container_id = _get_id(line)
+            uid = line.detail["podUID"]
+            event = Event(
+                kind=kind,
+                time_s=line.time_s,
+                pod=self._names[uid],
+                uid=uid,
+                container=line.detail["containerName"],
+                container_id=container_id,
+                source=source,
+            )
+            yield container_id, event
+
     def _read_terminations(
-        self, pods: Sequence[ListedPod], lines: Sequence[LogLine], *, infers_oom: bool
+        self, pods: Sequence[ListedPod], lines: Sequence[LogLine], earlier: Sequence[Event]
     ) -> Iterator[Candidate]:
+        """The kernel limits the rate of its reports, so an OOM kill that it has not logged is taken from the status."""
+        kills = {(event.uid, event.container_id) for event in earlier if event.kind is Kind.OOM_KILL}
         known = {key for kind, _, _, key in self._seen if kind is Kind.TERMINATED}
         for container_id, end in _merge_exits(pods, lines).items():
             if container_id not in self._containers:
                 continue
             uid, name = self._containers[container_id]
-            event = partial(Event, time_s=end.time_s, pod=self._names[uid], uid=uid, container=name)
+            pod = self._names[uid]
+            event = partial(Event, time_s=end.time_s, pod=pod, uid=uid, container=name, container_id=container_id)
             # A termination is reported again if its exit code becomes known later.
             is_known_with_code = (container_id, True) in known
             if not is_known_with_code:
                 key = (container_id, end.code is not None)
                 yield key, event(kind=Kind.TERMINATED, message=end.reason, exit_code=end.code, source=end.source)
-            if infers_oom and end.reason == "OOMKilled":
+            is_logged = (uid, container_id) in kills or (uid, "") in kills
+            if end.is_oom_kill and not is_logged:
                 yield container_id, event(kind=Kind.OOM_KILL)
 
     def _read_kernel_log(self, log: File, pods: Sequence[ListedPod]) -> Iterator[Event]:
@@ -237,7 +310,8 @@ class Timeline:
             escaped_uid, container_id = victim.groups()
             uid = escaped_uid.replace("_", "-")
             container = self._name_victim(uid, container_id, pods)
-            yield event(pod=self._names.get(uid, escaped_uid), uid=uid, container=container)
+            pod = self._names.get(uid, escaped_uid)
+            yield event(pod=pod, uid=uid, container=container, container_id=container_id or "")
 
     def _name_victim(self, uid: str, container_id: str | None, pods: Sequence[ListedPod]) -> str:
         """Return the name of a killed container. A status has only its last two IDs, so older ones go by restarts."""
@@ -259,10 +333,17 @@ def _rank_event(event: Event) -> tuple[int, int]:
     return second, list(Kind).index(event.kind)
 
 
+def _parse_pods(file: File | None) -> list[ListedPod]:
+    if file is None:
+        return []
+    name, text = file
+    return [pod for pod in parse_pod_list(text, name) if pod.is_measured]
+
+
 def _parse_kubelet_logs(logs: Sequence[File]) -> list[LogLine]:
     lines = []
     for file, text in logs:
-        for line in parse_events(text, (*MARKS, *LIFECYCLE_MARKS)):
+        for line in parse_events(text, (*MARKS, *LIFECYCLE_MARKS, *STOP_MARKS)):
             lines.append((f"{file}:{line.line}", line))
     return lines
 
@@ -274,6 +355,7 @@ class _Exit:
     time_s: float | None
     code: int | None = None
     reason: str = ""
+    is_oom_kill: bool = False
     source: str = ""
 
 
@@ -283,9 +365,9 @@ def _merge_exits(pods: Sequence[ListedPod], lines: Sequence[LogLine]) -> dict[st
     for pod in pods:
         for status in pod.status.containers.values():
             for state in reversed(status.terminations):
-                # Without an ID the kubelet has lost the container, and the exit code is its guess.
-                if state.id:
-                    exits[state.id] = _Exit(_parse_time(state.finished_at), state.exit_code, state.reason)
+                if state.id and not state.meaning.is_placeholder:
+                    time_s = parse_time(state.finished_at)
+                    exits[state.id] = _Exit(time_s, state.exit_code, state.reason, state.meaning.is_oom_kill)
     for source, line in lines:
         if line.kind not in ("exited", "finished"):
             continue
@@ -324,7 +406,7 @@ def _list_start_times(container: ContainerStatus) -> list[float]:
     times = []
     for state in (container.state, container.last_state):
         instance = state.running or state.terminated
-        if instance and (time := _parse_time(instance.started_at)):
+        if instance and (time := parse_time(instance.started_at)):
             times.append(time)
     return times
 
@@ -345,7 +427,7 @@ def _read_conditions(pod: ListedPod, first_start_s: float | None) -> Iterator[Ca
     for condition in status.conditions:
         name = condition.type
         reason = condition.reason
-        time = _parse_time(condition.last_transition_time)
+        time = parse_time(condition.last_transition_time)
         key = (time, reason, condition.observed_generation)
         message = ": ".join(text for text in (reason, condition.message) if text)
         event = partial(Event, time_s=time, pod=pod.name, uid=pod.uid)
@@ -379,16 +461,17 @@ def _read_api_event(item: JSON) -> Iterator[Candidate]:
     reason = item["reason"]
     message = item.get("message", "")
     count = item.get("count")
-    time = _parse_time(item.get("lastTimestamp") or item.get("eventTime"))
+    time = parse_time(item.get("lastTimestamp") or item.get("eventTime"))
     event = partial(Event, time_s=time, pod=subject.get("name", ""), uid=subject.get("uid", ""))
+    repeated = partial(event, count=count or 1, first_time_s=parse_time(item.get("firstTimestamp")))
     if reason in ("Preempted", "Preempting"):
         yield None, event(kind=Kind.PREEMPTED, message=message)
     elif reason == "Killing" and (match := _PROBE.search(message)):
         container, probe = match.groups()
-        yield count, event(kind=Kind.PROBE_KILL, container=container, message=probe)
+        yield count, repeated(kind=Kind.PROBE_KILL, container=container, message=probe)
     elif reason in ("FailedPostStartHook", "FailedPreStopHook"):
         container = read_container_name(item)
-        yield (reason, count), event(kind=Kind.HOOK_FAILED, container=container, message=message)
+        yield (reason, count), repeated(kind=Kind.HOOK_FAILED, container=container, message=message)
     elif reason == "ResizeCompleted":
         yield (message, count), event(kind=Kind.RESIZED)
     elif reason == "ResizeError" and (match := _RESIZE_ERROR.search(message)):
@@ -402,10 +485,12 @@ def _read_probe_failures(items: Sequence[JSON]) -> Iterator[Candidate]:
     for failure in list_probe_failures(items):
         event = Event(
             kind=Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR,
-            time_s=_parse_time(failure.time),
+            time_s=parse_time(failure.time),
             pod=failure.pod,
             uid=failure.uid,
             container=failure.container,
+            count=failure.count,
+            first_time_s=parse_time(failure.first_time),
             message=failure.message,
         )
         yield (failure.probe, failure.count), event
@@ -417,7 +502,7 @@ def _date_rejection(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate
         return
     for item in items:
         if item["reason"] == pod.status.reason:
-            yield None, _build_rejection(pod, _parse_time(item.get("lastTimestamp")))
+            yield None, _build_rejection(pod, parse_time(item.get("lastTimestamp")))
 
 
 def _infer_probe_kills(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate]:
@@ -446,7 +531,7 @@ def _date_messages(items: Sequence[JSON], container: str) -> dict[str, float | N
     times = {}
     for item in items:
         if item["involvedObject"].get("fieldPath") == field_path:
-            times[item.get("message", "")] = _parse_time(item.get("lastTimestamp"))
+            times[item.get("message", "")] = parse_time(item.get("lastTimestamp"))
     return times
 
 
@@ -459,7 +544,7 @@ def _get_id(line: EvictionEvent) -> str:
     return strip_runtime(line.detail["containerID"])
 
 
-def _parse_time(text: str | None) -> float | None:
+def parse_time(text: str | None) -> float | None:
     """Return None also for 1970, which the runtime reports for a container that could not start."""
     if not text:
         return None

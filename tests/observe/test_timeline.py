@@ -389,7 +389,10 @@ OLDER_ID = {f"{STATUS}.lastState.terminated.containerID": "containerd://other"}
 def test_an_unknown_container_id_belongs_to_the_container_with_older_instances(fields, container):
     raw = load("oom")
     edit_pod(raw, "1-pods.json", "by-default", fields)
-    assert [event.container for event in select(replay(raw, 1)[1], Kind.OOM_KILL)] == [container, "app"]
+    kills = select(replay(raw, 1)[1], Kind.OOM_KILL)
+    assert [event.container for event in kills if event.source] == [container, "app"]
+    # The kernel's log has no kill of the instance that the status now names.
+    assert [event.container_id for event in kills if not event.source] == ["other"]
 
 
 @pytest.mark.parametrize(

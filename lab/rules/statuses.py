@@ -1,0 +1,64 @@
+"""What the fields of a pod's status mean. `lab why` and the stages both read a status through this module.
+
+The placeholders are those of ``convertToAPIContainerStatuses`` in Kubernetes' ``pkg/kubelet/kubelet_pods.go``.
+"""
+
+from typing import NamedTuple
+
+OOM_KILLED = "OOMKilled"
+START_ERROR = "StartError"
+LOST = "ContainerStatusUnknown"
+"""The kubelet no longer finds the container, as after an eviction. It also counts one more restart."""
+REMOVED = "RestartingAllContainers"
+"""The kubelet has removed the container, because a rule of the pod restarts all of them."""
+SIGKILL_EXIT_CODE = 137
+STARTING = ("", "ContainerCreating", "PodInitializing")
+"""The reasons of a waiting container that nothing is wrong with."""
+BACKING_OFF = "CrashLoopBackOff"
+
+
+class Termination(NamedTuple):
+    """The ``terminated`` state of a container.
+
+    The kubelet writes exit code 137 for a container that it has lost or removed, whatever the container returned::
+
+        Termination("Error", "", 137).exit_code                    # 137
+        Termination("RestartingAllContainers", "", 137).exit_code  # None
+    """
+
+    reason: str = ""
+    message: str = ""
+    written_exit_code: int | None = None
+
+    @property
+    def is_placeholder(self) -> bool:
+        """Whether the kubelet has made this state up."""
+        return self.reason in (LOST, REMOVED)
+
+    @property
+    def exit_code(self) -> int | None:
+        """The container's own exit code, or None if the status does not have it."""
+        return None if self.is_placeholder else self.written_exit_code
+
+    @property
+    def is_oom_kill(self) -> bool:
+        """Whether it ran out of memory. If the limit is too low for runc itself, the container fails to start."""
+        is_at_start = self.reason == START_ERROR and "init was OOM-killed" in self.message
+        return self.reason == OOM_KILLED or is_at_start
+
+
+def cannot_start(waiting_reason: str) -> bool:
+    """Return whether a container waits because of an error, and not for its turn or for a restart."""
+    return waiting_reason not in (*STARTING, BACKING_OFF, REMOVED)
+
+
+def is_start_failure(event_reason: str) -> bool:
+    """Return whether an event of a pending pod is the kubelet's report of why it does not start."""
+    return event_reason.startswith("Failed") and event_reason != "FailedScheduling"
+
+
+def shorten_scheduler_message(message: str) -> str:
+    """Return why no node fits, without the scheduler's remarks on what it tried next."""
+    reason, _, _ = message.partition(" no new claims to deallocate")
+    reason, _, _ = reason.partition(" preemption:")
+    return reason
