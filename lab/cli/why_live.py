@@ -30,8 +30,8 @@ def show_report(report: LiveReport, workload: Workload) -> None:
     if node := report.node:
         size = f"{count(node.cpus, 'CPU')}, {format_gib(node.memory_bytes)}"
         console.show(printable(f"Node {node.name}: {size}, kubelet {node.version}, {node.runtime}"), "bold")
-    if not report.last_oom_kill:
-        console.show("No OOM kill in the pod's status, which keeps only each container's last termination.")
+    if sentence := _describe_absent_kills(report, workload):
+        console.show(sentence)
     if report.cgroups:
         rows: list[list[str]] = []
         for entry in report.cgroups:
@@ -50,6 +50,20 @@ def show_report(report: LiveReport, workload: Workload) -> None:
         console.show(printable(f"Not shown: {gap.what}. {reason}."), "yellow")
 
 
+def _describe_absent_kills(report: LiveReport, workload: Workload) -> str:
+    """Say where no OOM kill was found. A killed child process is only in the kubelet's counter."""
+    has_kills = report.last_oom_kill or any(entry.oom_events for entry in report.cgroups)
+    is_waiting = workload.status.get("phase") == "Pending" and not any(entry.container for entry in report.cgroups)
+    if has_kills or is_waiting:
+        return ""
+    if not report.has_oom_counters:
+        return "Cannot tell whether processes were OOM-killed: the status shows none, but the counter was not read."
+    return (
+        "No OOM kill in the kubelet's counters, which restart with a container or the kubelet, or in the pod's status, "
+        "which keeps only each container's last termination."
+    )
+
+
 def _format_rows(entry: Comparison) -> Iterator[list[str]]:
     yield [f"container {entry.container}" if entry.container else "pod"]
     for file, computed in entry.computed.items():
@@ -60,6 +74,8 @@ def _format_rows(entry: Comparison) -> Iterator[list[str]]:
     if throttling := entry.throttling:
         share = throttling.throttled_periods / throttling.periods
         yield ["  CPU throttled", "", f"{share:.1%} of {throttling.periods} periods"]
+    if entry.oom_events:
+        yield ["  OOM kills", "", str(entry.oom_events)]
     yield ["  working set", "", _format_size(entry.working_set_bytes)]
 
 

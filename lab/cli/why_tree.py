@@ -17,7 +17,7 @@ from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import Diagnosis
 from lab.explain.explanation import Answer, Explanation, format_versions
-from lab.explain.incidents import CAUSED_BY_RESOURCES
+from lab.explain.incidents import SERIOUS
 from lab.explain.inventory import Record
 from lab.explain.tree import build_rows, format_value
 from lab.explain.why import format_memory
@@ -49,8 +49,8 @@ def show_explanation(
     for warning in result.warnings:
         console.show(f"Warning: {printable(warning)}.", "yellow")
     _show_classes(record, result, details=details)
-    if record.lacks_resources and not diagnoses:
-        console.show("No advice: another pod of this workload was killed, evicted or throttled.", "dim")
+    if record.withholds_advice and not diagnoses:
+        console.show("No advice: another pod of this workload has a problem.", "dim")
     if result.defaults:
         console.show(f"With defaults from {printable(', '.join(result.defaults))}.")
     if result.has_placeholders or (record.doubt and not details):
@@ -137,7 +137,7 @@ def _show_cgroups(result: Explanation, *, details: bool, has_actual: bool, has_p
 
 
 def _show_diagnosis(diagnosis: Diagnosis) -> None:
-    style = "red" if diagnosis.incident.kind in CAUSED_BY_RESOURCES else "yellow"
+    style = "red" if diagnosis.incident.kind in SERIOUS else "yellow"
     width = console.output().width
     summary = wrap(printable(diagnosis.summary), width, hang=2)
     console.show("\n".join(summary), style)

@@ -123,6 +123,12 @@ class ClusterReader:
                     times.append(str(event[key]))
         return times
 
+    def list_warnings(self, namespace: str, uid: str) -> list[dict[str, Any]]:
+        """Return the Warning events of an object, the newest last, or raise KubectlError."""
+        selector = f"type=Warning,involvedObject.uid={uid}"
+        response = self._get(f"api/v1/namespaces/{quote(namespace, safe='')}/events?fieldSelector={quote(selector)}")
+        return sorted(response.get("items") or (), key=lambda event: event.get("lastTimestamp") or "")
+
     def query_kubelet(self, node: str, path: str) -> str:
         """Get a kubelet endpoint, which requires ``get nodes/proxy``. Raise KubectlError on failure."""
         return self._request(f"api/v1/nodes/{node}/proxy/{path}").decode(errors="replace")

@@ -13,7 +13,7 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.rules.cgroups import CPU_MAX, MAX_SHARES, MEMORY_MAX, MIN_SHARES, WEIGHT, Files
 
-_SAMPLE = re.compile(r"^container_((?:spec|cpu_cfs)_\w+)\{(.*)\} (\S+)(?: -?\d+)?$", re.MULTILINE)
+_SAMPLE = re.compile(r"^container_((?:spec|cpu_cfs|oom)_\w+)\{(.*)\} (\S+)(?: -?\d+)?$", re.MULTILINE)
 _LABEL = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _SHARES = "spec_cpu_shares"
 
@@ -33,6 +33,8 @@ class Cgroup:
 
     files: Files
     throttling: Throttling | None
+    oom_events: int | None = None
+    """How often the kernel has killed a process in it."""
 
 
 def parse_working_sets(text: str) -> dict[str, dict[str, int]]:
@@ -105,7 +107,7 @@ def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]
     }
     periods = counts.get("cpu_cfs_periods_total")
     throttled = counts.get("cpu_cfs_throttled_periods_total")
-    if not periods or throttled is None:
-        return Cgroup(files, None)
-    seconds = values.get("cpu_cfs_throttled_seconds_total")
-    return Cgroup(files, Throttling(periods, throttled, seconds))
+    throttling = None
+    if periods and throttled is not None:
+        throttling = Throttling(periods, throttled, values.get("cpu_cfs_throttled_seconds_total"))
+    return Cgroup(files, throttling, counts.get("oom_events_total"))

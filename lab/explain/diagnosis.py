@@ -12,12 +12,15 @@ from lab.explain.inventory import Explainer, Record
 from lab.explain.memory_limits import Limit, find_memory_limits
 from lab.explain.why import format_memory
 from lab.manifest.workloads import Object, list_mappings
+from lab.rules.statuses import LOST, OOM_KILLED, REMOVED
 
 LABELS = {
     Kind.OOM_KILL: "OOM-killed",
     Kind.EVICTION: "Evicted",
     Kind.SIGKILL: "Killed",
     Kind.THROTTLING: "Throttled",
+    Kind.PENDING: "Pending",
+    Kind.START_FAILURE: "Cannot start",
     Kind.DISRUPTION: "Stopped",
     Kind.FAILURE: "Failed",
     Kind.RESTART: "Restarted",
@@ -27,6 +30,10 @@ _SIGKILL_CAUSE = (
     "The status does not name the cause. It may be an OOM kill, which containerd sometimes reports as Error, or a "
     "failed liveness or startup probe. `kubectl describe pod` shows recent events."
 )
+_PLACEHOLDER_CAUSES = {
+    REMOVED: "A restart rule of the pod restarted all containers. The status does not keep the exit code.",
+    LOST: "The kubelet no longer found the container, so its exit code is unknown.",
+}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +70,7 @@ def diagnose(record: Record, explainer: Explainer) -> list[Diagnosis]:
     groups: dict[object, list[Incident]] = {}
     for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
         subject = incident.container or incident.reason
-        groups.setdefault((incident.kind, subject), []).append(incident)
+        groups.setdefault((incident.kind, subject, bool(incident.oom_events)), []).append(incident)
     return [_diagnose_group(record, group, explainer) for group in groups.values()]
 
 
@@ -85,7 +92,8 @@ def _diagnose_group(record: Record, group: Sequence[Incident], explainer: Explai
     if incident.kind is Kind.SIGKILL:
         return Diagnosis(incident=incident, summary=summary, cause=_SIGKILL_CAUSE)
     if incident.kind is not Kind.OOM_KILL:
-        return Diagnosis(incident=incident, summary=summary, cause=incident.message)
+        cause = _PLACEHOLDER_CAUSES.get(incident.reason, incident.message)
+        return Diagnosis(incident=incident, summary=summary, cause=cause)
     try:
         limits = find_memory_limits(workload, str(incident.container), explainer.minors[-1])
     except ParseError:
@@ -119,6 +127,8 @@ def _format_pods(record: Record, latest: Incident, affected: int) -> str:
 def _summarize(incident: Incident, role: str, pods: str) -> str:
     label = LABELS[incident.kind]
     subject = f"{label}: {role} `{incident.container}`" if incident.container else label
+    if incident.oom_events:
+        subject = f"{label}: processes in {role} `{incident.container}`, which kept running"
     time = f"at {incident.time}" if incident.time else ""
     circumstances = _join(", ", [pods, time])
     text = _join(" ", [subject, circumstances])
@@ -130,8 +140,10 @@ def _list_facts(incident: Incident) -> list[str]:
     facts = []
     if incident.kind is not Kind.OOM_KILL and incident.exit_code is not None:
         facts.append(f"exit code {incident.exit_code}")
-    if incident.reason not in ("OOMKilled", "Evicted", "Error", "Completed"):
+    if incident.reason not in (OOM_KILLED, "Evicted", "Error", "Completed"):
         facts.append(incident.reason)
+    if incident.oom_events:
+        facts.append(f"at least {count(incident.oom_events, 'time')} since it started")
     if incident.restarts:
         facts.append(count(incident.restarts, "restart"))
     if incident.waiting:

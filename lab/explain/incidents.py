@@ -1,17 +1,23 @@
 """Read what went wrong from a pod's status: OOM kills, evictions, failures and restarts."""
 
 import re
+from collections.abc import Iterator
 from enum import StrEnum
 from typing import NamedTuple
 
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.rules.statuses import (
+    LOST,
+    SIGKILL_EXIT_CODE,
+    START_ERROR,
+    Termination,
+    cannot_start,
+    shorten_scheduler_message,
+)
 
-SIGKILL_EXIT_CODE = 137
 _ALL_STATUSES = ("containerStatuses", "initContainerStatuses", "ephemeralContainerStatuses")
 _LIMIT_RANGER = "kubernetes.io/limit-ranger"
 _EVICTIONS = ("Evicted", "EvictionByEvictionAPI", "DeletionByTaintManager")
-_LOST = "ContainerStatusUnknown"
-"""The kubelet gives this reason, exit code 137 and one more restart to a container that it no longer finds."""
 
 
 class Kind(StrEnum):
@@ -21,6 +27,8 @@ class Kind(StrEnum):
     EVICTION = "eviction"
     SIGKILL = "sigkill"
     THROTTLING = "throttling"
+    PENDING = "pending"
+    START_FAILURE = "start_failure"
     DISRUPTION = "disruption"
     FAILURE = "failure"
     RESTART = "restart"
@@ -31,8 +39,8 @@ class Kind(StrEnum):
         return list(Kind).index(self)
 
 
-CAUSED_BY_RESOURCES = (Kind.OOM_KILL, Kind.EVICTION, Kind.SIGKILL, Kind.THROTTLING)
-"""After these, the pod's requests and limits may be too low, so advice must not copy them."""
+SERIOUS = (Kind.OOM_KILL, Kind.EVICTION, Kind.SIGKILL, Kind.THROTTLING, Kind.PENDING, Kind.START_FAILURE)
+"""These are described even in a table, which only marks the others."""
 
 
 class Incident(NamedTuple):
@@ -48,6 +56,8 @@ class Incident(NamedTuple):
     message: str = ""
     waiting: str = ""
     """Why the container is not running now, such as ``CrashLoopBackOff``."""
+    oom_events: int = 0
+    """The kills that the kubelet has counted in a container that is still running."""
     has_default_limit: bool = False
     """Whether admission took the container's memory limit from a LimitRange."""
     is_spec_changed: bool = False
@@ -58,15 +68,19 @@ class Incident(NamedTuple):
 
 
 def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
-    """Return the incidents in the status of a pod, at most one for each container and one for the pod."""
+    """Return the incidents in the status of a pod, for each container and for the pod itself."""
     incidents = []
     disruption = _read_disruption(pod, status)
     if disruption:
         incidents.append(disruption)
+    elif status.get("phase") == "Pending":
+        incidents += _read_scheduling(pod, status)
     for key in _ALL_STATUSES:
         if key not in status:
             continue
         for entry in list_mappings(status, key):
+            if not entry.get("ready") and not disruption:
+                incidents += _read_start_failure(pod, entry)
             if not (entry.get("restartCount") or entry.get("lastState") or _get_end(entry, "state")):
                 continue
             if incident := _read_container(pod, entry, disruption):
@@ -100,14 +114,40 @@ def _read_disruption(pod: Object, status: Object) -> Incident | None:
     )
 
 
+def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
+    for condition in list_mappings(status, "conditions"):
+        if condition.get("type") == "PodScheduled" and condition.get("status") in ("False", False):
+            yield Incident(
+                kind=Kind.PENDING,
+                pod=_get_name(pod),
+                reason=_get_text(condition, "reason") or "not scheduled",
+                message=shorten_scheduler_message(_get_text(condition, "message") or ""),
+            )
+
+
+def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:
+    waiting = get_mapping(get_mapping(entry, "state"), "waiting")
+    reason = _get_text(waiting, "reason") or ""
+    # The termination of such a container has the same error.
+    has_start_error = reason == "RunContainerError" and _get_end(entry, "lastState").get("reason") == START_ERROR
+    if cannot_start(reason) and not has_start_error:
+        yield Incident(
+            kind=Kind.START_FAILURE,
+            pod=_get_name(pod),
+            container=str(entry.get("name")),
+            reason=reason,
+            message=_get_text(waiting, "message") or "",
+        )
+
+
 def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> Incident | None:
     current = _get_end(entry, "state")
     previous = _get_end(entry, "lastState")
     restarts = _get_integer(entry, "restartCount")
     name = str(entry.get("name"))
-    if not _is_oom_kill(current) and (disruption or _is_stopped_with_pod(pod, name)):
+    if not _interpret(current).is_oom_kill and (disruption or _is_stopped_with_pod(pod, name)):
         current = {}
-    if disruption and previous.get("reason") == _LOST:
+    if disruption and previous.get("reason") == LOST:
         previous = {}
         restarts = max((restarts or 0) - 1, 0)
     kind, end = _select_end(current, previous)
@@ -116,7 +156,7 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
     generation = _get_integer(get_mapping(pod, "metadata"), "generation") or 1
     is_in_shortage = disruption and end is current and "low on resource: memory" in disruption.message
     message = ""
-    if end.get("reason") == "StartError":
+    if end.get("reason") == START_ERROR:
         message = str(end.get("message") or "")
     waiting = get_mapping(get_mapping(entry, "state"), "waiting")
     return Incident(
@@ -125,7 +165,7 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
         container=name,
         time=_get_text(end, "finishedAt"),
         restarts=restarts,
-        exit_code=_get_integer(end, "exitCode"),
+        exit_code=_interpret(end).exit_code,
         reason=_get_text(end, "reason") or "",
         message=message,
         waiting=_get_text(waiting, "reason") or "",
@@ -138,20 +178,20 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
 def _select_end(current: Object, previous: Object) -> tuple[Kind, Object]:
     """Return the more serious of a container's two terminations, or the later of equal ones."""
     for end in (current, previous):
-        if _is_oom_kill(end):
+        if _interpret(end).is_oom_kill:
             return Kind.OOM_KILL, end
     for end in (current, previous):
-        if end.get("exitCode") == SIGKILL_EXIT_CODE and end.get("reason") != _LOST:
+        if _interpret(end).exit_code == SIGKILL_EXIT_CODE:
             return Kind.SIGKILL, end
-    if current.get("exitCode"):
+    if _interpret(current).exit_code or current.get("reason") == LOST:
         return Kind.FAILURE, current
     return Kind.RESTART, previous
 
 
-def _is_oom_kill(end: Object) -> bool:
-    # If the limit is too low for runc itself, the container fails to start with this message.
-    is_at_start = end.get("reason") == "StartError" and "init was OOM-killed" in str(end.get("message"))
-    return end.get("reason") == "OOMKilled" or is_at_start
+def _interpret(end: Object) -> Termination:
+    reason = _get_text(end, "reason") or ""
+    message = _get_text(end, "message") or ""
+    return Termination(reason, message, _get_integer(end, "exitCode"))
 
 
 def _is_stopped_with_pod(pod: Object, container: str) -> bool:

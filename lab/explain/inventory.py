@@ -46,13 +46,13 @@ class Record(NamedTuple):
     warnings: tuple[str, ...] = ()
     """What its placement assumes."""
     incidents: tuple[Incident, ...] = ()
-    lacks_resources: bool = False
-    """Whether a pod of its workload had an incident that too low requests or limits can cause."""
+    withholds_advice: bool = False
+    """Whether a pod of its workload has a problem. Advice on its class would distract, or repeat a harmful limit."""
 
     @property
     def case(self) -> Case:
         """A key that is equal for records with the same explanation."""
-        return self.shape, tuple(map(id, self.context)), self.warnings, self.lacks_resources
+        return self.shape, tuple(map(id, self.context)), self.warnings, self.withholds_advice
 
     @property
     def location(self) -> str:
@@ -92,7 +92,7 @@ class Explainer(NamedTuple):
         workload = record.build_workload()
         errors = workload.owner["errors"]
         result = explain_workload(workload, self.minors, self.node_memory, brief=brief)
-        if record.lacks_resources:
+        if record.withholds_advice:
             result = remove_advice(result)
         if errors and result.answers:
             answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(errors))

@@ -20,12 +20,13 @@ from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.expected import NodeRules, compute_expected
 from lab.rules.pods import CRITICAL_PRIORITY, compute_eviction_request
 from lab.rules.ranking import RankedPod, rank_as_kubelet
+from lab.rules.statuses import is_start_failure
 
 T = TypeVar("T")
 WorkingSets = Mapping[str, Mapping[str, int]]
 """Bytes by pod UID and container name."""
 PROXY = "get nodes/proxy"
-KUBELET_PARTS = "actual weights and limits, CPU throttling, working set and eviction order"
+KUBELET_PARTS = "actual weights and limits, CPU throttling, killed processes, working set and eviction order"
 MIRROR = "kubernetes.io/config.mirror"
 HEAVY_THROTTLING = 0.25
 """The share of throttled periods at which the CPUThrottlingHigh alert of kubernetes-mixin fires."""
@@ -41,6 +42,14 @@ class OomKill:
     container: str
     time: str | None
     restarts: int
+
+
+@dataclass(frozen=True, slots=True)
+class StartFailure:
+    """The kubelet's newest event about why a pod does not start."""
+
+    reason: str
+    message: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +69,7 @@ class Comparison:
     computed: Files
     actual: Files
     throttling: Throttling | None
+    oom_events: int | None = None
     working_set_bytes: int | None
 
 
@@ -71,12 +81,20 @@ class LiveReport:
     last_oom_kill: OomKill | None
     system_ooms: list[str] | None = None
     """When the node ran out of memory. Read only for a pod with an OOM kill."""
+    start_failure: StartFailure | None = None
+    """Read only for a pending pod whose status does not say why it waits."""
     cgroups: list[Comparison] = field(default_factory=list)
     weight_formula: str | None = None
     is_critical: bool
     eviction_position: int | None = None
     eviction_order: list[Candidate] | None = None
     missing: list[Gap] = field(default_factory=list)
+
+    @property
+    def has_oom_counters(self) -> bool:
+        """Whether containers run, and the kubelet has reported the OOM kills in each of them."""
+        counters = [entry.oom_events for entry in self.cgroups if entry.container]
+        return bool(counters) and None not in counters
 
 
 def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
@@ -100,6 +118,11 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
         report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated"))
         return report
 
+    if pod["status"].get("phase") == "Pending" and not incidents:
+        report.start_failure = _fetch(
+            report, "why the pod does not start", "list events", lambda: _find_start_failure(pod, reader)
+        )
+
     def read_usage() -> WorkingSets:
         return parse_working_sets(reader.query_kubelet(node, "stats/summary"))
 
@@ -108,6 +131,14 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
         _add_cgroups(report, pod, reader, usage)
         _add_eviction_order(report, pod, reader, usage)
     return report
+
+
+def _find_start_failure(pod: Object, reader: ClusterReader) -> StartFailure | None:
+    metadata = pod["metadata"]
+    for event in reversed(reader.list_warnings(metadata["namespace"], metadata["uid"])):
+        if is_start_failure(str(event.get("reason"))):
+            return StartFailure(event["reason"], str(event.get("message") or ""))
+    return None
 
 
 def _fetch(report: LiveReport, what: str, permission: str, request: Callable[[], T]) -> T | None:
@@ -125,7 +156,7 @@ def _add_cgroups(report: LiveReport, pod: Object, reader: ClusterReader, usage: 
     def read_cgroups() -> dict[str, Cgroup]:
         return parse_cgroups(reader.query_kubelet(pod["spec"]["nodeName"], "metrics/cadvisor"))
 
-    cgroups = _fetch(report, "actual weights and limits, and CPU throttling", PROXY, read_cgroups)
+    cgroups = _fetch(report, "actual weights and limits, CPU throttling and killed processes", PROXY, read_cgroups)
     version: str | None
     if report.node:
         version = report.node.version
@@ -169,7 +200,7 @@ def _add_eviction_order(report: LiveReport, pod: Object, reader: ClusterReader, 
 
 
 def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: str) -> list[Incident]:
-    """Return a pod's incidents with what its node reports: shortages of memory and heavy throttling."""
+    """Return a pod's incidents with what its node reports: killed processes, shortages, throttling, failed starts."""
     result = []
     for incident in incidents:
         times = [time for time in report.system_ooms or () if _is_same_time(time, incident.time)]
@@ -177,6 +208,11 @@ def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: st
             result.append(incident._replace(node_shortage=f"it has a SystemOOM event at {times[0]}"))
         else:
             result.append(incident)
+    if failure := report.start_failure:
+        result.append(Incident(kind=Kind.START_FAILURE, pod=pod, reason=failure.reason, message=failure.message))
+    for entry in report.cgroups:
+        if entry.container and entry.oom_events:
+            result.append(Incident(kind=Kind.OOM_KILL, pod=pod, container=entry.container, oom_events=entry.oom_events))
     throttled = []
     for entry in report.cgroups:
         if throttling := _read_throttling(entry, pod):
@@ -215,11 +251,9 @@ def _is_same_time(first: str, second: str | None) -> bool:
 def find_last_oom_kill(pod: Object) -> OomKill | None:
     """Return the latest OOM kill among the current and previous states of the containers."""
     kills = []
-    for name, status in index_statuses(pod).items():
-        for state in ("state", "lastState"):
-            end = get_mapping(get_mapping(status, state), "terminated")
-            if end.get("reason") == "OOMKilled":
-                kills.append(OomKill(name, end.get("finishedAt"), status.get("restartCount", 0)))
+    for incident in read_incidents(pod, get_mapping(pod, "status")):
+        if incident.kind is Kind.OOM_KILL:
+            kills.append(OomKill(str(incident.container), incident.time, incident.restarts or 0))
     return max(kills, key=lambda kill: kill.time or "", default=None)
 
 
@@ -245,6 +279,7 @@ def _compare(
             computed=computed,
             actual=cgroup.files,
             throttling=cgroup.throttling,
+            oom_events=cgroup.oom_events,
             working_set_bytes=usage.get(name),
         )
 

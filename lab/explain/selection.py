@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 
 from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.version import parse_minor
-from lab.explain.incidents import CAUSED_BY_RESOURCES, Incident, is_eviction_or_oom_kill
+from lab.explain.incidents import Incident, is_eviction_or_oom_kill
 from lab.explain.inventory import Record, is_named, make_record
 from lab.explain.why import FINISHED
 from lab.manifest.read import Item, Problem, format_argument
@@ -30,6 +30,7 @@ class Selection:
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
     node_memory: int | None = None
+    kubectl_flags: Sequence[str] = ()
 
     def is_named_pod(self, record: Record) -> bool:
         """Return whether a record is that of ``pod``."""
@@ -43,7 +44,7 @@ class Selection:
             if self.is_named_pod(record):
                 incidents = tuple(update(record.incidents))
                 self.records[index] = record._replace(incidents=incidents)
-        self.records = _mark_workloads(self.records)
+        self.records = _add_try_commands(_mark_workloads(self.records), {}, self.kubectl_flags)
 
 
 def select_from_files(
@@ -82,10 +83,10 @@ def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
 
 
 def _mark_workloads(records: list[Record]) -> list[Record]:
-    """Mark the pods that may lack resources, and their replicas and templates, which have the same limits."""
+    """Mark the pods that have a problem, and their replicas and templates, which have the same limits."""
     affected = set()
     for record in records:
-        if record.incidents and any(incident.kind in CAUSED_BY_RESOURCES for incident in record.incidents):
+        if record.incidents:
             for title in _list_controllers(record):
                 affected.add((record.namespace, title))
                 # A manifest often has no namespace.
@@ -95,7 +96,7 @@ def _mark_workloads(records: list[Record]) -> list[Record]:
     marked = []
     for record in records:
         is_affected = (record.namespace, record.workload) in affected
-        marked.append(record._replace(lacks_resources=True) if is_affected else record)
+        marked.append(record._replace(withholds_advice=True) if is_affected else record)
     return marked
 
 
@@ -139,7 +140,7 @@ def _format_try_command(record: Record, workloads_in_file: int, kubectl_flags: S
 
 def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool) -> Selection:
     """Read the pods of a cluster. ``name`` is that of a pod or of a controller."""
-    selection = Selection()
+    selection = Selection(kubectl_flags=cluster.flags)
     walker = selection.walker
     named = []
     try:

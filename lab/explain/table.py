@@ -11,12 +11,12 @@ from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
-from lab.explain.incidents import CAUSED_BY_RESOURCES, Kind
+from lab.explain.incidents import SERIOUS, Kind
 from lab.explain.inventory import Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
 
 ERROR = "error"
-_HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "CLASS", "PROBLEM", "REASON", "LOCATION")
+_HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "PROBLEM", "CLASS", "REASON", "LOCATION")
 _GAP = 2
 _INDENT = " " * 4
 
@@ -65,9 +65,9 @@ def format_problems(rows: Sequence[WorkloadRow]) -> str:
 
 
 def _describe_incidents(record: Record, explainer: Explainer) -> Iterator[str]:
-    """Yield a line for each incident that resources can cause. The others are only marked."""
+    """Yield a line for each serious incident. The others are only marked."""
     for diagnosis in diagnose(record, explainer):
-        if diagnosis.incident.kind not in CAUSED_BY_RESOURCES:
+        if diagnosis.incident.kind not in SERIOUS:
             continue
         limits = [f"{limit.scope.capitalize()} memory limit: {limit.text}." for limit in diagnosis.limits]
         details = " ".join(limits) or diagnosis.incident.message
@@ -81,6 +81,9 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
     is_shown["PROBLEM"] = any(record.incidents for record, _ in rows)
     is_shown["LOCATION"] = has_files
     header = list(compress(_HEADER, is_shown.values()))
+    if is_shown["PROBLEM"]:
+        # It would be read as the reason for the problem.
+        header[header.index("REASON")] = "REASON FOR THE CLASS"
     body = [list(compress(_format_cells(row), is_shown.values())) for row in rows]
     starts = _place_columns(header, body, width)
     yield from _format_row(header, starts, width)
@@ -161,7 +164,7 @@ def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     replicas = "-" if record.replicas is None else str(record.replicas)
     problem = format_mark(record) if record.incidents else "-"
     namespace = record.namespace or "-"
-    cells = (namespace, record.workload, replicas, summary.qos, problem, summary.reason, record.location)
+    cells = (namespace, record.workload, replicas, problem, summary.qos, summary.reason, record.location)
     return tuple(map(printable, cells))
 
 

@@ -126,7 +126,7 @@ def test_one_killed_replica_marks_the_shared_row(why):
     others = [make_pod(f"{name}-5d-a") for name in "abc"]
     output = why(*others, *replicas)
     assert output.startswith("Pods with problems: 1 (1 OOM-killed)")
-    assert "LOCATION shop Deployment web 3 Burstable OOM-killed (1 of 3)" in output
+    assert "CLASS REASON FOR THE CLASS LOCATION shop Deployment web 3 OOM-killed (1 of 3) Burstable" in output
     assert "PROBLEM" not in why(*others, replicas[0])
 
 
@@ -209,6 +209,7 @@ def test_a_shortage_of_the_node_is_not_blamed_on_a_limit(why):
                 "evicted-14": ["eviction"],
                 "init-fails-9": ["failure"],
                 "no-command-12": ["failure"],
+                "non-root-13": ["start_failure"],
                 "oom-4": ["oom_kill"],
                 "probe-5": ["sigkill"],
                 "restarted-2": ["restart"],
@@ -251,7 +252,7 @@ def test_a_cluster_table_includes_evicted_pods(why, cluster):
     running = [make_pod(f"{name}-5d-a") for name in ("a", "b", "web")]
     cluster["api/v1/pods"] = {"items": [done, *running, make_evicted("web-5d-b")]}
     output = why(flags="--live")
-    assert "REASON shop Deployment web 1 Burstable Evicted" in output
+    assert "THE CLASS shop Deployment web 1 Evicted Burstable" in output
     assert LOW_ON_MEMORY in output
     assert "job" not in output
     entries = why(flags="--live -A web --json")
@@ -282,3 +283,68 @@ def test_a_system_oom_event_explains_a_kill_at_that_time(why, cluster, time, is_
     assert ("The node was short of memory" in output) == is_shortage
     assert ("--find-limit" in output) != is_shortage
     assert "kubectl --context=c get pod web-5d-a -n shop -o yaml | lab try - --real-images" in output
+
+
+@pytest.mark.parametrize("reason", ["RestartingAllContainers", "ContainerStatusUnknown"])
+def test_a_placeholder_is_neither_an_exit_code_nor_a_kill(why, reason):
+    pod = make_pod()
+    ended = {"terminated": {"reason": reason, "exitCode": 137}}
+    pod["status"]["containerStatuses"][0].update(lastState=ended, restartCount=1)
+
+    (problem,) = why(pod, flags="--json")[0]["problems"]
+    assert (problem["kind"], problem["exit_code"]) == ("restart", None)
+    assert "137" not in why(pod).replace("1.37", "")
+
+
+def test_a_pending_pod_gets_the_reason_of_the_scheduler_and_no_advice(why):
+    pod = make_pod()
+    message = "0/1 nodes are available: 1 Insufficient memory. preemption: 0/1 nodes are available."
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}
+    pod["status"] = {"phase": "Pending", "qosClass": "Burstable", "conditions": [condition]}
+
+    output = why(pod)
+    assert "Pending (Unschedulable). 0/1 nodes are available: 1 Insufficient memory. Stored as" in output
+    assert "To be Guaranteed" not in output
+    assert "To be Guaranteed" in why(make_pod())
+
+
+@pytest.mark.parametrize(("reason", "is_problem"), [("ImagePullBackOff", True), ("ContainerCreating", False)])
+def test_a_container_that_cannot_start_gets_the_reason_of_the_kubelet(why, reason, is_problem):
+    pod = make_pod()
+    pod["status"]["containerStatuses"][0]["state"] = {"waiting": {"reason": reason, "message": "no such tag"}}
+    assert (f"Cannot start: container `app` ({reason}). no such tag" in why(pod)) == is_problem
+
+
+@pytest.mark.parametrize(
+    ("metrics", "expected"),
+    [
+        (
+            'container_oom_events_total{id="/abc"} 20',
+            "OOM-killed: processes in container `app`, which kept running",
+        ),
+        ('container_oom_events_total{id="/abc"} 0', "No OOM kill in the kubelet's counters"),
+        ('container_oom_events_total{id="/other"} 0', "Cannot tell whether processes were OOM-killed"),
+        (None, "Cannot tell whether processes were OOM-killed"),
+    ],
+)
+def test_killed_workers_are_read_from_the_counter_of_the_kubelet(why, cluster, metrics, expected):
+    cluster["api/v1/namespaces/shop/pods/web-5d-a"] = make_pod()
+    cluster["api/v1/nodes/n/proxy/metrics/cadvisor"] = metrics
+    output = why(flags="--live -n shop web-5d-a")
+
+    is_killed = expected.startswith("OOM-killed")
+    assert expected in output
+    assert ("No OOM kill" in output) == expected.startswith("No OOM kill")
+    assert ("To be Guaranteed" in output) != is_killed
+    assert ("-o yaml | lab try - --real-images --find-limit" in output) == is_killed
+
+
+def test_a_pod_that_is_being_created_gets_the_event_of_the_kubelet(why, cluster):
+    pod = make_pod()
+    pod["status"]["phase"] = "Pending"
+    pod["status"]["containerStatuses"] = [{"name": "app", "state": {"waiting": {"reason": "ContainerCreating"}}}]
+    cluster["api/v1/namespaces/shop/pods/web-5d-a"] = pod
+    events = [{"reason": "FailedMount", "message": "configmap a not found"}, {"reason": "FailedScheduling"}]
+    cluster["api/v1/namespaces/shop/events"] = {"items": events}
+
+    assert "Cannot start (FailedMount). configmap a not found" in why(flags="--live -n shop web-5d-a")
