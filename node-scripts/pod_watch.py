@@ -13,6 +13,7 @@ import json
 import os
 import re
 import select
+import shutil
 import signal
 import socket
 from collections import deque
@@ -24,6 +25,8 @@ from labnode import CGROUPS, emit, keyed, read
 
 BUNDLES = "/run/containerd/io.containerd.runtime.v2.task/k8s.io"
 STATUSES = "/var/lib/containerd/io.containerd.grpc.v1.cri/containers"
+LOGS = "/var/log/containers"
+KEPT = "/var/log/lab-watch"
 IN_CREATE = 0x100
 INTERVAL_MS = 2000
 TAIL_LINES = 50
@@ -51,6 +54,23 @@ def sample(folder: str, is_final: bool) -> dict[str, Any]:
         return {}
     counters = {key: keyed(cpu, key) for key in ("usage_usec", "nr_periods", "nr_throttled")}
     return {"final": is_final, "peak": int(peak), "oom_kill": keyed(events, "oom_kill"), **counters}
+
+
+def list_logs() -> dict[str, str]:
+    """Return the kubelet's log files by container ID."""
+    links = [link for link in sorted(glob.glob(f"{LOGS}/*.log")) if os.path.exists(link)]
+    return {link.removesuffix(".log").rpartition("-")[2]: os.path.realpath(link) for link in links}
+
+
+def keep_logs() -> None:
+    """Keep a hard link to every log. The kubelet removes those of an evicted pod, and of older instances."""
+    for container, path in list_logs().items():
+        link = f"{KEPT}/{container}"
+        # After a rotation the name belongs to another file.
+        with suppress(OSError):
+            if not os.path.exists(link) or not os.path.samefile(path, link):
+                os.link(path, f"{KEPT}/.new")
+                os.replace(f"{KEPT}/.new", link)
 
 
 class Watcher:
@@ -87,6 +107,7 @@ class Watcher:
             if self._inotify in ready:
                 os.read(self._inotify, 65536)
                 self.discover()
+            keep_logs()
         for folder in self._folders.values():
             populated = keyed(read(f"{folder}/cgroup.events"), "populated")
             self.records[folder].update(sample(folder, True), populated=populated)
@@ -137,6 +158,8 @@ def main() -> None:
     signal.signal(signal.SIGTERM, lambda *_: os.write(wake, b"x"))
     with suppress(OSError):
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
+    shutil.rmtree(KEPT, ignore_errors=True)
+    os.makedirs(KEPT)
     watcher = Watcher()
     watcher.discover()
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as systemd:
@@ -146,13 +169,12 @@ def main() -> None:
     own_s = sum(os.times()[:2]) - before
     for record in watcher.records.values():
         emit("cgroup", **record)
-    for link in sorted(glob.glob("/var/log/containers/*.log")):
-        container = link.removesuffix(".log").rpartition("-")[2]
-        if os.path.exists(link) and (text := read(f"{STATUSES}/{container}/status")):
-            status = json.loads(text)
-            emit("instance", id=container, started_ns=status.get("StartedAt"), finished_ns=status.get("FinishedAt"))
-            for line, is_tail in select_lines(read_log(os.path.realpath(link))):
-                emit("log", id=container, text=line, tail=is_tail)
+    kept = {os.path.basename(link): link for link in sorted(glob.glob(f"{KEPT}/*"))}
+    for container, path in (kept | list_logs()).items():
+        status = json.loads(read(f"{STATUSES}/{container}/status") or "{}")
+        emit("instance", id=container, started_ns=status.get("StartedAt"), finished_ns=status.get("FinishedAt"))
+        for line, is_tail in select_lines(read_log(path)):
+            emit("log", id=container, text=line, tail=is_tail)
     emit("end", own_s=round(own_s, 2))
 
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import math
+import re
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from rich.text import Text
 
-from lab.cli import console, try_quotas, try_substitutions
+from lab.cli import console, try_quotas, try_shutdown, try_substitutions
 from lab.cli.why_tree import show_caveats
 from lab.core.formatting import count, format_gib, group_pairs
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN, combine_exit_codes
 from lab.core.texts import printable
 from lab.kubernetes.node_facts import parse_node_facts
+from lab.manifest.helm_hooks import PRE_INSTALL, find_install_hook
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.engine import LIST_CONTROLLERS
@@ -29,6 +33,12 @@ from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 LOG_LINES = 8
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""
+MEASUREMENTS = (
+    "ready after", "shutdown", "readiness in shutdown", "run time", "peak memory", "peak of the pod",
+    "throttled periods", "pod throttled",
+)  # fmt: skip
+NOISE = 5
+_NUMBER = re.compile(r"\d+(?:\.\d+)?")
 _READY = {True: "yes", False: "no", None: ""}
 
 
@@ -55,8 +65,9 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     names = [make_pod_name(workload) for workload in workloads]
     # With many workloads, the last lines are those that stay on the screen.
     names.sort(key=lambda name: _is_rising(name, rounds))
+    hooks = {make_pod_name(workload) for workload in workloads if find_install_hook(workload)}
     for name in names:
-        _show_outcome(titles[name], name, rounds)
+        _show_outcome(titles[name], name, rounds, is_hook=name in hooks)
     return combine_exit_codes(codes)
 
 
@@ -68,12 +79,20 @@ def _show_workload(workload: Workload, title: str, pods: Mapping[str, WatchedPod
         admission = read_admissions(run.raw()).get(make_pod_name(workload))
         for text in stage.list_remarks(pods[version]) + list_remarks(workload, admission):
             remarks.append((version, text))
+        remarks += [(version, text) for text in _list_shutdown_remarks(pods[version])]
     console.show(f"\n{printable(title)}", "bold")
     show_caveats(workload)
     _show_grouped(remarks, len(pods), "yellow")
     admitted = {version: pod for version, pod in pods.items() if pod.qos}
-    if any(map(_has_created_container, admitted.values())):
+    if any(pod.in_hook or _has_created_container(pod) for pod in admitted.values()):
         _show_containers(admitted, _get_watched(runs[0]).is_user_mode)
+
+
+def _list_shutdown_remarks(pod: WatchedPod) -> list[str]:
+    remarks = [f"when deleted, {clause}. {advice}" for clause, advice in try_shutdown.list_problems(pod) if advice]
+    if pod.shutdown:
+        remarks += [f"during the shutdown: {message}" for message in pod.shutdown.probe_errors]
+    return remarks
 
 
 def _has_running_container(watch: Round) -> bool:
@@ -93,7 +112,15 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     if admission is None or not admission.qos:
         return []
     deciding = try_substitutions.list_deciding(workload, admission, try_substitutions.WATCHED_VALUES)
-    return [*admission.remarks, *deciding]
+    return [*_describe_hook(workload), *admission.remarks, *deciding]
+
+
+def _describe_hook(workload: Workload) -> list[str]:
+    hook = find_install_hook(workload)
+    if not hook:
+        return []
+    turn = "before the other pods" if hook == PRE_INSTALL else "once the other pods are ready, or after --duration"
+    return [f"a Helm {hook} hook: it starts {turn}, and has to complete; the lab does not retry it"]
 
 
 def describe_network(has_services: Mapping[str, bool]) -> str:
@@ -137,19 +164,23 @@ def _get_watched(reading: Reading) -> Watched:
 def choose_exit_code(pod: WatchedPod) -> int:
     """Return 1 if a container failed, 0 if all are ready or have completed, and otherwise 3."""
     containers = pod.containers.values()
-    if any(container.has_failed for container in containers):
+    if pod.was_evicted or any(container.has_failed for container in containers):
         return EXIT_FALSIFIED
     is_healthy = all(container.ready or container.exit_code is not None for container in containers)
     return EXIT_OK if is_healthy and not pod.problem else EXIT_UNKNOWN
 
 
-def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
-    versions = group_pairs((_describe_outcome(watch, name), version) for version, watch in rounds.items())
+def _join_versions(texts: Mapping[str, str]) -> str:
+    """Join the text of each version, and name the versions if they differ."""
+    versions = group_pairs((text, version) for version, text in texts.items())
     if len(versions) == 1:
-        sentence = next(iter(versions))
-    else:
-        sentence = "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items())
-    line = f"{title}: {sentence}."
+        return next(iter(versions))
+    return "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items() if text)
+
+
+def _show_outcome(title: str, name: str, rounds: Mapping[str, Round], *, is_hook: bool) -> None:
+    outcomes = {version: _describe_outcome(watch, name, is_hook=is_hook) for version, watch in rounds.items()}
+    line = f"{title}: {_join_versions(outcomes)}."
     pods = [watch.pods[name] for watch in rounds.values()]
     is_rising = _is_rising(name, rounds)
     if any(pod.jvm_kills for pod in pods):
@@ -158,15 +189,24 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round]) -> None:
         line += " Add --find-limit to test higher limits."
     elif is_rising:
         line += " Use a longer --duration, or --find-limit."
-    style = "yellow" if is_rising else "green"
+    shutdowns = {version: try_shutdown.describe(watch.pods[name]) for version, watch in rounds.items()}
+    if sentence := _join_versions(shutdowns):
+        line += f" {sentence[0].upper()}{sentence[1:]}."
+    is_unfinished = is_hook and any(outcome != "completed" for outcome in outcomes.values())
+    has_doubts = is_rising or is_unfinished or any(map(try_shutdown.list_problems, pods))
+    style = "yellow" if has_doubts else "green"
     if any(choose_exit_code(pod) != EXIT_OK for pod in pods):
         style = "bold red"
     console.show(printable(line), style)
 
 
-def _describe_outcome(watch: Round, name: str) -> str:
+def _describe_outcome(watch: Round, name: str, *, is_hook: bool) -> str:
     pod = watch.pods[name]
     outcome = stage.describe_outcome(pod).rstrip(". ")
+    if is_hook and outcome.startswith("ready"):
+        return "has not completed, and Helm waits for that"
+    if is_hook and pod.has_trouble and _has_started_early(pod, watch):
+        outcome += ", but it started before all other pods were ready"
     doubts = []
     for key, container in pod.containers.items():
         if is_out_of_heap(container):
@@ -179,6 +219,25 @@ def _describe_outcome(watch: Round, name: str) -> str:
         return outcome
     joint = "but" if choose_exit_code(pod) == EXIT_OK else "and"
     return f"{outcome}, {joint} {'; '.join(doubts)}"
+
+
+def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
+    """Return whether a pod that started before the hook was neither ready nor completed at the hook's start."""
+    started_s = _find_first_s(hook, Kind.STARTED)
+    for pod in watch.pods.values():
+        is_earlier = _find_first_s(pod, Kind.STARTED) < started_s
+        if is_earlier and min(_find_first_s(pod, Kind.READY), _find_completion_s(pod)) > started_s:
+            return True
+    return False
+
+
+def _find_first_s(pod: WatchedPod, kind: Kind) -> float:
+    return min((event.time_s for event in pod.events if event.kind is kind and event.time_s), default=math.inf)
+
+
+def _find_completion_s(pod: WatchedPod) -> float:
+    has_completed = pod.status is not None and pod.status.phase == "Succeeded"
+    return _find_first_s(pod, Kind.TERMINATED) if has_completed else math.inf
 
 
 def _is_out_of_memory(pod: WatchedPod) -> bool:
@@ -196,41 +255,81 @@ def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> N
 
 
 def _show_containers(pods: Mapping[str, WatchedPod], is_user_mode: bool) -> None:
-    """Print a table and the log of each container."""
+    """Print a table of the pod, and a table and the log of each container."""
     mark = "*" if is_user_mode else ""
+    _show_table("pod", {version: _format_pod(pod, mark) for version, pod in pods.items()})
     first = next(iter(pods.values()))
     for name, container in first.containers.items():
-        columns = [_format_column(pod, pod.containers[name], mark) for pod in pods.values()]
         title = f"init container {name}" if container.kind == INIT else f"{container.kind} {name}"
-        console.show_table([title, *pods], _build_rows(columns))
+        _show_table(title, {version: _format_container(pod, name, mark) for version, pod in pods.items()})
         show_logs({f"on {version}": pod.containers[name] for version, pod in pods.items()})
 
 
-def _build_rows(columns: Sequence[Mapping[str, str]]) -> list[list[str]]:
-    """Return a row for each key that has a value on some version."""
+def _show_table(title: str, columns: Mapping[str, Mapping[str, str]]) -> None:
+    """Print the rows that have a value on some version, and mark those that differ."""
     rows = []
-    for key in columns[0]:
-        if any(column[key] for column in columns):
-            cells = [column[key] or "-" for column in columns]
-            rows.append([f"  {key}", *cells])
-    return rows
+    for key in next(iter(columns.values())):
+        texts = [column[key] for column in columns.values()]
+        if any(texts):
+            cells = [text or "-" for text in texts]
+            rows.append([f"  {key}", *cells, "≠" if differ(key, texts) else ""])
+    if rows:
+        console.show_table([title, *columns, ""], rows)
 
 
-def _format_column(pod: WatchedPod, container: WatchedContainer, mark: str) -> dict[str, str]:
-    has_ended = container.exit_code is not None
+def differ(key: str, texts: Sequence[str]) -> bool:
+    """Return whether the cells of a row differ. In measurements, a few seconds or MiB, or a fifth, are noise."""
+    name = key.removesuffix("*")
+    if name not in MEASUREMENTS:
+        return len(set(texts)) > 1
+    # The runtime does not always keep the times of an instance.
+    known = [text for text in texts if text or name != "run time"]
+    # In the other rows, the second number is a limit.
+    measured = 2 if "throttled" in name else 1
+    wordings = {_NUMBER.sub("", text.removeprefix("at least "), count=measured) for text in known}
+    if len(wordings) > 1:
+        return True
+    numbers = [float(match[0]) for match in map(_NUMBER.search, texts) if match]
+    return bool(numbers) and max(numbers) - min(numbers) > max(NOISE, max(numbers) / 5)
+
+
+def _format_pod(pod: WatchedPod, mark: str) -> dict[str, str]:
+    ready = "" if pod.ready_s is None else f"{pod.ready_s:.0f} s"
+    return {f"ready after{mark}": ready, **try_shutdown.format_pod_rows(pod, mark)}
+
+
+def _format_container(pod: WatchedPod, name: str, mark: str) -> dict[str, str]:
+    container = pod.containers[name]
     values = {
         "ready": _READY[container.ready],
         "restarts": str(container.restarts),
-        "last exit": f"{container.reason}, code {container.exit_code}" if has_ended else "",
+        "causes": _format_causes(container),
+        "last exit": _format_exit(container),
         f"run time{mark}": "" if container.run_s is None else f"{container.run_s:.2f} s",
         "peak memory": stage.format_memory(container.usage),
         "peak of the pod": stage.format_memory(pod.usage) if pod.usage.limit_mib else "",
         f"throttled periods{mark}": stage.format_throttling(container.usage),
         f"pod throttled{mark}": stage.format_throttling(pod.usage) if pod.is_cpu_shared else "",
+        "exit in shutdown": try_shutdown.format_stop(pod, name),
     }
     if not container.was_created:
         values = dict.fromkeys(values, "")
-    return {"state": container.state or "not started", **values}
+    state = "in its postStart hook" if name == pod.in_hook else container.state
+    return {"state": state or "not started", **values}
+
+
+def _format_causes(container: WatchedContainer) -> str:
+    """Return why a container was restarted, as in ``OOM kill (2 times), code 1``."""
+    counts = Counter(stage.list_exit_causes(container)[: container.restarts or 0])
+    return ", ".join(cause if number == 1 else f"{cause} ({number} times)" for cause, number in counts.items())
+
+
+def _format_exit(container: WatchedContainer) -> str:
+    is_placeholder = container.status is not None and container.status.last_termination.meaning.is_placeholder
+    if container.exit_code is None:
+        return "code unknown" if is_placeholder else ""
+    code = f"code {container.exit_code}"
+    return code if is_placeholder else f"{container.reason}, {code}"
 
 
 def show_logs(containers: Mapping[str, WatchedContainer]) -> None:

@@ -128,7 +128,7 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     from lab.runner import adhoc
     from lab.runner.networks import keep_networks
     from lab.runner.sizing import Size, add_room_to_grow
-    from lab.stages.limits.stage import SAMPLING_STAGE, SEARCH_STAGE
+    from lab.stages.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE
 
     size = Size(flags.node_cpus or 0, flags.parse_memory_mib())
     provider = _choose_provider(flags, nodes, size)
@@ -148,7 +148,9 @@ def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, node
     lab = make_lab(experiment, provider.name, options, flags.results or folder, flags.artifacts)
     plan = adhoc.build_plan(lab, workloads, cells, cpu=flags.cpu, keep=flags.keep)
     if experiment.node.real_images:
-        stage = SEARCH_STAGE if flags.find_limit else SAMPLING_STAGE
+        stage = SAMPLING_STAGE if flags.keep else LIFE_STAGE
+        if flags.find_limit:
+            stage = SEARCH_STAGE
         plan = replace(plan, stages=(stage,))
     return replace(plan, kept_images=kept_images), lab
 

@@ -17,6 +17,7 @@ from lab.cli.scan import RenderOption
 from lab.cli.try_plan import TryFlags, check_flags, make_plan
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, CleanupError, NodeError, combine_exit_codes
 from lab.core.texts import printable
+from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.unevaluated import Reason, Unevaluated
@@ -110,10 +111,25 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     source = "<stdin>" if flags.paths == ["-"] else ", ".join(flags.paths)
     workloads = collect_workloads(walker, walker.stream(), source)
     show_problems(walker.problems)
+    if flags.real_images:
+        workloads = _skip_hooks(workloads)
     skipped = list(walker.unevaluated)
     if flags.live:
         skipped = [entry for entry in skipped if entry.reason is not Reason.ADMISSION]
     return workloads, skipped
+
+
+def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
+    """Name and leave out the Helm hooks that an installation does not run, unless the input has nothing else."""
+    installed = [workload for workload in workloads if is_installed(workload)]
+    if not installed:
+        return workloads
+    for workload in workloads:
+        if not is_installed(workload):
+            hooks = ", ".join(list_hooks(workload))
+            text = f"Skipped {workload.title}: it is a Helm hook ({hooks}), which an installation does not run."
+            console.show(printable(text), "yellow")
+    return installed
 
 
 def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags) -> int:

@@ -45,6 +45,8 @@ class Case(TemplateCase, frozen=True):
     """The namespace in which the API server judges the original, if the pod runs in another."""
     keeps_network: bool = False
     """Whether a pod with the lab's image keeps its own network, instead of using the node's."""
+    helm_hook: str = ""
+    """The hook of a Helm installation that the pod is, such as ``pre-install``."""
     is_optional: bool = False
     """Whether the pods are measured even if the API server rejects these ``objects``."""
     replicas: int = 0

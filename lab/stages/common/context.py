@@ -6,7 +6,7 @@ import itertools
 import math
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, TypeVar
 
@@ -152,10 +152,23 @@ class StageContext:
 
     def create_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
         """Create the pods that do not exist, without waiting. Return the reasons why some were not created."""
+        with self.try_quotas(cases):
+            return self.submit_pods(cases, **changes)
+
+    @contextmanager
+    def try_quotas(self, cases: Sequence[str]) -> Iterator[None]:
+        """After a block that submits these pods for the first time, record their quotas and try their rollouts."""
+        homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
+        yield
+        for home in homes:
+            file = self._name_next_file(quota_records.PREFIX)
+            self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
+
+    def submit_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
+        """Do what :meth:`create_pods` does, inside :meth:`try_quotas`."""
         existing = self.find_pods(cases)
         stale = [name for name, pod in existing.items() if self._is_stale(name, pod, changes)]
         self.delete_pods(stale)
-        homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
         missing = [name for name in cases if name in stale or name not in existing]
         failures = {}
         for name in missing:
@@ -166,9 +179,6 @@ class StageContext:
                     self._apply_pod(self.experiment.render(name, **changes))
             except (admission.SubstitutionError, CommandError) as error:
                 failures[name] = str(error)
-        for home in homes:
-            file = self._name_next_file(quota_records.PREFIX)
-            self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
         return failures
 
     def _is_stale(self, name: str, pod: JSON, changes: Mapping[str, Any]) -> bool:

@@ -8,11 +8,12 @@ from collections.abc import Mapping, Sequence
 
 from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.status import ContainerStatus, StateDetails, read_status
-from lab.observe.events import list_probe_failures
+from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
+from lab.manifest.workloads import get_mapping, list_mappings
+from lab.observe.events import list_probe_failures, read_container_name
 from lab.rules.quantities import parse_memory_bytes
+from lab.rules.statuses import BACKING_OFF, START_ERROR, STARTING, is_start_failure, shorten_scheduler_message
 
-STARTING = ("", "ContainerCreating", "PodInitializing")
 CONFIRM_S = 3.0
 """How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
 SLOW_CONFIRM_S = 40.0
@@ -52,6 +53,9 @@ class StartWatch:
         if now - self._read_at >= 1:
             response = self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning")
             self._events = parse_object(response)["items"]
+            if any(map(_list_hooked, pods.values())):
+                response = self._kubectl.raw("/api/v1/events?fieldSelector=reason%3DStarted")
+                self._events += parse_object(response)["items"]
             self._read_at = now
         since = {}
         stuck = {}
@@ -68,6 +72,35 @@ class StartWatch:
         self._since = since
         return stuck
 
+    def find_hook(self, pod: JSON) -> str:
+        """Return the container that was in its postStart hook at the last :meth:`find_stuck`, if any."""
+        return find_running_hook(pod, self._events)
+
+
+def find_running_hook(pod: JSON, events: Sequence[JSON]) -> str:
+    """Return a container that is in its postStart hook. Its status is not updated until the hook returns."""
+    own = [event for event in events if event["involvedObject"].get("uid") == pod["metadata"]["uid"]]
+    started = {read_container_name(event) for event in own if event["reason"] == "Started"}
+    failed = {read_container_name(event) for event in own if event["reason"] == "FailedPostStartHook"}
+    statuses = read_status(pod).containers
+    for name in _list_hooked(pod):
+        status = statuses.get(name, NOT_CREATED)
+        is_being_created = status.state.waiting is not None and status.state.waiting.reason in STARTING
+        if name in started - failed and is_being_created and not status.ids:
+            return name
+    return ""
+
+
+def _list_hooked(pod: JSON) -> list[str]:
+    spec = pod.get("spec", {})
+    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
+    return [container["name"] for container in containers if "postStart" in get_mapping(container, "lifecycle")]
+
+
+def describe_hook(container: str) -> str:
+    """Say that a container is in its hook."""
+    return f"container {container} is still in its postStart hook"
+
 
 def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
     """Return why the scheduler, kubelet or runtime does not run a pod; an empty string if it runs or is starting."""
@@ -80,6 +113,8 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
     scheduler_message = status.find("PodScheduled").message
     if scheduler_message and not status.nominated_node_name:
         return _explain_unschedulable(scheduler_message)
+    if hooked := find_running_hook(pod, events):
+        return describe_hook(hooked)
     for name, container in status.containers.items():
         may_exit = container in status.init_container_statuses
         if text := _explain_container(container, may_exit=may_exit):
@@ -91,8 +126,7 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
 
 
 def _explain_unschedulable(message: str) -> str:
-    reason, _, _ = message.partition(" no new claims to deallocate")
-    reason, _, _ = reason.partition(" preemption:")
+    reason = shorten_scheduler_message(message)
     if "Insufficient hugepages" in reason:
         reason += HUGE_PAGES
     return f"cannot be scheduled: {reason}"
@@ -102,8 +136,7 @@ def _explain_failure_event(pod: JSON, events: Sequence[JSON]) -> str:
     """Return the newest failure that the kubelet has reported for a pod, if any."""
     for event in reversed(events):
         reason = event["reason"]
-        is_failure = reason.startswith("Failed") and reason != "FailedScheduling"
-        if not is_failure or event["involvedObject"].get("uid") != pod["metadata"]["uid"]:
+        if not is_start_failure(reason) or event["involvedObject"].get("uid") != pod["metadata"]["uid"]:
             continue
         if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
             return f"{NO_SYSCTL} {match[1]}; try without it"
@@ -134,10 +167,12 @@ def _hint_units(pod: JSON) -> str:
 
 def _explain_container(status: ContainerStatus, *, may_exit: bool) -> str:
     waiting = status.state.waiting or StateDetails()
-    state = status.last_state if waiting.reason == "CrashLoopBackOff" else status.state
+    state = status.last_state if waiting.reason == BACKING_OFF else status.state
     terminated = state.terminated
+    if terminated and terminated.meaning.is_placeholder:
+        return f"terminated: {terminated.reason}"
     if terminated and (terminated.exit_code or not may_exit):
-        if terminated.reason == "StartError" and terminated.message:
+        if terminated.reason == START_ERROR and terminated.message:
             return f"terminated: {terminated.reason}: {terminated.message}"
         return f"terminated: {terminated.reason}: exit code {terminated.exit_code}"
     if waiting.reason in STARTING:

@@ -11,6 +11,7 @@ from lab.core.formatting import MIB
 from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.quantities import parse_memory_bytes
+from lab.rules.statuses import START_ERROR
 from lab.stages.limits.choice import LEAST_MIB, NO_LIMIT, Outcome, Trial
 from lab.stages.limits.rounds import POD_LEVEL, Round
 from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
@@ -85,7 +86,7 @@ def _find_shortage(pod: WatchedPod, container: WatchedContainer, limit_mib: floa
     if container.find(Kind.OOM_KILL):
         return Outcome.KILLED
     # The runtime's own error varies when it is killed while it starts a sandbox or a container.
-    has_start_error = container.reason == "StartError" or "FailedCreatePodSandBox" in pod.problem
+    has_start_error = container.reason == START_ERROR or "FailedCreatePodSandBox" in pod.problem
     if has_start_error and limit_mib < LEAST_MIB:
         return Outcome.STARVED
     if is_out_of_heap(container):

@@ -11,6 +11,7 @@ from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
+from lab.rules.statuses import OOM_KILLED, REMOVED, START_ERROR
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
@@ -20,6 +21,7 @@ from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
 WINDOW_OVERHEAD_S = 10.0
 ONLY_OWN_NAMES = "only the Services of the input resolve, and a headless one only once its pod is ready"
+SLOW_START = "if it is only slow to start, add a startupProbe"
 _DNS_ERROR = re.compile(
     r"UnknownHost|no such host|ENOTFOUND|EAI_AGAIN|bad address '|name resolution|Name or service not known|"
     r"(not|n't) (resolve|translate) host|lookup \S+ on |host not found"
@@ -77,11 +79,11 @@ def describe_outcome(pod: WatchedPod) -> str:
     containers = pod.containers.items()
     failures = [f"container {name} {_describe_failure(item)}" for name, item in containers if item.has_failed]
     if pod.problem and not failures:
-        has_started = any(event.kind is Kind.STARTED for event in pod.events)
+        has_started = pod.in_hook or pod.was_evicted or any(event.kind is Kind.STARTED for event in pod.events)
         return pod.problem if has_started else f"never started: {pod.problem}"
     if failures:
         if pod.problem:
-            failures.insert(0, pod.problem)
+            failures.insert(0, pod.problem.rstrip(". "))
         return "; ".join(failures)
     for name, container in containers:
         if not container.ready and container.exit_code is None:
@@ -117,11 +119,40 @@ def _describe_failure(container: WatchedContainer) -> str:
         causes.append(f"was OOM-killed (peak: {format_memory(container.usage)})")
     if probe := container.find(Kind.PROBE_KILL):
         causes.append(f"was killed after its {probe.message} failed")
+    if _has_failed_post_start(container):
+        causes.append("was killed after its postStart hook failed")
     if causes:
         return " and ".join(causes)
-    if container.reason == "StartError":
+    if container.reason == START_ERROR:
         return "never started: its command could not be run"
-    return f"exited with code {container.exit_code}" if container.exit_code else "restarted"
+    if container.exit_code:
+        return f"exited with code {container.exit_code}"
+    return "was restarted with all containers" if container.reason == REMOVED else "restarted"
+
+
+def _has_failed_post_start(container: WatchedContainer) -> bool:
+    return any(event.kind is Kind.HOOK_FAILED and "PostStart" in event.message for event in container.events)
+
+
+def list_exit_causes(container: WatchedContainer) -> list[str]:
+    """Return why each instance of a container ended, as far as the timeline has them."""
+    causes = []
+    probe_kills = [event for event in container.events if event.kind is Kind.PROBE_KILL]
+    for end in container.events:
+        if end.kind is not Kind.TERMINATED:
+            continue
+        kinds = {event.kind for event in container.events if event.container_id == end.container_id}
+        # With singleProcessOOMKill, a container outlives the kill of one of its processes.
+        if Kind.OOM_KILL in kinds and end.exit_code != 0:
+            causes.append("OOM kill")
+        elif Kind.SIGNALLED in kinds and probe_kills:
+            probes = {event.message for event in probe_kills}
+            causes.append(" or ".join(sorted(probes)))
+        elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
+            causes.append("postStart hook")
+        else:
+            causes.append("unknown" if end.exit_code is None else f"code {end.exit_code}")
+    return causes
 
 
 def list_remarks(pod: WatchedPod) -> list[str]:
@@ -133,8 +164,10 @@ def list_remarks(pod: WatchedPod) -> list[str]:
         for event in container.events:
             if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
                 remarks.append(f"{name}: {event.message}")
-        if container.usage.oom_kills and container.reason != "OOMKilled":
+        if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
+        if _was_killed_while_starting(pod, container):
+            remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
         if any(map(_DNS_ERROR.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
             remarks.append(f"{name} logged a failed name lookup: {cause}")
@@ -146,6 +179,14 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     remarks += pod.jvm_kills
     remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
     return list(map(printable, remarks))
+
+
+def _was_killed_while_starting(pod: WatchedPod, container: WatchedContainer) -> bool:
+    kill = container.find(Kind.PROBE_KILL)
+    was_ready = any(event.kind is Kind.READY for event in pod.events)
+    failures = [event.message for event in container.events if event.kind is Kind.PROBE_FAILED]
+    was_unready = any(message.startswith("Readiness") for message in failures)
+    return kill is not None and kill.message == "liveness probe" and was_unready and not was_ready
 
 
 HEALTHY = {"ready": "true", "restarts": "0", "reason": "Completed", "exit_code": "0", "oom_kills": "0"}
@@ -182,7 +223,10 @@ def tables(watched: Watched, labels: Labels) -> list[Table]:
 
 
 def _has_ever_failed(watched: Watched, pod: str, name: str) -> bool:
-    containers = [run[pod].containers.get(name) for run in watched.runs if pod in run]
+    repetitions = [run[pod] for run in watched.runs if pod in run]
+    if any(repetition.was_evicted for repetition in repetitions):
+        return True
+    containers = [repetition.containers.get(name) for repetition in repetitions]
     return any(container.has_failed for container in containers if container)
 
 

@@ -11,7 +11,16 @@ from typing import Any
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, find_gap
 from lab.observe.inside import Sourced
-from lab.stages.common.declarations import SAMPLED, Alias, Collection, Field, Record, locate_by_title, locate_repetition
+from lab.stages.common.declarations import (
+    NOT_COMPARED,
+    SAMPLED,
+    Alias,
+    Collection,
+    Field,
+    Record,
+    locate_by_title,
+    locate_repetition,
+)
 from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod
 
 POD_TITLE = "(pod)"
@@ -67,6 +76,20 @@ def _select_containers(pod: WatchedPod) -> dict[str, PodContainer]:
     return {name: PodContainer(pod, container) for name, container in pod.containers.items()}
 
 
+def _read_ended(item: PodContainer) -> str | None:
+    status = item.watched.status
+    return status.last_termination.reason if status else None
+
+
+def _locate_status(pod: WatchedPod) -> str:
+    return pod.status_source
+
+
+def _count_restarts(pod: WatchedPod) -> int | None:
+    counts = [container.restarts for container in pod.containers.values() if container.restarts is not None]
+    return sum(counts) if counts else None
+
+
 def _combine_runs(watched: Watched) -> Any:
     return _combine([RUN.build_view(run)["pods"] for run in watched.runs])
 
@@ -116,7 +139,7 @@ CONTAINER = Record[PodContainer](
         Field(
             "run_s",
             lambda item: item.accept_timing(item.watched.run_s),
-            _locate("run_s"),
+            _locate("instance"),
             unit="s",
             rule=SAMPLED,
             table_order=2,
@@ -129,6 +152,18 @@ CONTAINER = Record[PodContainer](
             table_order=2,
         ),
         Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2, view=_view_log),
+    ],
+    # The names that the steps stage has.
+    extras=[
+        Field("ended", _read_ended, _locate("reason"), rule=NOT_COMPARED),
+        Field("started", lambda item: item.watched.status and item.watched.status.started, _locate("started")),
+        Field(
+            "kind",
+            lambda item: item.pod.status and item.watched.kind,
+            lambda item: item.pod.status_source,
+            rule=NOT_COMPARED,
+        ),
+        Field("log_tail", lambda item: item.watched.log_tail, _locate("instance"), rule=NOT_COMPARED),
     ],
     locate=locate_by_title("{}"),
 )
@@ -145,6 +180,15 @@ POD = Record[WatchedPod](
             rule=SAMPLED,
             table_order=1,
         ),
+    ],
+    extras=[
+        Alias(Field("status_class", lambda pod: pod.qos)),
+        Alias(Field("class", lambda pod: pod.qos)),
+        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status),
+        Field("reason", lambda pod: pod.status and pod.status.reason, _locate_status),
+        Field("message", lambda pod: pod.message, _locate_status, rule=NOT_COMPARED),
+        Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status),
+        Field("restarts", _count_restarts, _locate_status, rule=NOT_COMPARED),
     ],
     locate=lambda place, name, pod: replace(place, pod=name, title=POD_TITLE),
 )

@@ -31,3 +31,22 @@ def test_an_outdated_event_does_not_count(monkeypatch):
     recovered = [{"type": "PodReadyToStartContainers", "status": "True"}]
     assert watch(monkeypatch, "FailedCreatePodSandBox", conditions=recovered) is None
     assert watch(monkeypatch, "FailedCreatePodSandBox", uid="an earlier pod") is None
+
+
+@pytest.mark.parametrize(
+    ("reasons", "has_hook", "is_in_hook"),
+    [
+        (["Started"], True, True),
+        (["Created"], True, False),
+        (["Started"], False, False),
+        (["Started", "FailedPostStartHook"], True, False),
+    ],
+)
+def test_a_started_container_that_is_still_being_created_is_in_its_hook(reasons, has_hook, is_in_hook):
+    container = {"name": "app", "lifecycle": {"postStart": {"sleep": {}}} if has_hook else {}}
+    status = {"name": "app", "restartCount": 0, "state": {"waiting": {"reason": "ContainerCreating"}}}
+    pod = {"metadata": {"uid": "1"}, "spec": {"containers": [container]}, "status": {"containerStatuses": [status]}}
+    subject = {"uid": "1", "fieldPath": "spec.containers{app}"}
+    events = [{"reason": reason, "message": "", "involvedObject": subject} for reason in reasons]
+
+    assert ("is still in its postStart hook" in startup.explain_stuck(pod, events)) == is_in_hook

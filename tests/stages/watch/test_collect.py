@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from lab.stages.watch import collect
+from lab.stages.watch.history import History
 from tests.raw_helper import read_raw
 
 POD_LIST = json.loads(read_raw("tests/captures/watch/raw")["pods-1.json"])
@@ -24,7 +25,7 @@ def test_the_duration_counts_from_the_start_and_ends_with_the_pod(monkeypatch, n
         cluster=SimpleNamespace(check_processes=lambda: None),
         find_pods=lambda _: {name: PODS[name] if sum(sleeps) >= 50 else pending},
     )
-    collect._wait(context, [name])
+    collect._wait(context, [name], History())
     assert sum(sleeps) == end_s
 
 

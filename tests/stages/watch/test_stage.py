@@ -95,8 +95,8 @@ def watched():
         ("sidecar-11", "app", (False, 0, "Completed", 0, 1.74, 3.0, 0, 0)),
         ("no-command-12", "app", (False, 0, "StartError", 128, None, 2.6, 0, 0)),
         ("non-root-13", "app", (False, *[None] * 7)),
-        # The kubelet has lost the container, and counts a restart that did not happen.
-        ("evicted-14", "app", (False, None, "ContainerStatusUnknown", 137, None, None, None, 0)),
+        # The kubelet has lost the container, and makes up a restart and the exit code 137.
+        ("evicted-14", "app", (False, 0, "ContainerStatusUnknown", None, None, 4.5, 0, 0)),
         ("rejected-15", "app", (None,) * 8),
     ],
 )
@@ -149,7 +149,7 @@ def test_the_outcome_names_its_cause(watched, name, pattern, code):
         ("probe-5", ["Liveness probe failed"]),
         ("was-ready-8", ["File exists"]),
         ("no-command-12", ["executable file not found"]),
-        ("evicted-14", ["ephemeral local storage", "could not be located", "at least 4.5 MiB"]),
+        ("evicted-14", ["ephemeral local storage"]),
     ],
 )
 def test_notes_explain_a_failure(watched, pod, texts):

@@ -1,0 +1,137 @@
+"""`lab try --real-images`: say how a pod stopped when it was deleted, with the usual cause and remedy of a problem."""
+
+from __future__ import annotations
+
+import shlex
+
+from lab.manifest.workloads import get_mapping
+from lab.rules.expected import SIDECAR
+from lab.stages.watch.observation import WatchedPod
+from lab.stages.watch.shutdown import Shutdown, Stop
+
+SIGTERM_EXIT_CODE = 143
+BRIEF_S = 5.0
+"""A shutdown of less than this counts as immediate. So much can also pass before the kubelet reports a kill."""
+PID_1 = (
+    "The usual cause is that it ignores SIGTERM, as a shell or a program without a handler does as PID 1: "
+    "start the program with `exec`, or under an init such as tini."
+)
+LONGER_GRACE = "Raise terminationGracePeriodSeconds."
+
+
+def format_pod_rows(pod: WatchedPod, mark: str) -> dict[str, str]:
+    """Return the rows about the whole pod. An empty text means that a row does not apply."""
+    shutdown = pod.shutdown
+    return {
+        f"shutdown{mark}": _format_duration(shutdown) if shutdown else "",
+        "readiness in shutdown": _format_readiness(shutdown) if shutdown else "",
+    }
+
+
+def _format_duration(shutdown: Shutdown) -> str:
+    if not shutdown.has_ended:
+        return f"not over after {shutdown.wait_s:.0f} s"
+    if not shutdown.containers:
+        return ""
+    if shutdown.duration_s is None:
+        return "not measured"
+    return f"{shutdown.duration_s:.1f} s of {shutdown.grace_s} s"
+
+
+def _format_readiness(shutdown: Shutdown) -> str:
+    is_brief = shutdown.has_ended and (shutdown.duration_s or 0) < BRIEF_S
+    if not shutdown.was_ready or is_brief:
+        return ""
+    if shutdown.unready_s is None:
+        return "stayed ready"
+    return f"lost after {shutdown.unready_s:.0f} s"
+
+
+def format_stop(pod: WatchedPod, container: str) -> str:
+    """Return how a container ended in the shutdown; empty if it did not run."""
+    stop = pod.shutdown.containers.get(container) if pod.shutdown else None
+    if stop is None:
+        return ""
+    if stop.end_s is None:
+        return "not seen to end"
+    code = "unknown code" if stop.exit_code is None else f"code {stop.exit_code}"
+    return f"killed, {code}" if stop.was_killed else code
+
+
+def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
+    """Return what went wrong in the shutdown: a clause for the last line, and the advice for it."""
+    shutdown = pod.shutdown
+    if shutdown is None:
+        return []
+    if pod.in_hook and not shutdown.has_ended:
+        clause = f"it was still there after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
+        return [(clause, "The kubelet does not stop a pod while a postStart hook runs: give the hook a timeout.")]
+    problems = []
+    for name, stop in shutdown.containers.items():
+        if stop.has_hook_failed and not stop.has_hook_overrun:
+            problems.append((f"the preStop hook of container {name} failed", _explain_hook_failure(stop)))
+        if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
+            problems.append(problem)
+    return problems
+
+
+def _explain_hook_failure(stop: Stop) -> str:
+    command = get_mapping(stop.pre_stop, "exec").get("command")
+    if not command:
+        return "The container got SIGTERM without waiting for it. Check the hook's port and path."
+    program = shlex.quote(str(command[0]))
+    return (
+        f"The usual cause is that the image lacks the hook's command ({program}) or a program that it calls. "
+        "A hook also fails if the container exits before it. For a delay, `preStop: {sleep: {seconds: 5}}` needs "
+        "no program."
+    )
+
+
+def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> tuple[str, str] | None:
+    if stop.end_s is None:
+        return None if shutdown.has_ended else _describe_running(name, stop, shutdown)
+    if stop.is_oom_killed:
+        return f"container {name} was OOM-killed", "It needs more memory to shut down."
+    if stop.has_hook_overrun:
+        clause = f"the preStop hook of container {name} used up the grace period of {shutdown.grace_s} s"
+        ending = ", and the container was killed" if stop.was_killed else ""
+        return clause + ending, f"The container then has only 2 s after SIGTERM. {LONGER_GRACE}"
+    if stop.was_killed:
+        notice_s = stop.end_s - (stop.signal_s or 0)
+        clause = f"container {name} did not exit within {notice_s:.0f} s of SIGTERM and was killed"
+        is_late = (stop.signal_s or 0) > notice_s
+        if is_late and (is_sidecar or stop.pre_stop):
+            cause = "the other containers" if is_sidecar else "its preStop hook"
+            return clause, f"Most of the grace period had gone to {cause}. {LONGER_GRACE}"
+        return clause, f"{PID_1} If it was shutting down, raise terminationGracePeriodSeconds."
+    if stop.exit_code not in (None, 0, SIGTERM_EXIT_CODE):
+        return f"container {name} exited with code {stop.exit_code}", ""
+    if stop.end_s > shutdown.grace_s + BRIEF_S:
+        clause = f"container {name} exited after {stop.end_s:.0f} s, beyond the grace period of {shutdown.grace_s} s"
+        return clause, "The node was slow, so the lab cannot tell whether a faster one would have killed it."
+    return None
+
+
+def _describe_running(name: str, stop: Stop, shutdown: Shutdown) -> tuple[str, str]:
+    clause = f"container {name} still ran after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
+    if stop.signal_s is not None:
+        signal = f"It got SIGTERM after {stop.signal_s:.0f} s."
+        return clause, f"{signal} The lab waits no longer, so it cannot tell whether it is still draining. {PID_1}"
+    if stop.pre_stop:
+        return clause, "It has not got SIGTERM yet, which follows its preStop hook."
+    return clause, "It has not got SIGTERM yet. A sidecar gets it when the other containers have exited."
+
+
+def describe(pod: WatchedPod) -> str:
+    """Return the sentence about the shutdown for the pod's last line; empty if no container had to stop."""
+    shutdown = pod.shutdown
+    if problems := list_problems(pod):
+        return "when deleted, " + "; ".join(clause for clause, _ in problems)
+    if shutdown is None or not shutdown.containers:
+        return ""
+    codes = [stop.exit_code for stop in shutdown.containers.values()]
+    if shutdown.duration_s is None or None in codes:
+        return "cannot tell how it stopped when deleted"
+    if shutdown.may_complete and shutdown.duration_s >= BRIEF_S:
+        return f"when deleted, it ended after {shutdown.duration_s:.0f} s, possibly by itself"
+    return f"when deleted, it stopped in {shutdown.duration_s:.0f} s"
