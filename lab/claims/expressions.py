@@ -102,12 +102,15 @@ class Result:
 
 
 def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
-    """Evaluate an expression that must be true or false."""
+    """Evaluate an expression that must be true or false. A measured list, such as ``killed``, is true unless empty."""
     result = evaluate_expression(expression, cell, view)
     if result.reason:
         return result
     if (value := operands.parse_boolean(result.value)) is not None:
         return Result(value=value, reads=result.reads)
+    is_measured_list = isinstance(result.value, _Record) and not result.value.is_mapping
+    if is_measured_list:
+        return evaluate_expression(f"len({expression}) > 0", cell, view)
     reason = f"{expression} is neither true nor false; write a comparison"
     return Result(value=None, reason=reason, reads=result.reads)
 

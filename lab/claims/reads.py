@@ -67,6 +67,17 @@ def list_reads(claim: Claim, shape: Mapping[str, Shape]) -> list[Read]:
     return list(dict.fromkeys(finder.reads))
 
 
+def list_words(claim: Claim) -> set[str]:
+    """Return the attributes and keys in a claim's expressions. They include the name of every value that it names."""
+    words = set()
+    for expression in list_expressions(claim):
+        for node in ast.walk(expression):
+            match node:
+                case ast.Attribute(attr=word) | ast.Constant(value=str(word)):
+                    words.add(word)
+    return words
+
+
 class _Finder:
     def __init__(self, view: _Part) -> None:
         self.reads: list[Read] = []

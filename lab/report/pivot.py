@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TypeVar
 
+from lab.claims.reads import list_words
 from lab.core.formatting import group_pairs
 from lab.core.model import Cell
 from lab.report.finding import Finding
@@ -26,12 +27,23 @@ def build_grids(finding: Finding, stage: str, section: Section = "main") -> list
     for attempt in finding.group.comparisons[stage].attempts:
         if attempt.observation is None:
             continue
-        for table in finding.stages[stage].tables(attempt.observation, finding.labels):
+        for table in _list_tables(finding, stage, attempt.observation):
             if table.section == section:
                 by_cell = tables.setdefault(table.index, {})
                 by_cell[attempt.cell] = table
     grids = [merge_tables(by_cell, finding.group.cells) for by_cell in tables.values()]
     return [grid for grid in grids if grid.columns]
+
+
+def _list_tables(finding: Finding, name: str, observation: object) -> list[Table]:
+    stage = finding.stages[name]
+    if stage.tables_for_claims is None:
+        return stage.tables(observation, finding.labels)
+    claimed: set[str] = set()
+    for claim in finding.claims:
+        if claim.stage == name:
+            claimed |= list_words(claim)
+    return stage.tables_for_claims(observation, finding.labels, claimed)
 
 
 def merge_tables(tables: Mapping[Cell, Table], known: Sequence[Cell]) -> Grid:

@@ -14,6 +14,7 @@ from functools import cache
 from lab.core.model import JSON
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
+from lab.manifest.workloads import get_mapping
 from lab.results import recorded
 from lab.results.store import Attempt
 
@@ -79,6 +80,15 @@ def _has_gates_from_two_sources(attempt: Attempt, experiment: Experiment) -> boo
     return any("=" in _get_upgrade(step, "kubelet") for step in steps)
 
 
+def _resizes_memory_limit(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a step waits for a resize that the kubelet refuses if the pod uses more memory."""
+    for step in recorded.read_steps(attempt):
+        limits = get_mapping(get_mapping(step, "resize"), "limits")
+        if "memory" in limits and not step.get("wait") and step.get("until", "settled") == "settled":
+            return True
+    return False
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -109,6 +119,12 @@ CHANGES = (
         name="featureGates",
         before="the cell's feature gates replaced those in the kubelet's configuration",
         affects=_has_gates_from_two_sources,
+    ),
+    Change(
+        revision=4,
+        name="resize",
+        before="a step waited until its deadline for a resize that the kubelet had refused",
+        affects=_resizes_memory_limit,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -5,7 +5,7 @@ Only ``collect`` does I/O. It saves raw output before anything parses it, so a s
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, Literal
 
@@ -161,6 +161,8 @@ class Stage(Generic[ObservationT]):
     quiet: bool = False
     measures_time: bool = True
     """Whether a pause of the run invalidates an attempt."""
+    tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
+    """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
     chart: Callable[[Axes, Columns, Labels], None] | None = None
 
     def view(self, observation: ObservationT) -> dict[str, Any]:

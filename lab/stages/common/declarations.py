@@ -145,16 +145,28 @@ class Record(Generic[T]):
 
     def list_table_values(self, item: T) -> list[Value]:
         """Return the rows that have a ``table_order``, in that order."""
-        values = [value for value in self.select_tabulated().list_values(item) if value.table_order]
+        values = self.select(lambda field: bool(field.table_order)).list_values(item)
         return sorted(values, key=lambda value: value.table_order)
 
-    def select_tabulated(self) -> Record[T]:
-        """Return the record without the fields that no table shows, whose sources take time to find."""
+    def select(self, is_wanted: Callable[[Field[Any]], bool], *, with_keyed: bool = False) -> Record[T]:
+        """Return the record with only some fields, because sources take time to find.
+
+        ``with_keyed`` keeps those whose names depend on the experiment or the node.
+        """
+
+        def reduce(declaration: Any) -> Any:
+            return replace(declaration, record=declaration.record.select(is_wanted, with_keyed=with_keyed))
+
         kept: list[Declaration[T]] = []
         for declaration in (*self.listed, *self.extras):
-            if isinstance(declaration, Include | Nested | Collection):
-                kept.append(replace(declaration, record=declaration.record.select_tabulated()))
-            elif isinstance(declaration, Field) and declaration.table_order:
+            if isinstance(declaration, Collection) and declaration.unlisted:
+                kept.append(replace(reduce(declaration), unlisted=reduce(declaration.unlisted)))
+            elif isinstance(declaration, Include | Nested | Collection):
+                kept.append(reduce(declaration))
+            elif isinstance(declaration, Field):
+                if is_wanted(declaration):
+                    kept.append(declaration)
+            elif isinstance(declaration, FieldPerKey) and with_keyed:
                 kept.append(declaration)
         return Record(kept, locate=self.locate)
 

@@ -30,6 +30,7 @@ class Ending:
     shutdown_s: float | None
     source: str
     terminations: Mapping[str, Event]
+    oom_kills: Sequence[Event]
     logs: Mapping[str, Sequence[container_logs.Instance]]
     """The last instances of every container that has one, the newest last. Only pods with real images have logs."""
 
@@ -289,6 +290,7 @@ def _find_endings(
             shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
             source=timeline.locate_shutdown(uid),
             terminations=timeline.find_terminations(uid),
+            oom_kills=[event for event in timeline.events if event.uid == uid and event.kind is Kind.OOM_KILL],
             logs=logs.get(uid, {}),
         )
     return endings

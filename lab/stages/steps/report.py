@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 
 from lab.observe.engine import Engine
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
-from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, format_range, label_pods
+from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, label_pods
 from lab.stages.common.real_images import UNREPRESENTATIVE
-from lab.stages.kernel import format_file, format_with_unit
+from lab.stages.kernel import format_file
 from lab.stages.qos_class import choose_tone
 from lab.stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
-from lab.stages.steps.values import POD
+from lab.stages.steps.value_rows import list_value_entries
 
-ROUTINE = (Kind.STARTED, Kind.READY, Kind.UNREADY)
+ROUTINE = (Kind.STARTED, Kind.READY)
+CLOCK = "Times are seconds since the first event of the stage, which is usually the start of its first container"
 WITH_MESSAGE = (
     Kind.REJECTED,
     Kind.PREEMPTED,
@@ -45,11 +46,10 @@ class _ChangeFilter:
         return entries
 
 
-def tables(results: StepResults, labels: Labels) -> list[Table]:
-    """Return the outcome and the events of every step, and the pods and values that it changed."""
+def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
+    """Return the outcome and the events of every step, and the pods and values that it changed or that claims read."""
     outcomes = []
     states: list[Entry] = []
-    values: list[Entry] = []
     changes = _ChangeFilter()
     snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
     names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
@@ -59,15 +59,11 @@ def tables(results: StepResults, labels: Labels) -> list[Table]:
         for pod, label in label_pods(pods, labels):
             state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
             states += changes.hide_unchanged(state)
-            for value in POD.list_table_values(pods[pod]):
-                text = format_with_unit(value.value, value.unit)
-                entry = Entry((name, label, value.quantity), text)
-                values += changes.hide_unchanged([entry])
     return [
         Table(("Step",), outcomes),
-        Table(("Step", "Pod", "Event"), list(_iter_events(results, labels))),
+        Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
         Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
-        Table(("Step", "Pod", "New or changed value"), values),
+        Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),
     ]
 
 
@@ -93,33 +89,39 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
     """Yield the time of every event. Equal events of one step, such as the kills of several processes, share a row."""
     known_times = []
     for step in results.steps.values():
-        known_times += [event.time_s for event in _get_events(step) if event.time_s]
+        for event in _get_events(step):
+            known_times += [time_s for time_s in (event.first_time_s, event.time_s) if time_s]
     origin = min(known_times, default=0.0)
 
     # These fix the order of the steps, whichever version has an event first.
     for name in results.steps:
         yield Entry((name, "", ""), "", is_default=True)
 
-    times: dict[tuple[str, str, str], list[float | None]] = {}
+    rows: dict[tuple[str, str, str], list[Event]] = {}
     for step in results.steps.values():
         for event in _get_events(step):
-            if event.kind in ROUTINE:
-                continue
-            row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
-            elapsed_s = event.time_s - origin if event.time_s else event.time_s
-            times.setdefault(row, []).append(elapsed_s)
-    for row, seconds in times.items():
-        yield Entry(row, _format_times(seconds))
+            if event.kind not in ROUTINE:
+                row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
+                rows.setdefault(row, []).append(event)
+    for row, events in rows.items():
+        yield Entry(row, _format_times(events, origin))
 
 
-def _format_times(seconds: Sequence[float | None]) -> str:
-    if all(second is None for second in seconds):
+def _format_times(events: Sequence[Event], origin: float) -> str:
+    """Return ``at 5 s``, or for repetitions ``from 5 to 9 s (3 times)``."""
+    total = sum(event.count for event in events)
+    repeated = [event for event in events if event.count > 1]
+    times = [event.time_s for event in events] + [event.first_time_s for event in repeated]
+    seconds = [f"{time_s - origin:.0f}" for time_s in sorted(filter(None, times))]
+    if not seconds:
         text = "time unknown"
+    elif any(event.first_time_s is None for event in repeated):
+        text = f"until {seconds[-1]} s"
+    elif seconds[0] == seconds[-1]:
+        text = f"at {seconds[0]} s"
     else:
-        text = f"at {format_range(seconds, '{:.0f}')} s"
-    if len(seconds) > 1:
-        text += f" ({len(seconds)} times)"
-    return text
+        text = f"from {seconds[0]} to {seconds[-1]} s"
+    return text if total == 1 else f"{text} ({total} times)"
 
 
 def _describe_event(event: Event) -> str:

@@ -23,6 +23,8 @@ _FAILING = "cannot start"
 ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
 """The resizable resources, with the granularity of their cgroup limits."""
 PROBE_FAILURE = re.compile(r"^container \S+ is not ready: \w+ probe failed")
+NO_STATISTICS = re.compile(r"missing (pod|container).* memory usage|unable to read memory usage")
+"""The kubelet cannot lower a memory limit until it has statistics of a new pod."""
 NOT_READY = "node.kubernetes.io/not-ready"
 
 
@@ -45,6 +47,7 @@ class SettleWatch:
         states = _select_transient_states(pods)
         blocked = {name: state for name, state in states.items() if state in (UNSCHEDULABLE, RESIZE_PENDING)}
         failing = self._find_failing({name: pods[name] for name in states if name not in blocked})
+        failing |= _find_refused_resizes(pods)
         if blocked and self._is_node_starting():
             blocked = {}
         self._announce(failing)
@@ -96,6 +99,18 @@ class SettleWatch:
 def _select_transient_states(pods: Mapping[str, JSON]) -> dict[str, str]:
     states = {name: get_transient_state(pod) for name, pod in pods.items()}
     return {name: state for name, state in states.items() if state}
+
+
+def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, str]:
+    """Return the kubelet's error for the current resize of each pod. It tries again only about once a minute."""
+    refused = {}
+    for name, pod in pods.items():
+        condition = read_status(pod).find("PodResizeInProgress")
+        is_current = condition.observed_generation in (None, pod["metadata"].get("generation"))
+        is_refusal = condition.reason == "Error" and not NO_STATISTICS.search(condition.message)
+        if is_current and is_refusal and get_transient_state(pod) == RESIZING:
+            refused[name] = f"{condition.reason}: {condition.message}"
+    return refused
 
 
 def _describe_unsettled(states: Mapping[str, str], reasons: Mapping[str, str]) -> str:

@@ -176,5 +176,6 @@ STAGE = Stage(
     parse=parse,
     record=RECORD,
     tables=tables,
+    tables_for_claims=tables,
     notes=notes,
 )

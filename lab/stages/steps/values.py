@@ -9,12 +9,13 @@ from typing import Any
 from lab.core.partial_text import Gap, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
-from lab.observe.timeline import REJECTED, UNKNOWN_CONTAINER, Event, Kind
+from lab.observe.timeline import REJECTED, UNKNOWN_CONTAINER, Event, Kind, parse_time
 from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
     NOT_COMPARED,
     SAMPLED,
+    Alias,
     Collection,
     Each,
     Field,
@@ -72,6 +73,26 @@ class Termination:
 def _find_termination(item: StepContainer) -> Termination | None:
     event = item.pod.ending.terminations.get(item.listed.name)
     return Termination(event, item.locate) if event else None
+
+
+def _count_oom_kills(item: StepContainer) -> int | None:
+    victims = [event.container for event in item.pod.ending.oom_kills]
+    has_run = item.listed.status.ids or item.listed.status.terminations
+    if UNKNOWN_CONTAINER in victims or not has_run:
+        return None
+    return victims.count(item.listed.name)
+
+
+def _locate_oom_kills(item: StepContainer) -> str:
+    sources = [event.source for event in item.pod.ending.oom_kills if event.container == item.listed.name]
+    return next(filter(None, sources), "") or item.locate()
+
+
+def _compute_run_s(item: StepContainer) -> float | None:
+    ended = item.listed.status.last_termination
+    started_s = parse_time(ended.started_at)
+    finished_s = parse_time(ended.finished_at)
+    return finished_s - started_s if started_s and finished_s else None
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,6 +254,10 @@ CONTAINER = Record[StepContainer](
         Field("ready", lambda item: item.listed.status.ready, lambda item: item.locate("ready")),
         Field("started", lambda item: item.listed.status.started, lambda item: item.locate("started")),
         Include(LOGS, lambda item: item.pod.ending.logs.get(item.listed.name)),
+        # The names that the watch stage has.
+        Field("reason", lambda item: item.listed.status.reason, StepContainer.locate, rule=NOT_COMPARED),
+        Field("oom_kills", _count_oom_kills, _locate_oom_kills, rule=pod_values.COUNTER),
+        Field("run_s", _compute_run_s, StepContainer.locate, unit="s", rule=SHUTDOWN),
     ],
     locate=CONTAINER_TITLE,
 )
@@ -265,6 +290,7 @@ POD = Record[PodSnapshot](
     extras=[
         Include(SHUTDOWN_TIME, lambda pod: pod.ending),
         Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions")),
+        Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
     ],
     locate=locate_pod,
 )

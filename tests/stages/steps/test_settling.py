@@ -85,6 +85,21 @@ def test_a_transient_reason_is_waited_out(ctx, first, at):
     assert ctx.now == at
 
 
+@pytest.mark.parametrize(
+    ("message", "generation", "at"),
+    [
+        ("a limit below current usage", 3, 15),
+        ("missing pod memory usage", 3, 120),
+        ("a limit below current usage", 2, 120),
+    ],
+)
+def test_a_refused_resize_ends_the_wait(ctx, message, generation, at):
+    condition = {"type": "PodResizeInProgress", "reason": "Error", "message": message, "observedGeneration": generation}
+    with pytest.raises(PodsStuck, match=message):
+        settle(ctx, pod(conditions=[condition]))
+    assert ctx.now == at
+
+
 def test_a_missing_image_is_not_a_result(ctx):
     with pytest.raises(WaitTimeout, match="ErrImageNeverPull"):
         settle(ctx, waiting("ErrImageNeverPull"))
