@@ -14,7 +14,7 @@ from functools import cache
 from lab.core.model import JSON
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results import recorded
 from lab.results.store import Attempt
 
@@ -89,6 +89,18 @@ def _resizes_memory_limit(attempt: Attempt, experiment: Experiment) -> bool:
     return False
 
 
+def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether a pod runs a postStart hook. Without real images, the lab removes hooks."""
+    if not experiment.node.real_images:
+        return False
+    for name in experiment.pods:
+        spec = experiment.render_spec(name)
+        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+            if get_mapping(container, "lifecycle").get("postStart"):
+                return True
+    return False
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -125,6 +137,12 @@ CHANGES = (
         name="resize",
         before="a step waited until its deadline for a resize that the kubelet had refused",
         affects=_resizes_memory_limit,
+    ),
+    Change(
+        revision=4,
+        name="postStart",
+        before="the lab kept waiting for a pod that was in its postStart hook",
+        affects=_has_post_start_hook,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

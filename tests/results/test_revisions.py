@@ -139,3 +139,25 @@ def test_an_attempt_whose_kubelet_lost_its_own_gates_is_set_apart(make_lab, case
     lab = make_lab(cases)
     old = measure(lab, OLD.with_change("A=true@kubelet"), extra={REVISION: 2})
     assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected
+
+
+HOOK = {"postStart": {"sleep": {"seconds": 30}}}
+REAL_IMAGES = "[node]\nreal_images = true\n"
+
+
+@pytest.mark.parametrize(
+    ("node", "lifecycle", "expected"),
+    [(REAL_IMAGES, HOOK, ["postStart"]), (REAL_IMAGES, {}, []), ("", HOOK, [])],
+)
+def test_an_earlier_attempt_that_waited_for_a_hook_gets_its_own_table(make_lab, tmp_path, node, lifecycle, expected):
+    # With this field, release 0.5.0 rendered the same pod, so the stamp does not set its attempts apart.
+    containers = [{"name": "app", "image": "any", "lifecycle": lifecycle}]
+    write_pod(tmp_path, containers=containers, automountServiceAccountToken=False)
+    lab = make_lab(node + START)
+    new = measure_steps(lab, NEW, "this one")
+    raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables})}
+    old = measure(lab, OLD, stage=STEPS, raw=raw, extra={**new.extra, REVISION: 3})
+
+    assert list_missed_changes(new, lab.experiment) == ()
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected
+    assert len(select_stored(lab).groups) == 1 + len(expected)
