@@ -66,6 +66,10 @@ AREAS = {
             "tests/experiment/test_substitution_records.py",
         ],
     ),
+    "limits": (
+        {f"lab.stages.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
+        ["tests/stages/limits"],
+    ),
     "revisions": ({"lab.results.revisions": ["*"]}, ["tests/results"]),
     "masking": (
         {

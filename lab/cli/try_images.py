@@ -26,7 +26,6 @@ from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.common.context import REJECTED_OBJECTS
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.limits.rounds import Round, parse_round
-from lab.stages.limits.trials import is_out_of_heap
 from lab.stages.watch import stage
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
 
@@ -185,15 +184,18 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round], *, is_hook
     is_rising = _is_rising(name, rounds)
     if any(pod.jvm_kills for pod in pods):
         line += f" That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
-    if any(map(_is_out_of_memory, pods)):
+    is_thrashing = any(_list_thrashing(watch, name) for watch in rounds.values())
+    if is_thrashing or any(map(_was_oom_killed, pods)):
         line += " Add --find-limit to test higher limits."
+    elif any(map(_has_failed_under_limit, pods)):
+        line += " Add --find-limit to test whether its memory limit is the cause."
     elif is_rising:
         line += " Use a longer --duration, or --find-limit."
     shutdowns = {version: try_shutdown.describe(watch.pods[name]) for version, watch in rounds.items()}
     if sentence := _join_versions(shutdowns):
         line += f" {sentence[0].upper()}{sentence[1:]}."
     is_unfinished = is_hook and any(outcome != "completed" for outcome in outcomes.values())
-    has_doubts = is_rising or is_unfinished or any(map(try_shutdown.list_problems, pods))
+    has_doubts = is_rising or is_thrashing or is_unfinished or any(map(try_shutdown.list_problems, pods))
     style = "yellow" if has_doubts else "green"
     if any(choose_exit_code(pod) != EXIT_OK for pod in pods):
         style = "bold red"
@@ -207,10 +209,7 @@ def _describe_outcome(watch: Round, name: str, *, is_hook: bool) -> str:
         return "has not completed, and Helm waits for that"
     if is_hook and pod.has_trouble and _has_started_early(pod, watch):
         outcome += ", but it started before all other pods were ready"
-    doubts = []
-    for key, container in pod.containers.items():
-        if is_out_of_heap(container):
-            doubts.append(f"container {key} ran out of heap")
+    doubts = _list_thrashing(watch, name)
     for key, growth in watch.find_growth(name).items():
         doubts.append(f"the memory of container {key} is still rising: {growth.describe()}")
     if outcome == "ready" and watch.list_undersampled(name):
@@ -240,8 +239,26 @@ def _find_completion_s(pod: WatchedPod) -> float:
     return _find_first_s(pod, Kind.TERMINATED) if has_completed else math.inf
 
 
-def _is_out_of_memory(pod: WatchedPod) -> bool:
-    return any(item.find(Kind.OOM_KILL) or is_out_of_heap(item) for item in pod.containers.values())
+def _list_thrashing(watch: Round, pod: str) -> list[str]:
+    clauses = []
+    for name, container in watch.pods[pod].containers.items():
+        if not container.has_failed and (thrashing := watch.find_thrashing(pod, name)):
+            clauses.append(f"container {name} is short of memory: it {thrashing.describe()}")
+    return clauses
+
+
+def _was_oom_killed(pod: WatchedPod) -> bool:
+    return any(container.find(Kind.OOM_KILL) for container in pod.containers.values())
+
+
+def _has_failed_under_limit(pod: WatchedPod) -> bool:
+    """Return whether a program has exited with an error, as a runtime does when its heap is full."""
+    for container in pod.containers.values():
+        has_limit = container.usage.limit_mib or pod.usage.limit_mib
+        was_stopped = pod.was_evicted or container.find(Kind.PROBE_KILL, Kind.HOOK_FAILED)
+        if has_limit and container.has_failed and container.run_s and container.exit_code and not was_stopped:
+            return True
+    return False
 
 
 def _show_grouped(lines: Iterable[tuple[str, str]], total: int, style: str) -> None:

@@ -15,7 +15,16 @@ from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags
 from lab.cli.scan import RenderOption
 from lab.cli.try_plan import TryFlags, check_flags, make_plan
-from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, CleanupError, NodeError, combine_exit_codes
+from lab.core.model import (
+    EXIT_NODE,
+    EXIT_OK,
+    EXIT_UNKNOWN,
+    CleanupError,
+    Interrupted,
+    LabError,
+    NodeError,
+    combine_exit_codes,
+)
 from lab.core.texts import printable
 from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
@@ -58,7 +67,7 @@ def try_pod(
         typer.Option("--duration", min=1, max=86400, metavar="SECONDS", help="For --real-images (default: 30)."),
     ] = None,
     find_limit: Annotated[
-        bool, typer.Option("--find-limit", help="For --real-images: raise memory limits until the pods survive.")
+        bool, typer.Option("--find-limit", help="For --real-images: search for memory limits that work.")
     ] = False,
     image_archive: Annotated[
         list[str] | None,
@@ -159,10 +168,23 @@ def _try_on_nodes(
     kept: list[str] = []
     with tempfile.TemporaryDirectory(prefix="lab-try-") as folder, console.closing_lines(kept):
         plan, lab = make_plan(valid, Path(folder), flags, nodes)
-        readings, run_code = _run_pods(plan, lab, kept.append)
+        try:
+            readings, run_code = _run_pods(plan, lab, kept.append)
+        except (Interrupted, LabError):
+            if flags.find_limit:
+                _show_unfinished_search(valid, plan, lab, flags)
+            raise
         answer_code = _show_answer(valid, readings, flags)
         show_unevaluated(skipped)
     return combine_exit_codes([code, run_code, answer_code])
+
+
+def _show_unfinished_search(workloads: Sequence[Workload], plan: Plan, lab: Lab, flags: TryFlags) -> None:
+    from lab.cli import try_limit
+    from lab.runner.run import read_results
+
+    for reading in read_results(plan, lab, ()):
+        try_limit.show_unfinished(_choose_titles(workloads), reading, is_kept=flags.results is not None)
 
 
 def _show_rejection(workload: Workload) -> bool:

@@ -1,9 +1,9 @@
-"""Parse the memory samples of pods and containers, and decide whether memory is still rising."""
+"""Parse the memory samples of pods and containers, and decide whether memory is still rising or too tight."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import MIB
 from lab.observe.lines import filter_by_kind, parse_records
@@ -12,16 +12,24 @@ LEAST_SAMPLES = 6
 """With fewer, the three parts of a watch cannot be compared."""
 NOISE_MIB = 1.0
 NOISE_SHARE = 0.01
+REREAD_SHARE = 0.1
+"""The share of its memory that a container may read from disk again in the second half of its run."""
+STALL_SHARE = 0.2
+"""The share of that time for which it may wait for memory."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Sample:
-    """One reading of a cgroup. ``used_mib`` cannot be reclaimed without swap. A pod has no ``instance``."""
+    """One reading of a cgroup; see node-scripts/pod_memory.py. A pod has no ``instance``."""
 
     time_s: float
     instance: str
     used_mib: float
     cache_mib: float
+    shared_mib: float = 0.0
+    shared_size_mib: float = 0.0
+    reread_mib: float | None = None
+    stall_s: float | None = None
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -31,10 +39,31 @@ class Growth:
     from_mib: float
     to_mib: float
     seconds: float
+    final_mib: float | None = None
+    """Where it will end, if it only fills shared memory of a fixed size."""
 
     def describe(self) -> str:
         """Return a text such as ``62 to 95 MiB in the last 10 s``."""
-        return f"{self.from_mib:.0f} to {self.to_mib:.0f} MiB in the last {self.seconds:.0f} s"
+        text = f"{self.from_mib:.0f} to {self.to_mib:.0f} MiB in the last {self.seconds:.0f} s"
+        if self.final_mib is None:
+            return text
+        return f"{text}, towards {self.final_mib:.0f} MiB when its shared memory is full"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Thrashing:
+    """What a lack of memory has cost a container within ``seconds``."""
+
+    reread_mib: float
+    stall_s: float
+    seconds: float
+
+    def describe(self) -> str:
+        """Return a text such as ``read 114 MiB from disk again and stalled for 0.4 of 15 s``."""
+        stalled = f"stalled for {self.stall_s:.1f} of {self.seconds:.0f} s"
+        if self.reread_mib < NOISE_MIB:
+            return stalled
+        return f"read {self.reread_mib:.0f} MiB from disk again and {stalled}"
 
 
 def parse_samples(text: str) -> dict[tuple[str, str], list[Sample]]:
@@ -46,9 +75,17 @@ def parse_samples(text: str) -> dict[tuple[str, str], list[Sample]]:
             instance=record["id"] or "",
             used_mib=record["used"] / MIB,
             cache_mib=record["cache"] / MIB,
+            shared_mib=record.get("shared", 0) / MIB,
+            shared_size_mib=record.get("shared_size", 0) / MIB,
+            reread_mib=_divide(record.get("reread"), MIB),
+            stall_s=_divide(record.get("stall_us"), 1_000_000),
         )
         samples.setdefault((record["uid"], record["container"]), []).append(sample)
     return samples
+
+
+def _divide(count: int | None, unit: int) -> float | None:
+    return None if count is None else count / unit
 
 
 def select_last_instance(samples: Sequence[Sample]) -> list[Sample]:
@@ -57,7 +94,22 @@ def select_last_instance(samples: Sequence[Sample]) -> list[Sample]:
 
 
 def find_growth(samples: Sequence[Sample]) -> Growth | None:
-    """Return the growth in the last third of at least ``LEAST_SAMPLES`` samples, if there is any.
+    """Return the growth in the last third of at least ``LEAST_SAMPLES`` samples, if there is any."""
+    growth = _find_rise(samples)
+    if growth is None:
+        return None
+    last_half = samples[len(samples) // 2 :]
+    sizes = [sample.shared_size_mib for sample in last_half]
+    has_fixed_size = min(sizes) > 0 and max(sizes) - min(sizes) <= max(NOISE_MIB, NOISE_SHARE * max(sizes))
+    private = [replace(sample, used_mib=sample.used_mib - sample.shared_mib) for sample in samples]
+    if not has_fixed_size or _find_rise(private, NOISE_SHARE * growth.to_mib):
+        return growth
+    private_mib = max(sample.used_mib for sample in private[len(samples) // 2 :])
+    return replace(growth, final_mib=private_mib + max(sizes))
+
+
+def _find_rise(samples: Sequence[Sample], least_noise_mib: float = 0) -> Growth | None:
+    """Compare the last third of the samples with the earlier ones.
 
     Two comparisons are needed. A new maximum finds memory that rises in steps. A risen minimum finds a leak below
     the peak of the start-up. Neither is true for the sawtooth of a garbage collector.
@@ -67,7 +119,7 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     last_third = len(levels) - 2 * sixth
     end_count = min(3, sixth)
     end = min(levels[-end_count:])
-    noise = max(NOISE_MIB, NOISE_SHARE * end)
+    noise = max(NOISE_MIB, NOISE_SHARE * end, least_noise_mib)
     before = max(levels[last_third - sixth : last_third])
     has_new_maximum = end > max(levels[:last_third]) + noise
     has_risen_minimum = min(levels[-sixth:]) > before + noise
@@ -76,6 +128,29 @@ def find_growth(samples: Sequence[Sample]) -> Growth | None:
     start = samples[last_third - 1]
     seconds = samples[-1].time_s - start.time_s
     return Growth(from_mib=start.used_mib, to_mib=levels[-1], seconds=seconds)
+
+
+def has_pressure_counters(samples: Sequence[Sample]) -> bool:
+    """Return whether :func:`find_thrashing` has both of its counters."""
+    return any(sample.reread_mib is not None and sample.stall_s is not None for sample in samples)
+
+
+def find_thrashing(samples: Sequence[Sample]) -> Thrashing | None:
+    """Return the cost of a lack of memory between the first and the last sample, unless it is negligible."""
+    if len(samples) < 2:
+        return None
+    seconds = samples[-1].time_s - samples[0].time_s
+    reread_mib = _measure_increase([sample.reread_mib for sample in samples])
+    stall_s = _measure_increase([sample.stall_s for sample in samples])
+    size_mib = max(sample.used_mib + sample.cache_mib for sample in samples)
+    if reread_mib <= max(NOISE_MIB, REREAD_SHARE * size_mib) and stall_s <= STALL_SHARE * seconds:
+        return None
+    return Thrashing(reread_mib=reread_mib, stall_s=stall_s, seconds=seconds)
+
+
+def _measure_increase(counts: Sequence[float | None]) -> float:
+    known = [count for count in counts if count is not None]
+    return known[-1] - known[0] if known else 0.0
 
 
 def estimate_peak(peak_mib: float | None, samples: Sequence[Sample]) -> float | None:

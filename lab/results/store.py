@@ -222,6 +222,10 @@ class AttemptWriter:
             file.write(mask_secrets(text).encode("utf-8", errors="surrogateescape"))
         self._raw_files.append(f"raw/{name}")
 
+    def has(self, name: str) -> bool:
+        """Return whether a raw file has been saved."""
+        return f"raw/{name}" in self._raw_files
+
     def seal(self) -> Attempt:
         """Complete the attempt and store it under the next free number."""
         with name_failure(self._folder):

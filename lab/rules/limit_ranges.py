@@ -51,10 +51,11 @@ def find_violations(
     for constraint in constraints:
         for title, resources in subjects[constraint.scope]:
             if problem := _check(constraint, resources, notation):
-                yield f"{title} has {problem}, but {_describe(constraint, notation)}"
+                yield f"{title} has {problem}, but {describe_constraint(constraint, notation)}"
 
 
-def _describe(constraint: Constraint, notation: Notation) -> str:
+def describe_constraint(constraint: Constraint, notation: Notation) -> str:
+    """Return a clause such as ``LimitRange small sets a max of 1Gi per Pod``."""
     if constraint.key in ("min", "max"):
         bound = notation.format(constraint.resource, constraint.value)
     else:

@@ -76,11 +76,11 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
 
 
 def add_room_to_grow(experiment: Experiment, workloads: Sequence[Workload]) -> Experiment:
-    """Return the experiment with a node on which the memory limits can be doubled twice, if this machine allows.
+    """Return the experiment with a node on which all memory limits can be doubled four times, if this machine allows.
 
     A leak fills the node, so it gets at most half of this machine's memory.
     """
-    wanted_mib = min(4 * measure_limits(workloads).memory_mib + SYSTEM_MIB, _read_host_mib() // 2)
+    wanted_mib = min(16 * measure_limits(workloads).memory_mib + SYSTEM_MIB, _read_host_mib() // 2)
     memory_mib = max(wanted_mib, experiment.node.memory_mib or 0)
     return replace(experiment, node=structs.replace(experiment.node, memory_mib=memory_mib))
 

@@ -8,6 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.claims.judge import PROBLEM
 from lab.core.model import (
     EXIT_INTERRUPTED,
     EXIT_LEFT_BEHIND,
@@ -21,6 +22,7 @@ from lab.core.model import (
 from lab.kubernetes.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
+from lab.results.revisions import CURRENT, find_revision
 from lab.runner.lifecycle import measure_cell
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
@@ -220,3 +222,22 @@ def test_the_folder_holds_no_token_or_key(lab):
     assert files["journal.log"].endswith("the last line\n")
     for secret in [*key_lines[1:-1], *tokens, "QUklWQVRF"]:
         assert not any(secret in text for text in files.values())
+
+
+@pytest.mark.parametrize("end", [interrupt, raising(NodeFault("the kubelet exited"))], ids=["signal", "fault"])
+@pytest.mark.parametrize("saved", ["round.json", "other.json"])
+def test_a_stage_that_has_passed_its_checkpoint_is_stored_as_failed(lab, end, saved):
+    def collect(ctx):
+        ctx.save(saved, "{}")
+        end()
+
+    code = run(plan(replace(replaying("class"), collect=collect, checkpoint="round.json")), lab)
+
+    assert code == (EXIT_INTERRUPTED if end is interrupt else EXIT_NODE)
+    stored = [attempt.raw().keys() >= {saved, PROBLEM} for attempt in lab.store.attempts()]
+    assert stored == ([True] if saved == "round.json" else [])
+
+
+def test_an_attempt_records_the_revision_that_measured_it(lab):
+    run(plan(replaying("class")), lab)
+    assert [find_revision(attempt) for attempt in lab.store.attempts()] == [CURRENT]

@@ -161,6 +161,8 @@ class Stage(Generic[ObservationT]):
     quiet: bool = False
     measures_time: bool = True
     """Whether a pause of the run invalidates an attempt."""
+    checkpoint: str = ""
+    """A raw file. Once it is saved, the attempt is stored even after a signal or a fault of the node, as failed."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
     """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
     chart: Callable[[Axes, Columns, Labels], None] | None = None

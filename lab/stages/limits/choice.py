@@ -1,4 +1,18 @@
-"""Choose the next memory limit of one container from its trials so far."""
+"""Choose the next memory limit of one container from its trials so far.
+
+A program that holds 180 MiB is written with a limit of 64Mi. The kernel kills it, so its peak is the guide::
+
+    64Mi killed, 128Mi killed, 256Mi survived with a peak of 180 MiB  ->  180 and 25 %, rounded up: 232Mi
+
+A runtime that sizes its heap from the limit exits by itself, and its peak says little. Only limits are evidence::
+
+    128Mi failed, 3400Mi (the highest allowed) survived  ->  memory may be the cause
+    256Mi survived, 181Mi failed                         ->  it is: the failure came back
+    215Mi survived                                       ->  215 and 25 %, rounded up: 272Mi
+
+The *floor* is the highest limit that was too low, here 181Mi. The bisection ends when the recommendation, less a
+third, is not above the floor. Had the failure not come back, 128Mi would have been tried again, as a *control*.
+"""
 
 from __future__ import annotations
 
@@ -8,34 +22,49 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 MARGIN = 0.25
-STEP_MIB = 16
+WASTE = 1.5
+"""A recommendation stays below this multiple of a size that is not enough."""
+PEAK_NOISE = 0.02
+"""A peak may be higher by this share in the next round without costing another one."""
 LEAST_MIB = 32
 """The container runtime itself needs about a third of this to start a container."""
-CLOSE_ENOUGH = 1.15
-"""A limit that was just survived is not lowered by less than this factor."""
-BRACKET = 1.3
-"""The bisection ends when the lowest limit that was survived is within this factor of one that was not."""
+MUCH_HIGHER = 8
+"""A container that also fails under this multiple of its limit has another problem."""
 NO_LIMIT = math.inf
 
 
-class Outcome(enum.Enum):
+class TrialOutcome(enum.Enum):
     """What became of a container in one round."""
 
     KILLED = "OOM-killed"
-    OUT_OF_HEAP = "out of heap"
-    STARVED = "failed"
-    """It failed in another way, under a limit below ``LEAST_MIB`` or below one that it has survived."""
+    THRASHED = "thrashed"
+    """It kept reading its files from disk, or stalled on memory."""
+    OUTGROWING = "outgrowing"
+    """It is filling shared memory that will not fit."""
+    FAILED = "failed"
+    """It exited with an error, restarted, did not start or is not ready. Only other trials can tell why."""
     SURVIVED = "survived"
     UNSETTLED = "not settled"
     """It survived, but may not survive a longer watch."""
-    BROKEN = "failed for another reason"
+    BLOCKED = "blocked"
+    """Another container of its pod has failed, or kept it from starting."""
     UNDECIDED = "undecided"
-    """Another container ran out of memory, which ended the round or may have made this one fail."""
+    """The round ended early, was too short, or another container may have made this one fail."""
 
     @property
-    def is_out_of_memory(self) -> bool:
-        """Whether the limit was too low."""
-        return self in (Outcome.KILLED, Outcome.OUT_OF_HEAP, Outcome.STARVED)
+    def is_shortage(self) -> bool:
+        """Whether the kernel's counters show that the limit was too low."""
+        return self in (TrialOutcome.KILLED, TrialOutcome.THRASHED, TrialOutcome.OUTGROWING)
+
+    @property
+    def is_failure(self) -> bool:
+        """Whether the container did not work."""
+        return self.is_shortage or self is TrialOutcome.FAILED
+
+    @property
+    def is_survival(self) -> bool:
+        """Whether the container worked until the end of the round."""
+        return self in (TrialOutcome.SURVIVED, TrialOutcome.UNSETTLED)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,85 +72,191 @@ class Trial:
     """One round of one container. ``peak_mib`` is without the page cache; ``detail`` explains a bad outcome."""
 
     limit_mib: float
-    outcome: Outcome
+    outcome: TrialOutcome
     peak_mib: float | None = None
+    cached_peak_mib: float | None = None
+    """The peak with the page cache."""
+    final_mib: float | None = None
+    """The memory that it will use once its shared memory is full, if it is still filling that."""
     run_s: float | None = None
+    duration_s: float = 0.0
     detail: str = ""
-    has_started: bool = True
     has_completed: bool = False
     is_slow: bool = False
     """Whether it is not ready, although nothing in its pod has failed."""
+    failed_with: Sequence[str] = ()
+    """The containers that failed in the same round, and on which it may depend."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+class Basis(enum.Enum):
+    """What the margin is added to."""
+
+    PEAK = enum.auto()
+    SHARED_MEMORY = enum.auto()
+    CACHED_PEAK = enum.auto()
+    LIMIT = enum.auto()
+
+
+@dataclass(frozen=True, slots=True)
 class Need:
-    """The memory to which the margin is added, and the trial that showed it: as its peak, or else as its limit."""
+    """The memory that is enough."""
 
     size_mib: float
-    trial: Trial
-    is_peak: bool
+    basis: Basis
 
 
-def choose_limit(trials: Sequence[Trial], least_mib: float, most_mib: float) -> float:
-    """Return the limit to test next. If it is that of the last trial, the search has ended."""
-    last = trials[-1]
-    floor_mib = find_floor(trials)
-    if not floor_mib and trials[0].limit_mib != NO_LIMIT:
+class Purpose(enum.Enum):
+    """Why a limit is tested."""
+
+    RAISE = enum.auto()
+    PROBE = enum.auto()
+    """To see whether a failure goes away under the highest limit that is allowed."""
+    CONTROL = enum.auto()
+    """To see whether that failure comes back under its old limit."""
+    BISECT = enum.auto()
+    CONFIRM = enum.auto()
+    """It is the answer if the container survives it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """The limit to test next, if the node and the LimitRanges allow it."""
+
+    limit_mib: float
+    purpose: Purpose
+
+
+def choose_limit(trials: Sequence[Trial], least_mib: float = 0) -> Wish:
+    """Return the limit to test next. ``least_mib`` is the lowest one to recommend."""
+    failures = list_failures(trials)
+    written_mib = trials[0].limit_mib
+    if not failures and (written_mib != NO_LIMIT or not list_survivors(trials)):
         # A limit that works is the user's decision.
-        return last.limit_mib
+        return Wish(written_mib, Purpose.CONFIRM)
+    floor = find_floor(trials)
+    if floor and not list_survivors(trials):
+        if floor.outcome is TrialOutcome.FAILED:
+            return Wish(NO_LIMIT, Purpose.PROBE)
+        return Wish(_recommend(floor.final_mib or 0, 2 * floor.limit_mib), Purpose.RAISE)
     need = find_need(trials)
-    if need is None:
-        wanted_mib = _narrow_down(trials, floor_mib)
+    if floor and not is_proven(trials) and floor.failed_with:
+        return Wish(floor.limit_mib, Purpose.CONTROL)
+    if floor and (between_mib := _bisect(floor.limit_mib, need, least_mib)):
+        return Wish(between_mib, Purpose.BISECT)
+    if floor and not is_proven(trials):
+        return Wish(floor.limit_mib, Purpose.CONTROL)
+    return Wish(_add_margin(trials[-1].limit_mib, need, least_mib), Purpose.CONFIRM)
+
+
+def list_failures(trials: Sequence[Trial]) -> list[Trial]:
+    """Return the trials that speak against their limit. A failure does not if a control has survived that limit."""
+    failures = []
+    for index, trial in enumerate(trials):
+        later = trials[index + 1 :]
+        is_refuted = any(other.outcome.is_survival and other.limit_mib <= trial.limit_mib for other in later)
+        if trial.outcome.is_shortage or (trial.outcome is TrialOutcome.FAILED and not is_refuted):
+            failures.append(trial)
+    return failures
+
+
+def find_floor(trials: Sequence[Trial]) -> Trial | None:
+    """Return the latest failure under the highest limit."""
+    return max(reversed(list_failures(trials)), key=lambda trial: trial.limit_mib, default=None)
+
+
+def list_survivors(trials: Sequence[Trial]) -> list[Trial]:
+    """Return the trials that were survived under a limit above the floor."""
+    floor = find_floor(trials)
+    floor_mib = floor.limit_mib if floor else 0
+    return [trial for trial in trials if trial.outcome.is_survival and trial.limit_mib > floor_mib]
+
+
+def find_lowest_survived(trials: Sequence[Trial]) -> float | None:
+    """Return the lowest limit above the floor that was survived."""
+    return min((trial.limit_mib for trial in list_survivors(trials)), default=None)
+
+
+def is_proven(trials: Sequence[Trial]) -> bool:
+    """Return whether memory caused the floor: the kernel says so, or the failure came back under a lower limit."""
+    floor = find_floor(trials)
+    if floor is None or floor.outcome.is_shortage:
+        return True
+    failures = list_failures(trials)
+    survived_mib = 0.0
+    for trial in trials:
+        if trial.outcome.is_survival:
+            survived_mib = max(survived_mib, trial.limit_mib)
+        elif trial in failures and trial.limit_mib < survived_mib and not trial.failed_with:
+            return True
+    return False
+
+
+def has_other_problem(trials: Sequence[Trial]) -> bool:
+    """Return whether a container has failed, without a sign of a shortage, under a limit and a much higher one."""
+    floor = find_floor(trials)
+    if floor is None or floor.outcome.is_shortage or list_survivors(trials):
+        return False
+    lowest_mib = min(trial.limit_mib for trial in list_failures(trials) if trial.outcome is TrialOutcome.FAILED)
+    return floor.limit_mib >= MUCH_HIGHER * lowest_mib
+
+
+def find_need(trials: Sequence[Trial]) -> Need:
+    """Return the lowest size that the survivors show to be enough. There must be one."""
+    survivors = list_survivors(trials)
+    floor = find_floor(trials)
+    floor_mib = floor.limit_mib if floor else 0
+    need = Need(min(trial.limit_mib for trial in survivors), Basis.LIMIT)
+    peak_mib = max(trial.peak_mib or 0 for trial in survivors)
+    final_mib = max(trial.final_mib or 0 for trial in survivors)
+    outcomes = {trial.outcome for trial in list_failures(trials)}
+    if TrialOutcome.FAILED in outcomes:
+        return need
+    if TrialOutcome.THRASHED in outcomes:
+        cached_mib = max(final_mib, *(trial.cached_peak_mib or NO_LIMIT for trial in survivors))
+        return Need(cached_mib, Basis.CACHED_PEAK) if floor_mib < cached_mib < need.size_mib else need
+    if final_mib > peak_mib:
+        return Need(max(final_mib, floor_mib), Basis.SHARED_MEMORY)
+    # A lower peak has missed what the kernel saw.
+    if 0.9 * floor_mib <= peak_mib < need.size_mib:
+        return Need(max(peak_mib, floor_mib), Basis.PEAK)
+    return need
+
+
+def _bisect(floor_mib: float, need: Need, least_mib: float) -> int | None:
+    """Return a limit between the floor and the need, or None if a further trial would save too little."""
+    if need.basis in (Basis.PEAK, Basis.SHARED_MEMORY):
+        return None
+    if need.size_mib == NO_LIMIT:
+        return math.ceil(2 * floor_mib)
+    limit_mib = _add_margin(0, need, least_mib)
+    if limit_mib <= WASTE * floor_mib or limit_mib == _recommend(floor_mib, least_mib):
+        return None
+    if need.basis is Basis.CACHED_PEAK:
+        # It probably needs all of its files, and then a failure under this limit ends the search.
+        between_mib = math.ceil(limit_mib / WASTE)
     else:
-        wanted_mib = need.size_mib * (1 + MARGIN)
-    limit_mib = max(_round_up(wanted_mib), math.ceil(least_mib))
-    has_survived = last.outcome is Outcome.SURVIVED
-    if need and has_survived and limit_mib <= last.limit_mib <= limit_mib * CLOSE_ENOUGH:
-        return last.limit_mib
-    if limit_mib <= most_mib:
-        return limit_mib
-    if last.limit_mib != NO_LIMIT and last.limit_mib >= math.floor(most_mib):
-        return last.limit_mib
-    return max(math.floor(most_mib), LEAST_MIB)
+        # Most needs are close to the floor, and the lowest survivor may have had the whole node.
+        between_mib = round(min(math.sqrt(floor_mib * need.size_mib), 2 * floor_mib))
+    return between_mib if floor_mib < between_mib < need.size_mib else None
 
 
-def find_floor(trials: Sequence[Trial]) -> float:
-    """Return the highest limit that was too low, or 0."""
-    return max((trial.limit_mib for trial in trials if trial.outcome.is_out_of_memory), default=0)
+def _add_margin(last_mib: float, need: Need, least_mib: float) -> float:
+    """Return the limit to recommend. To save a round, that is the last one if it has the margin and wastes little."""
+    if need.basis is Basis.LIMIT:
+        return _recommend(need.size_mib, least_mib)
+    limit_mib = _recommend(need.size_mib * (1 + PEAK_NOISE), least_mib)
+    has_margin = last_mib >= max(need.size_mib * (1 + MARGIN), least_mib, LEAST_MIB)
+    is_modest = last_mib <= limit_mib or (need.basis is not Basis.CACHED_PEAK and last_mib < WASTE * need.size_mib)
+    return last_mib if has_margin and is_modest else limit_mib
 
 
-def find_need(trials: Sequence[Trial]) -> Need | None:
-    """Return the memory that is enough, or None while the trials do not show it.
-
-    The first peak counts, because a later one may only be higher as the program sizes its heap from the limit.
-    For the same reason, such a program can fail under a limit far above its peak, and only limits are evidence.
-    """
-    floor_mib = find_floor(trials)
-    survivors = _list_survivors(trials, floor_mib)
-    if not survivors:
-        return None
-    first = survivors[0]
-    has_own_heap = any(trial.outcome is Outcome.OUT_OF_HEAP for trial in trials)
-    if first.peak_mib is not None and first.peak_mib >= 0.9 * floor_mib and not has_own_heap:
-        return Need(size_mib=max(first.peak_mib, floor_mib), trial=first, is_peak=True)
-    tightest = min(survivors, key=lambda trial: trial.limit_mib)
-    if tightest.limit_mib > max(floor_mib * BRACKET, floor_mib + 2 * STEP_MIB):
-        return None
-    return Need(size_mib=tightest.limit_mib, trial=tightest, is_peak=False)
+def _recommend(need_mib: float, least_mib: float) -> float:
+    return round_up(max(need_mib * (1 + MARGIN), least_mib, LEAST_MIB))
 
 
-def _narrow_down(trials: Sequence[Trial], floor_mib: float) -> float:
-    """Double the limit until it is enough, then bisect."""
-    survivors = _list_survivors(trials, floor_mib)
-    enough_mib = min((trial.limit_mib for trial in survivors), default=NO_LIMIT)
-    if enough_mib == NO_LIMIT:
-        return 2 * floor_mib
-    return (floor_mib + enough_mib) / 2
-
-
-def _list_survivors(trials: Sequence[Trial], floor_mib: float) -> list[Trial]:
-    return [trial for trial in trials if trial.outcome is Outcome.SURVIVED and trial.limit_mib > floor_mib]
-
-
-def _round_up(size_mib: float) -> int:
-    return max(LEAST_MIB, math.ceil(size_mib / STEP_MIB) * STEP_MIB)
+def round_up(size_mib: float) -> float:
+    """Round up to a size that a person would write."""
+    if size_mib == NO_LIMIT:
+        return NO_LIMIT
+    step_mib = 16 if size_mib > 256 else 8 if size_mib > 64 else 4
+    return math.ceil(size_mib / step_mib) * step_mib

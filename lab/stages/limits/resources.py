@@ -10,33 +10,34 @@ from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.limits.rounds import POD_LEVEL, Round
-from lab.stages.limits.search import Search
 from lab.stages.limits.trials import Target, read_limit_mib, read_mib
 
+Limits = Mapping[Target, float]
 
-def list_changes(search: Search, pod: str) -> dict[str, dict[str, str]]:
+
+def list_changes(first: Round, limits: Limits, pod: str) -> dict[str, dict[str, str]]:
     """Return the new memory ``requests`` and ``limits`` of a pod by container, for those that change."""
-    first = search.rounds[0]
     changes = {}
-    for target, candidate in search.candidates.items():
+    for target, limit_mib in limits.items():
         if target.pod != pod or target.container == POD_LEVEL:
             continue
-        if candidate.limit_mib != read_limit_mib(first, target):
-            changes[target.container] = _build_change(first, target, candidate.limit_mib)
-    if pod_change := _build_pod_change(search, pod, changes):
+        if limit_mib != read_limit_mib(first, target):
+            changes[target.container] = _build_change(first, target, limit_mib)
+    if pod_change := _build_pod_change(first, limits, pod, changes):
         changes[POD_LEVEL] = pod_change
     return changes
 
 
-def _build_pod_change(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+def _build_pod_change(
+    first: Round, limits: Limits, pod: str, changes: Mapping[str, Mapping[str, str]]
+) -> dict[str, str]:
     """Return the pod-level values that change. They must leave the containers the room that they had."""
-    first = search.rounds[0]
     whole = Target(pod, POD_LEVEL)
     change = {}
-    if whole in search.candidates:
+    if whole in limits:
         written_mib = read_limit_mib(first, whole)
         needed_mib = written_mib + _sum_increases(first, pod, changes, "limits")
-        limit_mib = max(search.candidates[whole].limit_mib, needed_mib)
+        limit_mib = max(limits[whole], needed_mib)
         if limit_mib != written_mib:
             change = _build_change(first, whole, limit_mib)
     follows_limit = bool(change) and change["requests"] == change["limits"]

@@ -6,13 +6,13 @@ import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.core.model import JSON, Raw
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.nodes.host import Command
 from lab.observe import memory
-from lab.observe.memory import Growth, Sample
+from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.stages.common.context import StageContext
 from lab.stages.watch.observation import WatchedPod, parse
@@ -20,7 +20,7 @@ from lab.stages.watch.observation import WatchedPod, parse
 SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"
 ROUND_FILE = "round.json"
-"""The duration of a round of a search, and whether a failure ended it early."""
+"""The duration of a round of a search, and whether it ended early. It is the last file of its round."""
 POD_LEVEL = ""
 """The container name that stands for the pod itself."""
 
@@ -63,6 +63,26 @@ class Round:
             if len(samples) >= memory.LEAST_SAMPLES and (growth := memory.find_growth(samples)):
                 rising[name] = growth
         return rising
+
+    def find_thrashing(self, pod: str, container: str) -> Thrashing | None:
+        """Return what a lack of memory has cost a container: in the second half of its run, if it still runs."""
+        samples = self.list_running(pod).get(container)
+        if samples is None:
+            return self.find_any_thrashing(pod, container)
+        return memory.find_thrashing(samples[len(samples) // 2 :])
+
+    def find_any_thrashing(self, pod: str, container: str) -> Thrashing | None:
+        """Return what a lack of memory has cost the last instance of a container since its start."""
+        samples = memory.select_last_instance(self.list_samples(pod, container))
+        if not samples:
+            return None
+        at_start = replace(samples[0], time_s=samples[0].time_s - self.interval_s, reread_mib=0.0, stall_s=0.0)
+        return memory.find_thrashing([at_start, *samples])
+
+    @property
+    def interval_s(self) -> float:
+        """The time between two samples."""
+        return _choose_interval(self.duration_s)
 
     def list_undersampled(self, pod: str) -> list[str]:
         """Return the running containers with too few samples to tell whether their memory is rising."""
@@ -115,7 +135,7 @@ def name_file(number: int, name: str) -> str:
 
 
 def split_raw(raw: Raw) -> list[Raw]:
-    """Return the raw output of each round, under the names of an ordinary watch."""
+    """Return the raw output of each finished round of a search, under the names of an ordinary watch."""
     first: dict[str, str] = {}
     later: dict[int, dict[str, str]] = {}
     for name, text in raw.items():
@@ -124,8 +144,8 @@ def split_raw(raw: Raw) -> list[Raw]:
             files[match["name"]] = text
         else:
             first[name] = text
-    later_rounds = [first | later[number] for number in sorted(later)]
-    return [first, *later_rounds]
+    rounds = [first, *(later[number] for number in sorted(later))]
+    return [first | files for files in rounds if ROUND_FILE in files]
 
 
 def parse_round(raw: Raw) -> Round:

@@ -2,55 +2,25 @@
 
 from __future__ import annotations
 
-import enum
 import json
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import replace
 
+from lab.core.formatting import MIB
 from lab.core.model import Raw
-from lab.stages.limits.choice import NO_LIMIT, STEP_MIB, Outcome, Trial, choose_limit
+from lab.rules.quantities import parse_memory_bytes
+from lab.stages.limits import choice, sharing
+from lab.stages.limits.bounds import FULL_NODE, Bounds, Room
+from lab.stages.limits.choice import NO_LIMIT, Purpose, Trial, TrialOutcome, Wish
+from lab.stages.limits.resources import list_changes
 from lab.stages.limits.rounds import POD_LEVEL, Round, parse_round, split_raw
-from lab.stages.limits.trials import Target, read_limit_mib, read_mib, read_trial
+from lab.stages.limits.state import LimitSearch, Standing
+from lab.stages.limits.trials import Target, has_thrashed_early, read_limit_mib, read_mib, read_trial
 
 BOUNDS_FILE = "search.json"
 EXTENSION = 3
 """If a container has not settled, the duration is multiplied by this, once."""
-MOST_ROUNDS = 20
-
-
-class State(enum.Enum):
-    """Where the search for one limit stands."""
-
-    OPEN = enum.auto()
-    FOUND = enum.auto()
-    AT_NODE_SIZE = enum.auto()
-    AT_LIMIT_RANGE = enum.auto()
-    UNSETTLED = enum.auto()
-    BROKEN = enum.auto()
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Bounds:
-    """The memory that all pods can use, each pod's maximum per container, and the pods with a pod-level limit."""
-
-    node_mib: float
-    container_max_mib: Mapping[str, float]
-    pod_level: Sequence[str]
-
-
-@dataclass(slots=True, kw_only=True)
-class Candidate:
-    """The search for one limit. ``limit_mib`` is that of the next round; ``deciding`` is the trial behind ``state``."""
-
-    limit_mib: float
-    state: State = State.OPEN
-    trials: list[Trial] = field(default_factory=list)
-    deciding: Trial | None = None
-
-    @property
-    def is_given_up(self) -> bool:
-        """Whether no limit will be recommended."""
-        return self.state not in (State.OPEN, State.FOUND)
+MOST_ROUNDS = 30
 
 
 class Search:
@@ -60,14 +30,17 @@ class Search:
         self.bounds = bounds
         self.rounds: list[Round] = []
         self.duration_s = first.duration_s
-        self.candidates: dict[Target, Candidate] = {}
+        self.targets: dict[Target, LimitSearch] = {}
+        self.found_before: list[Target] = []
+        """The targets whose limit was found before the last round."""
         for target in _list_targets(first, bounds):
-            self.candidates[target] = Candidate(limit_mib=read_limit_mib(first, target))
+            limit_mib = read_limit_mib(first, target)
+            self.targets[target] = LimitSearch(limit_mib=limit_mib, wish=Wish(limit_mib, Purpose.CONFIRM))
         self.add(first)
 
     @classmethod
     def replay(cls, raw: Raw) -> Search:
-        """Return the search that an attempt has stored."""
+        """Return the search that an attempt has stored. It must have finished a round."""
         first, *later = map(parse_round, split_raw(raw))
         bounds = Bounds(**json.loads(raw[BOUNDS_FILE]))
         search = cls(bounds, first)
@@ -76,87 +49,159 @@ class Search:
         return search
 
     @property
+    def limits(self) -> dict[Target, float]:
+        """The limits of the next round."""
+        return {target: item.limit_mib for target, item in self.targets.items()}
+
+    @property
     def needs_round(self) -> bool:
         """Whether a limit is still open, and the number of rounds allows another."""
-        is_open = any(candidate.state is State.OPEN for candidate in self.candidates.values())
-        return is_open and len(self.rounds) < MOST_ROUNDS
+        return bool(self.select(Standing.OPEN)) and len(self.rounds) < MOST_ROUNDS
+
+    def select(self, *standings: Standing) -> list[Target]:
+        """Return the targets with these standings."""
+        return [target for target, item in self.targets.items() if item.standing in standings]
+
+    def list_related(self, target: Target) -> list[Target]:
+        """Return the targets on which one may depend. Pods find each other only through Services."""
+        has_services = self.rounds[0].pods[target.pod].has_services
+        return [other for other in self.targets if other != target and (has_services or other.pod == target.pod)]
 
     def add(self, watch: Round) -> None:
-        """Record a round. A limit is found only as long as the newest round confirms it."""
+        """Record a round. A limit is found only as long as the newest whole round confirms it."""
         self.rounds.append(watch)
-        trials = {target: self._read_trial(watch, target) for target in self.candidates}
-        active = [target for target, candidate in self.candidates.items() if not candidate.is_given_up]
-        has_shortage = any(trials[target].outcome.is_out_of_memory for target in active)
-        for target, trial in trials.items():
-            candidate = self.candidates[target]
-            is_in_doubt = watch.was_cut or (has_shortage and trial.outcome is Outcome.BROKEN)
-            if is_in_doubt and not trial.outcome.is_out_of_memory:
-                candidate.trials.append(replace(trial, outcome=Outcome.UNDECIDED))
-            else:
-                candidate.trials.append(_compare_with_earlier(trial, candidate.trials, watch.duration_s))
+        self.found_before = self.select(Standing.FOUND)
+        active = self.select(Standing.OPEN, Standing.FOUND)
+        trials = {target: self._read_trial(watch, target) for target in self.targets}
+        judged = {target: self._judge(target, trials) for target in active}
         for target in active:
-            candidate = self.candidates[target]
-            candidate.deciding = candidate.trials[-1]
-            candidate.state = self._advance(target)
+            self.targets[target].trials.append(judged[target])
+        for target in active:
+            self._advance(target)
+        sharing.take_turns(self.targets, self.list_related)
+        used_mib = {target: self._measure(target) for target in self.targets}
+        sharing.assign_limits(self.targets, Room(bounds=self.bounds, first=self.rounds[0], used_mib=used_mib))
+        for target in self.select(Standing.OPEN, Standing.FOUND):
+            self.targets[target].standing = Standing.FOUND if self._is_confirmed(target) else Standing.OPEN
 
     def _read_trial(self, watch: Round, target: Target) -> Trial:
-        has_pod_limit = Target(target.pod, POD_LEVEL) in self.candidates
+        has_pod_limit = Target(target.pod, POD_LEVEL) in self.targets
         trial = read_trial(watch, target, has_pod_limit=has_pod_limit)
         if target.pod not in watch.stored:
-            return replace(trial, limit_mib=self.candidates[target].limit_mib)
+            return replace(trial, limit_mib=self.targets[target].limit_mib)
         return trial
 
-    def _advance(self, target: Target) -> State:
-        """Choose the next limit of a target, and return its state."""
-        candidate = self.candidates[target]
-        trial = candidate.trials[-1]
-        if trial.outcome is Outcome.UNDECIDED:
-            return State.OPEN
-        if trial.outcome is Outcome.BROKEN:
-            return State.OPEN if trial.is_slow and self._extend_duration() else State.BROKEN
-        if trial.outcome is Outcome.UNSETTLED:
-            return State.OPEN if self._extend_duration() else State.UNSETTLED
-        if trial.outcome.is_out_of_memory and trial.limit_mib == NO_LIMIT:
-            return State.AT_NODE_SIZE if trial.outcome is Outcome.KILLED else State.BROKEN
-        room_mib = self._compute_room(target)
-        allowed_mib = NO_LIMIT
-        if target.container != POD_LEVEL:
-            allowed_mib = self.bounds.container_max_mib.get(target.pod, NO_LIMIT)
-        limit_mib = choose_limit(candidate.trials, self._compute_least(target), min(room_mib, allowed_mib))
-        # A pod's limit can be higher than the one that was chosen for it, to make room for its containers.
-        if limit_mib not in (trial.limit_mib, candidate.limit_mib):
-            candidate.limit_mib = limit_mib
-            return State.OPEN
-        if trial.outcome is Outcome.SURVIVED:
-            return State.FOUND
-        return State.AT_LIMIT_RANGE if allowed_mib < room_mib else State.AT_NODE_SIZE
+    def _judge(self, target: Target, trials: Mapping[Target, Trial]) -> Trial:
+        """Return the trial of a target in the light of the other targets, and of the length of the round."""
+        trial = trials[target]
+        watch = self.rounds[-1]
+        undecided = replace(trial, outcome=TrialOutcome.UNDECIDED)
+        is_unfinished = trial.is_slow or (trial.outcome.is_survival and not trial.has_completed)
+        if watch.was_cut and is_unfinished:
+            return replace(undecided, detail="")
+        if trial.outcome is TrialOutcome.SURVIVED:
+            return self._judge_survival(target, trial)
+        if trial.outcome is not TrialOutcome.FAILED:
+            return trial
+        failing = [other for other in self.list_related(target) if self._is_suspect(other, trials[other])]
+        active = [other for other in failing if not self.targets[other].is_given_up]
+        is_explained = any(trials[other].outcome.is_shortage for other in active)
+        if is_explained or (active and self._has_survived(target, trial.limit_mib)):
+            return replace(undecided, failed_with=[other.title for other in active])
+        if trial.is_slow and self._extend_duration():
+            return undecided
+        is_control = self.targets[target].wish.purpose is Purpose.CONTROL and not self.targets[target].is_waiting
+        return trial if is_control else replace(trial, failed_with=[other.title for other in failing])
+
+    def _judge_survival(self, target: Target, trial: Trial) -> Trial:
+        if trial.has_completed:
+            return trial
+        failures = choice.list_failures(self.targets[target].trials)
+        lasted_s = max((item.run_s or 0 for item in failures if item.outcome is TrialOutcome.FAILED), default=0)
+        if 2 * lasted_s > trial.duration_s:
+            # The samples do not show a leak inside a heap that the runtime allocated at its start.
+            detail = f"it failed only after {lasted_s:.0f} s, and under a higher limit it may just last longer"
+            return replace(trial, outcome=TrialOutcome.UNSETTLED, detail=detail)
+        if has_thrashed_early(self.rounds[-1], target) and self._extend_duration():
+            return replace(trial, outcome=TrialOutcome.UNDECIDED, detail="was short of memory at first")
+        return trial
+
+    def _is_suspect(self, target: Target, trial: Trial) -> bool:
+        """Return whether a target has failed for a reason of its own, as far as is known."""
+        if trial.outcome is TrialOutcome.FAILED:
+            return not self._has_survived(target, trial.limit_mib)
+        return trial.outcome.is_shortage
+
+    def _has_survived(self, target: Target, limit_mib: float) -> bool:
+        lowest_mib = choice.find_lowest_survived(self.targets[target].trials)
+        return lowest_mib is not None and lowest_mib <= limit_mib
 
     def _extend_duration(self) -> bool:
-        """Give a slow start-up a longer watch, unless the last round already was one. Return whether it gets it."""
+        """Make the next watch longer, unless the last one already was. Return whether it will be."""
         if self.rounds[-1].duration_s > self.rounds[0].duration_s:
             return False
         self.duration_s = self.rounds[0].duration_s * EXTENSION
         return True
 
-    def _compute_least(self, target: Target) -> float:
-        """Return the lowest limit to choose. One that equals the request could make the pod Guaranteed."""
-        request_mib = read_mib(self.rounds[0], target, "requests")
-        return request_mib + STEP_MIB if request_mib else 0
+    def _advance(self, target: Target) -> None:
+        """Choose the next limit of a target, or give it up."""
+        item = self.targets[target]
+        trial = item.trials[-1]
+        is_blocked = trial.outcome is TrialOutcome.BLOCKED and not self._may_be_released(target)
+        if is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
+            item.standing = Standing.OTHER_PROBLEM
+        elif trial.outcome.is_failure and trial.limit_mib == NO_LIMIT:
+            item.standing = Standing.AT_BOUND
+            item.obstacle = FULL_NODE
+        elif trial.outcome is TrialOutcome.UNSETTLED and not self._extend_duration():
+            item.standing = Standing.LOWER_BOUND
+        else:
+            item.wish = choice.choose_limit(item.trials, self.compute_least(target))
 
-    def _compute_room(self, target: Target) -> float:
-        """Return the memory of the node that the other targets leave."""
-        room_mib = self.bounds.node_mib
-        for other, candidate in self.candidates.items():
-            is_nested = other.pod == target.pod and POD_LEVEL in (other.container, target.container)
-            if other == target or is_nested:
-                continue
-            trial = candidate.trials[-1]
-            if candidate.limit_mib not in (NO_LIMIT, candidate.trials[0].limit_mib):
-                room_mib -= candidate.limit_mib
-            else:
-                request_mib = read_mib(self.rounds[-1], other, "requests") or 0
-                room_mib -= max(trial.peak_mib or 0, request_mib)
-        return room_mib
+    def _may_be_released(self, target: Target) -> bool:
+        """Return whether another limit of the same pod was still being searched for in the last round."""
+        for other, item in self.targets.items():
+            outcome = item.trials[-1].outcome
+            is_unresolved = outcome.is_failure or outcome is TrialOutcome.UNDECIDED
+            if other.pod == target.pod and len(item.trials) == len(self.rounds) and is_unresolved:
+                return True
+        return False
+
+    def compute_least(self, target: Target) -> float:
+        """Return the lowest limit to recommend. One that equals the request could make the pod Guaranteed."""
+        first = self.rounds[0]
+        request_mib = read_mib(first, target, "requests")
+        if request_mib is None or request_mib == read_mib(first, target, "limits"):
+            return 0
+        return request_mib + 1
+
+    def _measure(self, target: Target) -> float:
+        """Return what a target takes of the node under its written limit."""
+        first = self.targets[target].trials[0]
+        request_mib = read_mib(self.rounds[0], target, "requests") or 0
+        if first.outcome.is_failure and first.limit_mib != NO_LIMIT:
+            return first.limit_mib
+        peak_mib = max(trial.peak_mib or 0 for trial in self.targets[target].trials)
+        return max(min(peak_mib, first.limit_mib), request_mib)
+
+    def _is_confirmed(self, target: Target) -> bool:
+        """Return whether a target has survived the limit that it is to keep, in the last round that could tell."""
+        item = self.targets[target]
+        trials = [trial for trial in item.trials if not is_cut_short(trial)]
+        if not trials or item.is_waiting or trials[-1].outcome is not TrialOutcome.SURVIVED:
+            return False
+        return item.wish.purpose is Purpose.CONFIRM and trials[-1].limit_mib == self.read_next_limit(target)
+
+    def read_next_limit(self, target: Target) -> float:
+        """Return the limit of the next round. A pod's can be higher than the chosen one, to fit its containers."""
+        changes = list_changes(self.rounds[0], self.limits, target.pod)
+        quantity = changes.get(target.container, {}).get("limits")
+        return parse_memory_bytes(quantity) / MIB if quantity else self.targets[target].limit_mib
+
+
+def is_cut_short(trial: Trial) -> bool:
+    """Return whether nothing was wrong with a container when the failures of others ended its round."""
+    return trial.outcome is TrialOutcome.UNDECIDED and not trial.detail
 
 
 def _list_targets(first: Round, bounds: Bounds) -> list[Target]:
@@ -172,21 +217,3 @@ def _list_targets(first: Round, bounds: Bounds) -> list[Target]:
             if not has_pod_limit or read_mib(first, target, "limits"):
                 targets.append(target)
     return targets
-
-
-def _compare_with_earlier(trial: Trial, earlier: Sequence[Trial], duration_s: float) -> Trial:
-    """Return a trial with the outcome that it has in the light of the earlier ones."""
-    survived = [other.limit_mib for other in earlier if other.outcome is Outcome.SURVIVED]
-    if trial.outcome is Outcome.BROKEN and trial.has_started and trial.limit_mib < max(survived, default=0):
-        return replace(trial, outcome=Outcome.STARVED)
-    lasted_s = _find_longest_heap_failure(earlier)
-    if trial.outcome is Outcome.SURVIVED and not trial.has_completed and lasted_s * EXTENSION > duration_s:
-        # The samples do not show a leak inside a heap that the runtime allocated at its start.
-        detail = f"it ran out of heap only after {lasted_s:.0f} s, and a larger heap may just last longer"
-        return replace(trial, outcome=Outcome.UNSETTLED, detail=detail)
-    return trial
-
-
-def _find_longest_heap_failure(trials: Sequence[Trial]) -> float:
-    failures = [trial for trial in trials if trial.outcome is Outcome.OUT_OF_HEAP]
-    return max((trial.run_s or 0 for trial in failures), default=0)

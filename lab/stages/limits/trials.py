@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
@@ -11,17 +10,11 @@ from lab.core.formatting import MIB
 from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.statuses import START_ERROR
-from lab.stages.limits.choice import LEAST_MIB, NO_LIMIT, Outcome, Trial
+from lab.stages.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.stages.limits.rounds import POD_LEVEL, Round
 from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
 from lab.stages.watch.stage import describe_outcome
 
-_HEAP_ERROR = re.compile(
-    r"java\.lang\.OutOfMemoryError(?!: unable to create)|JavaScript heap out of memory|System\.OutOfMemoryException"
-    r"|Too small maximum heap|Could not reserve enough space for .*object heap"
-)
-"""A runtime that sizes its heap from the limit fails before the kernel kills it."""
 FULL = 0.9
 """The share of its limit from which a cgroup counts as the one that ran out of memory."""
 
@@ -31,6 +24,12 @@ class Target(NamedTuple):
 
     pod: str
     container: str
+
+    @property
+    def title(self) -> str:
+        """A short name such as ``web/app``, without the number that the lab appends to a pod's name."""
+        name = self.pod.rpartition("-")[0]
+        return name if self.container == POD_LEVEL else f"{name}/{self.container}"
 
 
 def read_mib(watch: Round, target: Target, kind: str) -> float | None:
@@ -45,57 +44,80 @@ def read_limit_mib(watch: Round, target: Target) -> float:
     return read_mib(watch, target, "limits") or NO_LIMIT
 
 
-def is_out_of_heap(container: WatchedContainer) -> bool:
-    """Return whether the container's runtime has logged that its heap is full."""
-    return any(_HEAP_ERROR.search(line) for line in container.tail or ())
-
-
 def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
-    """Return the trial of a target, without regard to other targets and earlier rounds."""
+    """Return the trial of a target, without regard to other pods and earlier rounds."""
     pod = watch.pods[target.pod]
-    if target.container == POD_LEVEL:
-        names = list(pod.containers)
-        usage = pod.usage
-    else:
-        names = [target.container]
-        usage = pod.containers[target.container].usage
-    containers = [pod.containers[name] for name in names]
-    trial = Trial(
-        limit_mib=read_limit_mib(watch, target),
-        outcome=Outcome.SURVIVED,
-        peak_mib=estimate_peak(usage.peak_mib, watch.list_samples(*target)),
-        has_started=any(container.was_created for container in containers),
-        has_completed=all(container.state == "Terminated" for container in containers),
-    )
     is_pod_target = target.container == POD_LEVEL
-    for container in containers:
-        shortage = _find_shortage(pod, container, trial.limit_mib)
-        is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, container)
-        if shortage and is_at_pod_level == is_pod_target:
-            return replace(trial, outcome=shortage, run_s=container.run_s)
-    if pod.problem or not all(map(_is_healthy, containers)):
-        has_failure = any(container.has_failed for container in pod.containers.values())
-        is_slow = not pod.problem and not has_failure
-        return replace(trial, outcome=Outcome.BROKEN, detail=describe_outcome(pod), is_slow=is_slow)
+    names = list(pod.containers) if is_pod_target else [target.container]
+    trial = _measure(watch, target, names)
+    own = []
+    for name in names:
+        is_at_pod_level = has_pod_limit and _is_at_pod_level(pod, pod.containers[name])
+        if is_at_pod_level == is_pod_target:
+            own.append(name)
+    if failure := _find_failure(watch, target.pod, own, trial):
+        return failure
+    if _find_failure(watch, target.pod, names, trial):
+        return replace(trial, outcome=TrialOutcome.BLOCKED, detail=describe_outcome(pod))
     if detail := _explain_unsettled(watch, target.pod, names):
-        return replace(trial, outcome=Outcome.UNSETTLED, detail=detail)
+        return replace(trial, outcome=TrialOutcome.UNSETTLED, detail=detail)
+    if trial.final_mib and trial.final_mib > trial.limit_mib:
+        detail = f"will use {trial.final_mib:.0f} MiB when its shared memory is full"
+        return replace(trial, outcome=TrialOutcome.OUTGROWING, detail=detail)
     return trial
 
 
-def _find_shortage(pod: WatchedPod, container: WatchedContainer, limit_mib: float) -> Outcome | None:
-    if container.find(Kind.OOM_KILL):
-        return Outcome.KILLED
-    # The runtime's own error varies when it is killed while it starts a sandbox or a container.
-    has_start_error = container.reason == START_ERROR or "FailedCreatePodSandBox" in pod.problem
-    if has_start_error and limit_mib < LEAST_MIB:
-        return Outcome.STARVED
-    if is_out_of_heap(container):
-        return Outcome.OUT_OF_HEAP
-    return None
+def _measure(watch: Round, target: Target, names: Sequence[str]) -> Trial:
+    pod = watch.pods[target.pod]
+    usage = pod.usage if target.container == POD_LEVEL else pod.containers[target.container].usage
+    peak_mib = estimate_peak(usage.peak_mib, watch.list_samples(*target))
+    unfilled_mib = 0.0
+    for name, growth in watch.find_growth(target.pod).items():
+        if name in names and growth.final_mib:
+            unfilled_mib += max(0, growth.final_mib - growth.to_mib)
+    return Trial(
+        limit_mib=read_limit_mib(watch, target),
+        outcome=TrialOutcome.SURVIVED,
+        peak_mib=peak_mib,
+        cached_peak_mib=usage.peak_mib,
+        final_mib=peak_mib + unfilled_mib if peak_mib and unfilled_mib else None,
+        duration_s=watch.duration_s,
+        has_completed=all(pod.containers[name].state == "Terminated" for name in names),
+    )
+
+
+def _find_failure(watch: Round, pod_name: str, names: Sequence[str], trial: Trial) -> Trial | None:
+    """Return the trial with the worst outcome of these containers, unless all of them worked."""
+    pod = watch.pods[pod_name]
+    for name in names:
+        container = pod.containers[name]
+        if container.find(Kind.OOM_KILL):
+            has_ended = bool(container.exit_code)
+            detail = "" if has_ended else "some processes were OOM-killed"
+            run_s = container.run_s if has_ended else None
+            return replace(trial, outcome=TrialOutcome.KILLED, run_s=run_s, detail=detail)
+    for name in names:
+        if thrashing := watch.find_thrashing(pod_name, name):
+            return replace(trial, outcome=TrialOutcome.THRASHED, detail=thrashing.describe())
+    unhealthy = [pod.containers[name] for name in names if pod.problem or not _is_healthy(pod.containers[name])]
+    if not unhealthy:
+        return None
+    has_run = any(container.was_created for container in unhealthy)
+    has_stuck_sibling = any(item.was_created and not _is_healthy(item) for item in pod.containers.values())
+    if has_stuck_sibling and not has_run:
+        return replace(trial, outcome=TrialOutcome.BLOCKED, detail=describe_outcome(pod))
+    has_failure = any(container.has_failed for container in pod.containers.values())
+    return replace(
+        trial,
+        outcome=TrialOutcome.FAILED,
+        run_s=unhealthy[0].run_s if unhealthy[0].has_failed else None,
+        detail=describe_outcome(pod),
+        is_slow=has_run and not has_failure and (not pod.problem or bool(pod.in_hook)),
+    )
 
 
 def _is_at_pod_level(pod: WatchedPod, container: WatchedContainer) -> bool:
-    """Return whether the pod's limit, rather than the container's own, was too low."""
+    """Return whether the pod's limit, rather than the container's own, is the one that can be too low."""
     if container.usage.limit_mib is None:
         return True
     return _is_full(pod.usage) and not _is_full(container.usage)
@@ -111,8 +133,14 @@ def _is_healthy(container: WatchedContainer) -> bool:
 
 def _explain_unsettled(watch: Round, pod: str, names: Sequence[str]) -> str:
     for name, growth in watch.find_growth(pod).items():
-        if name in names:
+        if name in names and growth.final_mib is None:
             return f"its memory is still rising: {growth.describe()}"
     if any(name in names for name in watch.list_undersampled(pod)):
         return "the watch was too short to tell whether its memory is still rising"
     return ""
+
+
+def has_thrashed_early(watch: Round, target: Target) -> bool:
+    """Return whether a target has thrashed at any time. A longer watch shows whether it does so again."""
+    names = watch.pods[target.pod].containers if target.container == POD_LEVEL else [target.container]
+    return any(watch.find_any_thrashing(target.pod, name) for name in names)

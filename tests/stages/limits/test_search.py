@@ -1,7 +1,6 @@
 """The search for limits and its answer, on real rounds and on edited copies of them.
 
-``cache`` is a program that slowly fills 180 MiB under a limit of 128Mi. ``jvm`` has two JVMs with 80 MiB of live
-objects, one with the default heap and one with MaxRAMPercentage=90.
+``cache`` is a program that slowly fills 180 MiB under a limit of 128Mi.
 """
 
 import json
@@ -14,10 +13,11 @@ from lab.cli import try_images, try_limit
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.walk import Walker
-from lab.stages.limits.choice import Outcome
+from lab.stages.limits.choice import TrialOutcome
 from lab.stages.limits.resources import apply_changes, list_changes
 from lab.stages.limits.rounds import POD_LEVEL, split_raw
-from lab.stages.limits.search import Search, State
+from lab.stages.limits.search import Search
+from lab.stages.limits.state import Standing
 from lab.stages.limits.trials import Target
 from lab.stages.watch.observation import parse
 from tests.raw_helper import edit_pod, read_raw
@@ -34,6 +34,11 @@ def read_rounds(name, count):
 
 def set_bounds(raw, **bounds):
     raw["search.json"] = json.dumps(json.loads(raw["search.json"]) | bounds)
+
+
+def list_next_changes(raw):
+    search = Search.replay(raw)
+    return list_changes(search.rounds[0], search.limits, "api-1")
 
 
 def add_leak(raw, file):
@@ -68,7 +73,10 @@ def get_last_paragraph(output):
 def test_a_fixed_need_ends_with_the_yaml_of_the_tested_limit(show):
     code, output = show(try_limit, read_rounds("cache", 3))
     assert code == 0
-    assert "survived 90 s with a memory limit of 256Mi and a peak of 183 MiB" in get_last_paragraph(output)
+    assert (
+        "survived 90 s with a memory limit of 256Mi. The margin is 39 % above its peak of 183 MiB"
+        in get_last_paragraph(output)
+    )
     assert "only the load that the pods generate themselves" in output
     [container] = yaml.safe_load(output.partition("write:")[2])["containers"]
     assert container["resources"] == {**RESOURCES, "limits": {"cpu": "200m", "memory": "256Mi"}}
@@ -78,7 +86,7 @@ def test_rising_memory_gets_one_longer_round():
     search = Search.replay(read_rounds("cache", 2))
     assert search.needs_round
     assert search.duration_s == 90
-    assert search.candidates[API].limit_mib == 256
+    assert search.targets[API].limit_mib == 256
 
 
 def test_a_leak_gets_no_recommendation(show):
@@ -97,23 +105,6 @@ def test_a_limit_that_was_not_tested_is_not_recommended(show):
 
 
 @pytest.mark.parametrize(
-    ("bounds", "text"),
-    [({"node_mib": 128}, "the node has no room"), ({"container_max_mib": {"api-1": 128}}, "maximum of its LimitRange")],
-)
-def test_the_search_names_its_bound(show, bounds, text):
-    raw = read_rounds("cache", 1)
-    set_bounds(raw, **bounds)
-    assert not Search.replay(raw).needs_round
-    assert text in get_last_paragraph(show(try_limit, raw)[1])
-
-
-def test_a_container_that_is_not_ready_gets_no_limit():
-    raw = read_rounds("cache", 3)
-    edit_pod(raw, "round-3-pods-1.json", "api-1", {"status.containerStatuses.0.ready": False})
-    assert Search.replay(raw).candidates[API].state is State.BROKEN
-
-
-@pytest.mark.parametrize(
     ("number", "ending"),
     [
         (1, "Add --find-limit to test higher limits."),
@@ -128,37 +119,13 @@ def test_without_the_flag_the_last_line_says_what_to_do(show, number, ending):
     assert ("still rising" in output) == (number == 2)
 
 
-def test_a_full_heap_counts_although_the_kernel_killed_nothing():
-    search = Search.replay(read_rounds("jvm", 6))
-    assert not search.needs_round
-    assert {candidate.trials[0].outcome for candidate in search.candidates.values()} == {Outcome.OUT_OF_HEAP}
-    assert list_changes(search, "jvm-default-1") == {"app": {"requests": "320Mi", "limits": "320Mi"}}
-    assert list_changes(search, "jvm-75-2") == {"app": {"requests": "64Mi", "limits": "224Mi"}}
-
-
-def test_a_round_that_another_container_ended_decides_nothing():
-    search = Search.replay(read_rounds("jvm", 4))
-    assert search.candidates[Target("jvm-75-2", "app")].trials[-1].outcome is Outcome.UNDECIDED
-
-
-def test_a_heap_that_filled_late_is_not_trusted_after_one_short_round():
-    raw = read_rounds("jvm", 2)
-    records = [json.loads(line) for line in raw["watch-1.jsonl"].splitlines()]
-    for record in records:
-        if record.get("finished_ns"):
-            record["finished_ns"] = record["started_ns"] + 25 * 10**9
-    raw["watch-1.jsonl"] = "\n".join(map(json.dumps, records))
-    search = Search.replay(raw)
-    assert {candidate.trials[-1].outcome for candidate in search.candidates.values()} == {Outcome.UNSETTLED}
-
-
 def test_pod_level_values_grow_with_those_of_a_container():
     raw = read_rounds("cache", 1)
     set_bounds(raw, pod_level=["api-1"])
     block = {"requests": {"memory": "128Mi"}, "limits": {"memory": "200Mi"}}
     fields = {"spec.resources": block, "spec.containers.0.resources.requests.memory": "128Mi"}
     edit_pod(raw, "pods-1.json", "api-1", fields)
-    assert list_changes(Search.replay(raw), "api-1") == {
+    assert list_next_changes(raw) == {
         "api": {"requests": "256Mi", "limits": "256Mi"},
         POD_LEVEL: {"requests": "256Mi", "limits": "328Mi"},
     }
@@ -177,13 +144,13 @@ def test_a_pod_level_request_without_a_limit_grows_too():
         "spec.containers.0.resources.requests.memory": "128Mi",
     }
     edit_pod(raw, "pods-1.json", "api-1", fields)
-    assert list_changes(Search.replay(raw), "api-1")[POD_LEVEL] == {"requests": "256Mi"}
+    assert list_next_changes(raw)[POD_LEVEL] == {"requests": "256Mi"}
 
 
 def test_a_pod_level_limit_that_the_api_server_dropped_is_not_searched():
     raw = read_rounds("cache", 1)
     set_bounds(raw, pod_level=["api-1"])
-    assert list(Search.replay(raw).candidates) == [API]
+    assert list(Search.replay(raw).targets) == [API]
 
 
 def test_a_container_that_is_not_ready_yet_gets_one_longer_round():
@@ -194,20 +161,26 @@ def test_a_container_that_is_not_ready_yet_gets_one_longer_round():
     assert search.duration_s == 90
 
 
-def test_a_container_is_not_blamed_for_being_unready_when_another_ends_the_round():
-    raw = read_rounds("jvm", 4)
-    edit_pod(raw, "round-4-pods-1.json", "jvm-75-2", {"status.containerStatuses.0.ready": False})
-    assert Search.replay(raw).candidates[Target("jvm-75-2", "app")].trials[-1].outcome is Outcome.UNDECIDED
-
-
-def test_a_rejected_pod_is_not_taken_for_one_that_ran_out_of_memory():
-    raw = read_rounds("jvm", 3)
-    raw["round-3-pods-1.json"] = json.dumps({"items": []})
-    raw["round-3-round.json"] = json.dumps({"duration_s": 30, "was_cut": False})
-    assert {candidate.state for candidate in Search.replay(raw).candidates.values()} == {State.BROKEN}
-
-
 def test_a_change_of_the_class_is_named(show):
     raw = read_rounds("cache", 3)
     edit_pod(raw, "pods-1.json", "api-1", {"status.qosClass": "BestEffort"})
     assert "the QoS class is Burstable instead of BestEffort" in get_last_paragraph(show(try_limit, raw)[1])
+
+
+def test_a_container_is_not_blamed_for_being_unready_when_the_round_ends_early():
+    raw = read_rounds("cache", 2)
+    edit_pod(raw, "round-2-pods-1.json", "api-1", {"status.containerStatuses.0.ready": False})
+    raw["round-2-round.json"] = json.dumps({"duration_s": 30, "was_cut": True})
+    search = Search.replay(raw)
+    assert search.targets[API].trials[-1].outcome is TrialOutcome.UNDECIDED
+    assert search.duration_s == 30
+
+
+def test_a_rejected_pod_is_not_taken_for_one_that_ran_out_of_memory():
+    raw = read_rounds("cache", 2)
+    raw["round-2-pods-1.json"] = json.dumps({"items": []})
+    assert Search.replay(raw).targets[API].standing is Standing.OTHER_PROBLEM
+
+
+def test_missing_pressure_counters_are_named(show):
+    assert "cannot tell whether it stalls on memory" in get_last_paragraph(show(try_limit, read_rounds("cache", 3))[1])
