@@ -19,6 +19,7 @@ from lab.results.reading import Reading
 from lab.rules.expected import CONTAINER
 from lab.stages.common.admission import read_admissions
 from lab.stages.limits.answers import describe_found, explain_no_limit
+from lab.stages.limits.bounds import find_violation
 from lab.stages.limits.choice import TrialOutcome
 from lab.stages.limits.narration import describe_trial, format_limit, format_peak
 from lab.stages.limits.resources import list_changes, merge_memory
@@ -130,8 +131,10 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
         console.show(printable(line), "yellow" if doubts else "green")
     changes = list_changes(search.rounds[0], search.limits, pod)
     unfound = changes.keys() & (searches.keys() - set(found))
-    if unfound and POD_LEVEL in changes and changes.keys() & set(found):
-        console.show("That was under a higher pod-level limit, so there is no change to paste.", "yellow")
+    pasted = search.limits | {Target(pod, name): searches[name].trials[0].limit_mib for name in unfound}
+    is_entangled = POD_LEVEL in changes or find_violation(search.bounds, search.rounds[0], pasted, pod)
+    if unfound and is_entangled and changes.keys() & set(found):
+        console.show("That depends on another raised limit of this pod, so there is no change to paste.", "yellow")
     elif changes.keys() & set(found):
         _show_yaml(search, pod, {name: change for name, change in changes.items() if name not in unfound}, workload)
     for name in searches:

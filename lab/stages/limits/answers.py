@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from lab.observe.memory import has_pressure_counters
 from lab.stages.limits import choice
+from lab.stages.limits.bounds import FULL_NODE
 from lab.stages.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
 from lab.stages.limits.narration import describe_limit, format_limit, format_size
 from lab.stages.limits.search import EXTENSION, Search
 from lab.stages.limits.state import LimitSearch, Standing
-from lab.stages.limits.trials import Target, read_mib
+from lab.stages.limits.trials import Target, is_meant_to_complete, read_mib
 
 _BASES = {
     Basis.PEAK: "its peak of {size}",
@@ -26,7 +27,8 @@ def describe_found(search: Search, target: Target) -> tuple[str, list[str]]:
     text = f"{outcome} with a memory limit of {format_limit(last.limit_mib)}"
     doubts = _list_doubts(search, target)
     if item.limit_mib < last.limit_mib:
-        return f"{text}. That limit grew by as much as those of its containers.", doubts
+        margin = _describe_margin(last.limit_mib, choice.find_need(item.trials))
+        return f"{text}. {margin} That limit grew by as much as those of its containers.", doubts
     if item.limit_mib == item.trials[0].limit_mib:
         return _describe_as_written(item, f"{text}, as written.", doubts)
     need = choice.find_need(item.trials)
@@ -51,7 +53,7 @@ def _describe_as_written(item: LimitSearch, text: str, doubts: list[str]) -> tup
         return text, ["Its peak was not measured, so the lab cannot tell the margin.", *doubts]
     need = Need(final_mib, Basis.SHARED_MEMORY) if final_mib > peak_mib else Need(peak_mib, Basis.PEAK)
     if item.limit_mib < need.size_mib * (1 + MARGIN):
-        advice = f"The lab keeps a limit that works: for {MARGIN * 100:g} %, remove the limit and search again."
+        advice = f"The lab keeps a limit that works: for {MARGIN * 100:g} %, write a higher one and search again."
         doubts = [advice, *doubts]
     return f"{text} {_describe_margin(item.limit_mib, need)}", doubts
 
@@ -84,6 +86,13 @@ def _list_doubts(search: Search, target: Target) -> list[str]:
     floor = choice.find_floor(trials)
     if floor and floor.failed_with:
         doubts.append(f"That failure may have been caused by {', '.join(floor.failed_with)}, so less may be enough.")
+    last = choice.list_survivors(trials)[-1]
+    cached_mib = last.cached_peak_mib or 0
+    has_large_cache = cached_mib > (last.peak_mib or 0) * (1 + MARGIN) and cached_mib * (1 + MARGIN) > last.limit_mib
+    if has_large_cache and choice.find_need(trials).basis is not Basis.CACHED_PEAK:
+        doubts.append(f"With the page cache it used {format_size(cached_mib)}, so it may have less room for its files.")
+    if not last.has_completed and is_meant_to_complete(search.rounds[0], target.pod):
+        doubts.append("It had not completed, so it may need more later: use a longer --duration.")
     broken = search.select(Standing.AT_BOUND, Standing.OTHER_PROBLEM)
     if names := [other.title for other in search.list_related(target) if other in broken]:
         doubts.append(f"It may need more once {', '.join(names)} works.")
@@ -107,8 +116,9 @@ def explain_no_limit(search: Search, target: Target) -> str:
     if floor and floor.outcome is TrialOutcome.FAILED and not choice.list_survivors(item.trials):
         return _explain_failure(item, floor)
     assert item.obstacle is not None
-    if floor is None:
-        return f"it survived without a limit, but {item.obstacle.reason}: {item.obstacle.remedy}."
+    if floor is None or choice.list_survivors(item.trials):
+        survived = describe_limit(choice.find_lowest_survived(item.trials) or NO_LIMIT)
+        return f"it survived {survived}, but beside the other limits {item.obstacle.reason}: {item.obstacle.remedy}."
     text = f"it {_describe_failure(floor)}, and {item.obstacle.reason}: {item.obstacle.remedy}."
     if floor.outcome is TrialOutcome.THRASHED:
         return f"{text} {_describe_lowest_thrashing(item)}"
@@ -121,10 +131,12 @@ def _describe_lower_bound(item: LimitSearch) -> str:
     last = item.trials[-1]
     lowest_mib = choice.find_lowest_survived(item.trials) or last.limit_mib
     longest_s = max(trial.duration_s for trial in item.trials if trial.limit_mib == lowest_mib)
-    if lowest_mib == NO_LIMIT:
-        bound = f"It needs at least the {format_size(last.peak_mib or 0)} that it has reached."
-    else:
-        bound = f"It survived {longest_s:g} s with {format_limit(lowest_mib)}: take that as a lower bound."
+    floor = choice.find_floor(item.trials)
+    least_mib = max(floor.limit_mib if floor else 0, last.peak_mib or 0)
+    bound = f"It survived {longest_s:g} s {describe_limit(lowest_mib)}"
+    if lowest_mib > 2 * least_mib > 0:
+        bound += f", and needs more than {format_size(least_mib)}"
+    bound += ": take that as a lower bound."
     advice = f"To tell a leak from growth towards a fixed size, try --duration {last.duration_s * EXTENSION:g}."
     return f"{last.detail}. {bound} {advice}"
 
@@ -136,7 +148,10 @@ def _explain_failure(item: LimitSearch, floor: Trial) -> str:
     limits = dict.fromkeys(describe_limit(trial.limit_mib) for trial in (lowest, floor))
     sentences = [f"{floor.detail.rstrip('. ')}."]
     if item.standing is Standing.OTHER_PROBLEM or floor.limit_mib == NO_LIMIT:
-        sentences.append(f"It failed {' and '.join(limits)}, so a higher limit does not help.")
+        extent = "no limit" if floor.limit_mib == NO_LIMIT else "no limit up to that"
+        sentences.append(f"It failed {' and '.join(limits)}, so {extent} helps.")
+        if item.obstacle and item.obstacle != FULL_NODE:
+            sentences.append(f"{item.obstacle.reason}: to try more, {item.obstacle.remedy}.")
     elif item.obstacle:
         sentences.append(f"It failed {' and '.join(limits)}, and {item.obstacle.reason}.")
         sentences.append(f"To tell whether memory is the cause, {item.obstacle.remedy}.")

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.rules.defaults import read_pod
+from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.limit_ranges import describe_constraint, find_violations, read_constraints
 from lab.rules.notation import Notation
 from lab.rules.quantities import parse_memory_bytes
@@ -80,25 +81,9 @@ class Room:
         return math.ceil(parse_memory_bytes(resources.get("requests", {}).get("memory", "0")) / MIB)
 
     def _find_obstacle(self, limits: Limits, pod: str) -> Obstacle | None:
-        if obstacle := self._find_violation(limits, pod):
+        if obstacle := find_violation(self.bounds, self.first, limits, pod):
             return obstacle
         return FULL_NODE if self.measure_free(limits) < 0 else None
-
-    def _find_violation(self, limits: Limits, pod: str) -> Obstacle | None:
-        limit_ranges = self.bounds.limit_ranges.get(pod, ())
-        if not limit_ranges:
-            return None
-        spec = apply_changes(dict(self.first.stored[pod].spec), list_changes(self.first, limits, pod))
-        if pod not in self.bounds.pod_level:
-            # The API server has derived this limit from those of the containers, and will do so again.
-            spec.get("resources", {}).get("limits", {}).pop("memory", None)
-        notation = Notation(spec, limit_ranges)
-        for constraint in read_constraints(limit_ranges):
-            if constraint.resource == "memory" and any(find_violations(spec, read_pod(spec), [constraint], notation)):
-                is_ratio = constraint.key == "maxLimitRequestRatio"
-                remedy = "raise the memory request" if is_ratio else "change that LimitRange"
-                return Obstacle(describe_constraint(constraint, notation), remedy)
-        return None
 
     def _measure_pod(self, limits: Limits, pod: str) -> float:
         """A limit that the search has chosen may be filled, and its request may follow it."""
@@ -107,9 +92,27 @@ class Room:
             return parse_memory_bytes(changes[POD_LEVEL]["limits"]) / MIB
         if Target(pod, POD_LEVEL) in limits:
             return self.used_mib[Target(pod, POD_LEVEL)]
-        total_mib = 0.0
-        for target, limit_mib in limits.items():
-            if target.pod == pod:
-                is_written = limit_mib == read_limit_mib(self.first, target)
-                total_mib += self.used_mib[target] if is_written else limit_mib
-        return total_mib
+        sizes_mib: dict[str, list[float]] = {INIT: [], SIDECAR: [], CONTAINER: []}
+        for name, container in self.first.pods[pod].containers.items():
+            target = Target(pod, name)
+            is_written = limits[target] == read_limit_mib(self.first, target)
+            sizes_mib[container.kind].append(self.used_mib[target] if is_written else limits[target])
+        return sum(sizes_mib[SIDECAR]) + max([sum(sizes_mib[CONTAINER]), *sizes_mib[INIT]])
+
+
+def find_violation(bounds: Bounds, first: Round, limits: Limits, pod: str) -> Obstacle | None:
+    """Return the constraint of a LimitRange that a pod would violate with these limits, if any."""
+    limit_ranges = bounds.limit_ranges.get(pod, ())
+    if not limit_ranges:
+        return None
+    spec = apply_changes(dict(first.stored[pod].spec), list_changes(first, limits, pod))
+    if pod not in bounds.pod_level:
+        # The API server has derived this limit from those of the containers, and will do so again.
+        spec.get("resources", {}).get("limits", {}).pop("memory", None)
+    notation = Notation(spec, limit_ranges)
+    for constraint in read_constraints(limit_ranges):
+        if constraint.resource == "memory" and any(find_violations(spec, read_pod(spec), [constraint], notation)):
+            is_ratio = constraint.key == "maxLimitRequestRatio"
+            remedy = "raise the memory request" if is_ratio else "change that LimitRange"
+            return Obstacle(describe_constraint(constraint, notation), remedy)
+    return None

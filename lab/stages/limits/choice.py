@@ -126,11 +126,12 @@ class Wish:
     purpose: Purpose
 
 
-def choose_limit(trials: Sequence[Trial], least_mib: float = 0) -> Wish:
-    """Return the limit to test next. ``least_mib`` is the lowest one to recommend."""
-    failures = list_failures(trials)
+def choose_limit(trials: Sequence[Trial], least_mib: float = 0, testable_mib: float = 0) -> Wish:
+    """Return the limit to test next. ``least_mib`` is the lowest one to recommend, and ``testable_mib`` to test."""
     written_mib = trials[0].limit_mib
-    if not failures and (written_mib != NO_LIMIT or not list_survivors(trials)):
+    survived = {trial.limit_mib for trial in list_survivors(trials)}
+    is_written_enough = written_mib in survived and written_mib != NO_LIMIT
+    if not list_failures(trials) and (is_written_enough or not survived):
         # A limit that works is the user's decision.
         return Wish(written_mib, Purpose.CONFIRM)
     floor = find_floor(trials)
@@ -139,12 +140,13 @@ def choose_limit(trials: Sequence[Trial], least_mib: float = 0) -> Wish:
             return Wish(NO_LIMIT, Purpose.PROBE)
         return Wish(_recommend(floor.final_mib or 0, 2 * floor.limit_mib), Purpose.RAISE)
     need = find_need(trials)
-    if floor and not is_proven(trials) and floor.failed_with:
-        return Wish(floor.limit_mib, Purpose.CONTROL)
-    if floor and (between_mib := _bisect(floor.limit_mib, need, least_mib)):
-        return Wish(between_mib, Purpose.BISECT)
-    if floor and not is_proven(trials):
-        return Wish(floor.limit_mib, Purpose.CONTROL)
+    if floor:
+        between_mib = _bisect(floor.limit_mib, need, least_mib)
+        needs_control = not is_proven(trials) and floor.limit_mib >= testable_mib
+        if needs_control and (floor.failed_with or not between_mib):
+            return Wish(floor.limit_mib, Purpose.CONTROL)
+        if between_mib and between_mib >= testable_mib:
+            return Wish(between_mib, Purpose.BISECT)
     return Wish(_add_margin(trials[-1].limit_mib, need, least_mib), Purpose.CONFIRM)
 
 
@@ -181,12 +183,12 @@ def is_proven(trials: Sequence[Trial]) -> bool:
     floor = find_floor(trials)
     if floor is None or floor.outcome.is_shortage:
         return True
-    failures = list_failures(trials)
+    failures = [trial for trial in list_failures(trials) if trial.outcome is TrialOutcome.FAILED]
     survived_mib = 0.0
     for trial in trials:
         if trial.outcome.is_survival:
             survived_mib = max(survived_mib, trial.limit_mib)
-        elif trial in failures and trial.limit_mib < survived_mib and not trial.failed_with:
+        elif trial in failures[1:] and trial.limit_mib < survived_mib and not trial.failed_with:
             return True
     return False
 
@@ -196,8 +198,11 @@ def has_other_problem(trials: Sequence[Trial]) -> bool:
     floor = find_floor(trials)
     if floor is None or floor.outcome.is_shortage or list_survivors(trials):
         return False
-    lowest_mib = min(trial.limit_mib for trial in list_failures(trials) if trial.outcome is TrialOutcome.FAILED)
-    return floor.limit_mib >= MUCH_HIGHER * lowest_mib
+    failures = [trial for trial in list_failures(trials) if trial.outcome is TrialOutcome.FAILED]
+    lowest = min(failures, key=lambda trial: trial.limit_mib)
+    # A program that has used the additional memory may want still more.
+    has_used_more = (floor.peak_mib or 0) > 2 * max(lowest.peak_mib or 0, LEAST_MIB)
+    return floor.limit_mib >= MUCH_HIGHER * lowest.limit_mib and not has_used_more
 
 
 def find_need(trials: Sequence[Trial]) -> Need:

@@ -156,13 +156,14 @@ class Search:
         elif trial.outcome is TrialOutcome.UNSETTLED and not self._extend_duration():
             item.standing = Standing.LOWER_BOUND
         else:
-            item.wish = choice.choose_limit(item.trials, self.compute_least(target))
+            item.wish = choice.choose_limit(item.trials, self.compute_least(target), self._compute_testable(target))
 
     def _may_be_released(self, target: Target) -> bool:
         """Return whether another limit of the same pod was still being searched for in the last round."""
         for other, item in self.targets.items():
-            outcome = item.trials[-1].outcome
-            is_unresolved = outcome.is_failure or outcome is TrialOutcome.UNDECIDED
+            trial = item.trials[-1]
+            is_in_doubt = trial.outcome is TrialOutcome.UNDECIDED and not is_cut_short(trial)
+            is_unresolved = trial.outcome.is_failure or is_in_doubt
             if other.pod == target.pod and len(item.trials) == len(self.rounds) and is_unresolved:
                 return True
         return False
@@ -179,7 +180,7 @@ class Search:
         """Return what a target takes of the node under its written limit."""
         first = self.targets[target].trials[0]
         request_mib = read_mib(self.rounds[0], target, "requests") or 0
-        if first.outcome.is_failure and first.limit_mib != NO_LIMIT:
+        if first.outcome.is_shortage and first.limit_mib != NO_LIMIT:
             return first.limit_mib
         peak_mib = max(trial.peak_mib or 0 for trial in self.targets[target].trials)
         return max(min(peak_mib, first.limit_mib), request_mib)
@@ -194,9 +195,18 @@ class Search:
 
     def read_next_limit(self, target: Target) -> float:
         """Return the limit of the next round. A pod's can be higher than the chosen one, to fit its containers."""
-        changes = list_changes(self.rounds[0], self.limits, target.pod)
+        return self._read_effective_limit(target, self.limits)
+
+    def _compute_testable(self, target: Target) -> float:
+        """Return the limit that a pod has at least, because of those of its containers."""
+        if target.container != POD_LEVEL:
+            return 0
+        return self._read_effective_limit(target, self.limits | {target: read_limit_mib(self.rounds[0], target)})
+
+    def _read_effective_limit(self, target: Target, limits: Mapping[Target, float]) -> float:
+        changes = list_changes(self.rounds[0], limits, target.pod)
         quantity = changes.get(target.container, {}).get("limits")
-        return parse_memory_bytes(quantity) / MIB if quantity else self.targets[target].limit_mib
+        return parse_memory_bytes(quantity) / MIB if quantity else limits[target]
 
 
 def is_cut_short(trial: Trial) -> bool:

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from lab.core.formatting import MIB
 from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
+from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.stages.limits.rounds import POD_LEVEL, Round
@@ -99,20 +100,22 @@ def _find_failure(watch: Round, pod_name: str, names: Sequence[str], trial: Tria
     for name in names:
         if thrashing := watch.find_thrashing(pod_name, name):
             return replace(trial, outcome=TrialOutcome.THRASHED, detail=thrashing.describe())
-    unhealthy = [pod.containers[name] for name in names if pod.problem or not _is_healthy(pod.containers[name])]
+    unhealthy = [pod.containers[name] for name in names if not _is_healthy(watch, pod_name, name)]
     if not unhealthy:
         return None
     has_run = any(container.was_created for container in unhealthy)
-    has_stuck_sibling = any(item.was_created and not _is_healthy(item) for item in pod.containers.values())
+    created = [name for name, container in pod.containers.items() if container.was_created]
+    has_stuck_sibling = not all(_is_healthy(watch, pod_name, name) for name in created)
     if has_stuck_sibling and not has_run:
         return replace(trial, outcome=TrialOutcome.BLOCKED, detail=describe_outcome(pod))
+    will_restart = not pod.problem and all(item.exit_code is not None and not item.has_failed for item in unhealthy)
     has_failure = any(container.has_failed for container in pod.containers.values())
     return replace(
         trial,
         outcome=TrialOutcome.FAILED,
         run_s=unhealthy[0].run_s if unhealthy[0].has_failed else None,
-        detail=describe_outcome(pod),
-        is_slow=has_run and not has_failure and (not pod.problem or bool(pod.in_hook)),
+        detail="it has exited, and will be restarted" if will_restart else describe_outcome(pod),
+        is_slow=has_run and not has_failure and not will_restart and (not pod.problem or bool(pod.in_hook)),
     )
 
 
@@ -127,8 +130,23 @@ def _is_full(usage: Usage) -> bool:
     return bool(usage.limit_mib and usage.peak_mib and usage.peak_mib >= FULL * usage.limit_mib)
 
 
-def _is_healthy(container: WatchedContainer) -> bool:
-    return not container.has_failed and (bool(container.ready) or container.exit_code is not None)
+def _is_healthy(watch: Round, pod_name: str, name: str) -> bool:
+    """Return whether a container is ready, or has ended for good. One that is about to be restarted has failed."""
+    pod = watch.pods[pod_name]
+    container = pod.containers[name]
+    if container.has_failed:
+        return False
+    if container.exit_code is None:
+        return bool(container.ready) and not pod.problem
+    if container.kind == SIDECAR:
+        regular = [item for item in pod.containers.values() if item.kind == CONTAINER]
+        return all(item.exit_code is not None for item in regular)
+    return container.kind == INIT or is_meant_to_complete(watch, pod_name)
+
+
+def is_meant_to_complete(watch: Round, pod: str) -> bool:
+    """Return whether the containers of a pod are not restarted after they have succeeded, as those of a Job."""
+    return pod in watch.stored and watch.stored[pod].spec.get("restartPolicy", "Always") != "Always"
 
 
 def _explain_unsettled(watch: Round, pod: str, names: Sequence[str]) -> str:

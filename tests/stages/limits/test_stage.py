@@ -78,7 +78,7 @@ def test_a_failure_that_stays_has_another_reason(answer):
     node = make_node(exits(2, log="java.lang.OutOfMemoryError"))
     code, text = answer(node)
     assert (code, list_limits(node)) == (3, [64, 8000])
-    assert "exited with code 2. It failed with 64Mi and with 8000Mi, so a higher limit does not help." in text
+    assert "exited with code 2. It failed with 64Mi and with 8000Mi, so no limit up to that helps." in text
     assert "java.lang.OutOfMemoryError" in node.output
 
 
@@ -86,7 +86,7 @@ def test_a_failure_under_a_low_bound_has_an_unknown_reason(answer):
     code, text = answer(make_node(exits(2), limit_range("Container", "max", 100)))
     assert code == 3
     assert "To tell whether memory is the cause, change that LimitRange." in text
-    assert "does not help" not in text
+    assert "helps" not in text
 
 
 def test_a_log_line_decides_nothing(answer):
@@ -307,6 +307,77 @@ def test_an_interrupted_search_shows_its_rounds_and_recommends_nothing(capsys, i
     assert "round 2 128Mi 128 MiB OOM-killed" in output
     assert "The search stopped after 2 rounds: no limit is recommended." in output
     assert ("is in kept." in output, "add --results" in output) == (is_kept, not is_kept)
+
+
+def test_a_failure_under_a_shared_or_capped_probe_names_the_bound(answer):
+    pods = [pod(f"web{number}", container(limit=128)) for number in range(3)]
+    _, text = answer(SimulatedNode(pods, {f"web{number}/app": fills_heap(300) for number in range(3)}, node_mib=3500))
+    assert text.count("To tell whether memory is the cause, raise --node-memory.") == 3
+    _, text = answer(make_node(exits(1), limit_range("Container", "max", 512)))
+    assert text.endswith("512Mi per Container: to try more, change that LimitRange.")
+
+
+def make_shared_pod(first, second, second_limit=None):
+    objects = [pod("web", container("a", 64), container("b", second_limit), resources={"limits": {"memory": "128Mi"}})]
+    return SimulatedNode(objects, {"web/a": first, "web/b": second})
+
+
+@pytest.mark.parametrize(("second", "limit", "code"), [(exits(1), 32, 3), (scans(200), None, 0)])
+def test_the_search_for_a_pod_level_limit_ends(answer, second, limit, code):
+    node = make_shared_pod(holds(400), second, limit)
+    assert answer(node)[0] == code
+    assert len(node.history) < 12
+
+
+def test_a_pod_level_limit_that_grows_with_a_container_has_the_margin_too(answer):
+    node = make_shared_pod(holds(200), holds(115))
+    assert answer(node)[0] == 0
+    assert list_limits(node, "web/b")[-1] >= 1.25 * 315
+
+
+def test_no_yaml_is_printed_that_a_limit_range_would_reject(answer):
+    containers = [container("a", 64), container("b", 64, 32)]
+    programs = {"web/a": lambda limit: Life(used=lambda second: 100 + second / 2), "web/b": holds(130)}
+    _, text = answer(SimulatedNode([limit_range("Pod", "maxLimitRequestRatio", 2), pod("web", *containers)], programs))
+    assert "container b survived" in text
+    assert "write:" not in text
+
+
+def test_a_margin_that_the_page_cache_fills_is_qualified(answer):
+    assert "With the page cache it used 203 MiB" in answer(make_node(scans(200), limit=210))[1]
+
+
+def test_the_node_is_not_full_of_limits_that_nothing_uses():
+    setup = container("setup", 64)
+    pods = [pod("broken", container(limit=2048, request=64)), pod("web", container(limit=64), initContainers=[setup])]
+    programs = {"broken/app": exits(1), "web/app": holds(500), "web/setup": holds(500, exit_code=0, end_s=3)}
+    search = SimulatedNode(pods, programs, node_mib=1000).search()
+    assert [search.targets[target].limit_mib for target in search.select(Standing.FOUND)] == [640, 640]
+
+
+def test_a_lower_bound_is_not_the_limit_of_a_probe(answer):
+    node = make_node(
+        lambda limit: Life(used=lambda second: 20, ready_s=15, exit_code=int(limit < 100) or None, end_s=20)
+    )
+    assert "with 8000Mi, and needs more than 64 MiB: take that as a lower bound" in answer(node)[1]
+
+
+def test_one_stray_exit_does_not_raise_the_limit(answer):
+    node = make_node(lambda limit: Life(used=lambda second: 150, exit_code=1 if len(node.history) == 3 else None))
+    _, text = answer(node)
+    assert list_limits(node)[-1] == 192
+    assert "It failed in round 4, but not again with 192Mi." in text
+
+
+@pytest.mark.parametrize(("policy", "code"), [("Always", 3), ("Never", 0)])
+def test_a_container_that_will_be_restarted_has_not_completed(answer, policy, code):
+    node = SimulatedNode([pod("web", container(limit=64), restartPolicy=policy)], {"web/app": exits(0, end_s=3)})
+    assert answer(node)[0] == code
+
+
+def test_a_job_that_still_runs_may_need_more(answer):
+    node = SimulatedNode([pod("web", container(limit=64), restartPolicy="Never")], {"web/app": holds(20)})
+    assert "It had not completed" in answer(node)[1]
 
 
 def generate_node(seed):
