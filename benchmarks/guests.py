@@ -18,7 +18,7 @@ from lab.nodes.host import find_free_ports
 from lab.nodes.local import debian, image, kernel, machine, processes
 
 PROGRAMS = Path(__file__).with_name("programs")
-PACKAGES = ("default-jre-headless", "mount", "nodejs", "postgresql", "python3", "stress-ng", "valkey-server")
+PACKAGES = ("default-jre-headless", "mount", "nodejs", "postgresql", "python3", "sqlite3", "stress-ng", "valkey-server")
 CREATE_DATABASE = """\
 mkdir /data
 chown postgres /data
@@ -36,13 +36,19 @@ class Run:
     console: str
 
 
-def build_disk(folder: Path) -> image.Image:
-    """Return the disk in a folder. Debian's packages are installed only once; the programs are copied every time."""
+def build_root(folder: Path) -> Path:
+    """Return the files of a guest. Debian's packages are installed only once; the programs are copied every time."""
     folder.mkdir(parents=True, exist_ok=True)
     root = folder / "root"
     if not root.exists():
         _install_packages(folder, root)
     _add_programs(root / "programs")
+    return root
+
+
+def build_disk(folder: Path) -> image.Image:
+    """Return the disk in a folder."""
+    root = build_root(folder)
     disk = image.Image(folder=folder)
     subprocess.run(["mke2fs", "-q", "-F", "-t", "ext4", "-d", root, disk.disk, "4G"], check=True)
     node_image = image.ensure(get_cache_folder(), print)
