@@ -58,8 +58,8 @@ def main() -> None:
     os.chdir(parser.parse_args().folder)
     files = list(find_files(".", print, ("",)))
     # Kustomizations with remote references have no command.
-    units = Rendering(files, Kustomizations(files), None, None).units
-    commands = [unit.command for unit in units if unit.command]
+    units = Rendering(files, Kustomizations(files), None, (36,)).units
+    commands = [command for unit in units for command in unit.commands.values()]
     outputs = {file for unit in units for file in unit.outputs}
     print(f"{sum(bool(unit.outputs) for unit in units)} rendered, {sum(bool(unit.error) for unit in units)} failed")
     rows = []

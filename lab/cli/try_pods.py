@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tempfile
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -14,7 +15,7 @@ from lab.cli import console, provider_options
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NodeFlags
 from lab.cli.scan import RenderOption
-from lab.cli.try_plan import TryFlags, check_flags, make_plan
+from lab.cli.try_plan import TryFlags, check_flags, choose_default_versions, make_plan
 from lab.core.model import (
     EXIT_NODE,
     EXIT_OK,
@@ -116,7 +117,7 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     # With --live, -n only selects where the dry run takes place.
     namespace = None if flags.live else flags.namespace
     extra_kinds = (*PROGRAM_KINDS, ACCOUNT) if flags.real_images else ()
-    walker = Walker(flags.paths, "try", namespace, extra_kinds, render=flags.render)
+    walker = Walker(flags.paths, "try", namespace, extra_kinds, render=flags.render, minors=_list_minors(flags))
     source = "<stdin>" if flags.paths == ["-"] else ", ".join(flags.paths)
     workloads = collect_workloads(walker, walker.stream(), source)
     show_problems(walker.problems)
@@ -126,6 +127,14 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     if flags.live:
         skipped = [entry for entry in skipped if entry.reason is not Reason.ADMISSION]
     return workloads, skipped
+
+
+def _list_minors(flags: TryFlags) -> tuple[int, ...]:
+    """Return the versions to render charts for. A directory of binaries does not tell its version."""
+    if not flags.render or flags.live:
+        return ()
+    versions = flags.versions or choose_default_versions("upstream", keep=flags.keep or flags.find_limit)
+    return tuple(sorted({int(minor) for minor in re.findall(r"(?:^|[,\s])v?1\.(\d+)", versions)}))
 
 
 def _skip_hooks(workloads: list[Workload]) -> list[Workload]:

@@ -83,7 +83,7 @@ def why(
     elif not paths:
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
-        selection = select_from_files(paths, namespace, name, render=render)
+        selection = select_from_files(paths, namespace, name, render=render, minors=minors or list_known_minors())
     minors = minors or selection.minors or list_known_minors()
     explainer = Explainer(minors, memory or selection.node_memory)
     report = None

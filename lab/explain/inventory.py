@@ -26,6 +26,8 @@ _SHORT_NAMES = {
     "rc": "replicationcontroller",
     "cj": "cronjob",
 }
+RELEASE_PREFIX = "release-name-"
+"""What `helm template` puts before most names. Tables leave it out."""
 Case = tuple[str, tuple[int, ...], tuple[str, ...], bool]
 
 
@@ -48,6 +50,8 @@ class Record(NamedTuple):
     incidents: tuple[Incident, ...] = ()
     withholds_advice: bool = False
     """Whether a pod of its workload has a problem. Advice on its class would distract, or repeat a harmful limit."""
+    minors: tuple[int, ...] = ()
+    """The versions for which its chart renders it like this, unless that is all of them. ``warnings`` names them."""
 
     @property
     def case(self) -> Case:
@@ -91,11 +95,12 @@ class Explainer(NamedTuple):
         """Compute the explanation of a record."""
         workload = record.build_workload()
         errors = workload.owner["errors"]
-        result = explain_workload(workload, self.minors, self.node_memory, brief=brief)
+        minors = record.minors or self.minors
+        result = explain_workload(workload, minors, self.node_memory, brief=brief)
         if record.withholds_advice:
             result = remove_advice(result)
         if errors and result.answers:
-            answer = replace(result.answers[0], minors=tuple(self.minors), refused=tuple(errors))
+            answer = replace(result.answers[0], minors=tuple(minors), refused=tuple(errors))
             result = replace(result, answers=[answer])
         if record.warnings:
             result = replace(result, warnings=[*record.warnings, *result.warnings])
@@ -108,7 +113,8 @@ def is_named(title: str, name: str) -> bool:
     kind, _, _ = wanted_kind.lower().partition(".")
     actual_kind, _, actual_name = title.partition(" ")
     plural = f"{actual_kind.lower()}s"
-    return actual_name == wanted_name and plural.startswith(_SHORT_NAMES.get(kind, kind))
+    has_name = actual_name in (wanted_name, RELEASE_PREFIX + wanted_name)
+    return has_name and plural.startswith(_SHORT_NAMES.get(kind, kind))
 
 
 def make_record(workload: Workload) -> Record:
@@ -142,6 +148,7 @@ def make_record(workload: Workload) -> Record:
         doubt=doubt,
         shape=sys.intern(encode_json(shape)),
         incidents=read_incidents(workload.owner, status) if status else (),
+        minors=workload.minors,
     )
 
 

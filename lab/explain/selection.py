@@ -13,6 +13,7 @@ from lab.core.version import parse_minor
 from lab.explain.incidents import Incident, is_eviction_or_oom_kill
 from lab.explain.inventory import Record, is_named, make_record
 from lab.explain.why import FINISHED
+from lab.manifest.load import list_version_warnings
 from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Object, Workload, get_mapping
@@ -48,10 +49,10 @@ class Selection:
 
 
 def select_from_files(
-    paths: Sequence[str], namespace: str | None, name: str | None, *, render: bool = False
+    paths: Sequence[str], namespace: str | None, name: str | None, *, render: bool = False, minors: tuple[int, ...] = ()
 ) -> Selection:
     """Read manifests. Workloads without a namespace are placed in ``namespace``."""
-    walker = Walker(paths, "why", namespace, render=render)
+    walker = Walker(paths, "why", namespace, render=render, minors=minors)
     records = [make_record(workload) for workload in walker.stream()]
     records = _mark_workloads(records)
     workloads_per_file = Counter(record.file for record in records)
@@ -72,6 +73,7 @@ def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
     for record in records:
         kind, _, name = record.title.partition(" ")
         for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
+            warnings += list_version_warnings(record.minors)
             context: tuple[Object, ...] = ()
             if objects:
                 context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))

@@ -7,12 +7,12 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
-from lab.core.formatting import wrap
+from lab.core.formatting import group_pairs, wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
 from lab.explain.incidents import SERIOUS, Kind
-from lab.explain.inventory import Case, Explainer, Record, rank_by_incidents
+from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
 
 ERROR = "error"
@@ -86,11 +86,34 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
         header[header.index("REASON")] = "REASON FOR THE CLASS"
     body = [list(compress(_format_cells(row), is_shown.values())) for row in rows]
     starts = _place_columns(header, body, width)
+    is_rendered = has_files and any(record.line is None for record, _ in rows)
+    if is_rendered and len(starts) < len(header):
+        yield from _format_by_source(header[:-1], [cells[:-1] for cells in body], rows, width)
+        return
     yield from _format_row(header, starts, width)
     for cells, (_, summary) in zip(body, rows, strict=True):
-        yield from _format_row(cells, starts, width)
-        for note in summary.notes:
-            yield from _wrap(printable(note), width)
+        yield from _format_entry(cells, summary, starts, width)
+
+
+def _format_by_source(
+    header: Sequence[str], body: Sequence[Sequence[str]], rows: Sequence[WorkloadRow], width: int
+) -> Iterator[str]:
+    """Yield a table in which the paths of templates do not fit. Each chart or file is a heading instead."""
+    starts = _place_columns(header, body, width)
+    yield from _format_row(header[: len(starts)], starts, width)
+    sources = [record.file.partition("/templates/")[0] for record, _ in rows]
+    for source, indexes in group_pairs(zip(sources, range(len(rows)), strict=True)).items():
+        yield ""
+        yield f"{printable(source)}:"
+        for index in indexes:
+            _, summary = rows[index]
+            yield from _format_entry(body[index], summary, starts, width)
+
+
+def _format_entry(cells: Sequence[str], summary: Summary, starts: Sequence[int], width: int) -> Iterator[str]:
+    yield from _format_row(cells, starts, width)
+    for note in summary.notes:
+        yield from _wrap(printable(note), width)
 
 
 def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> list[int]:
@@ -164,7 +187,10 @@ def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     replicas = "-" if record.replicas is None else str(record.replicas)
     problem = format_mark(record) if record.incidents else "-"
     namespace = record.namespace or "-"
-    cells = (namespace, record.workload, replicas, problem, summary.qos, summary.reason, record.location)
+    workload = record.workload
+    if record.line is None and record.file != "cluster":
+        workload = workload.replace(f" {RELEASE_PREFIX}", " ", 1)
+    cells = (namespace, workload, replicas, problem, summary.qos, summary.reason, record.location)
     return tuple(map(printable, cells))
 
 

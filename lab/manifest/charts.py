@@ -42,7 +42,8 @@ def list_helm_flags(chart: str) -> list[str] | None:
                 return None
             if item.value.get("dependencies"):
                 return ["--dependency-update"]
-    return []
+    # Charts of apiVersion v1 list their dependencies in a file of their own.
+    return ["--dependency-update"] if os.path.isfile(os.path.join(chart, "requirements.yaml")) else []
 
 
 def is_part(file: str, chart: str) -> bool:
@@ -51,6 +52,20 @@ def is_part(file: str, chart: str) -> bool:
     if name.startswith("../"):
         return False
     return name in _DEFAULTS or _PART.search(name) is not None
+
+
+def list_other_values(chart: str) -> list[str]:
+    """Return the files of a chart that have a usual name for values, or only keys of its default values."""
+    default_keys = _read_keys(os.path.join(chart, "values.yaml"))
+    files = [os.path.normpath(path) for path in sorted(Path(chart).glob("**/*.y*ml")) if path.is_file()]
+    others = [file for file in files if not is_part(file, chart)]
+    return [file for file in others if is_values_file(file) or set() < _read_keys(file) <= default_keys]
+
+
+def _read_keys(file: str) -> set[str]:
+    with suppress(UnreadableText):
+        return {key for item in read(read_text(file), file) if isinstance(item, Item) for key in item.value}
+    return set()
 
 
 def is_values_file(file: str) -> bool:

@@ -27,7 +27,20 @@ _ADMISSION = re.compile(
 )
 _POD_FIELDS = ("containers", "initContainers", "helmCharts", "chart")
 _OPERATOR_FIELDS = ("image", "imageName", "replicas", "instances", "podTemplate")
+_DOCUMENTATION = re.compile(
+    r"\.(?:mdx?|markdown|rst|adoc)(?:\.gotmpl)?$|^(?:README|CHANGELOG)(?:\.txt)?$", re.IGNORECASE
+)
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
+
+
+def is_documentation(file: str) -> bool:
+    """Return whether a file has the name of a text for people. Nothing deploys its examples."""
+    return _DOCUMENTATION.search(Path(file).name) is not None
+
+
+def is_api_description(obj: Object) -> bool:
+    """Return whether a mapping is an OpenAPI document or a JSON schema, which only describe pods."""
+    return "swagger" in obj or ("openapi" in obj and "info" in obj) or "json-schema.org" in str(obj.get("$schema"))
 
 
 def affects_admission(obj: Object, kind: str | None) -> bool:

@@ -82,6 +82,7 @@ class Kustomizations:
         self.incomplete: dict[str, None] = {}
         files = list(files)
         loaded = self._load_listed(files)
+        self._listed = list(loaded)
         self._files = set(map(identify_file, files)) if loaded else set()
         included: set[str] = set()
         for entry in loaded.values():
@@ -118,10 +119,28 @@ class Kustomizations:
             self._add_root(folder)
         return list(self._roots[os.path.realpath(folder)])
 
+    def list_included(self) -> list[str]:
+        """Return the kustomizations of the input that another one includes, except components."""
+        roots = set(map(os.path.realpath, self.roots))
+        return [
+            folder for folder in self._listed if os.path.realpath(folder) not in roots and not self.is_component(folder)
+        ]
+
+    def is_overlay(self, folder: str) -> bool:
+        """Return whether a kustomization does more than list manifests, so that it may be deployed by itself."""
+        entry = self._load(os.path.realpath(folder))
+        if entry is None:
+            return False
+        return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
+
     def format_build(self, root: str) -> str:
         """Return the command that builds a root."""
         folder = f"./{root}" if REMOTE_BASE.match(root) else format_argument(root)
         return shlex.join(["kubectl", "kustomize", *sorted(self._flags[root]), folder])
+
+    def needs_flags(self, root: str) -> bool:
+        """Return whether a root cannot be built without flags, which ``--render`` does not pass."""
+        return bool(self._flags[root])
 
     def is_component(self, folder: str) -> bool:
         """Return whether a directory has a Component, which cannot be built alone."""

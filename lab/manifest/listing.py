@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
-from lab.manifest.fragments import CREATES_PODS
+from lab.manifest.fragments import CREATES_PODS, is_documentation
 from lab.manifest.kustomize import NAMES
 from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
 
@@ -75,6 +75,8 @@ def may_create_pods(file: str) -> bool:
         return False
     if os.path.basename(file) in NAMES:
         return True
+    if is_documentation(file):
+        return False
     with suppress(UnreadableText):
         return CREATES_PODS.search(read_text(file)) is not None
     return False

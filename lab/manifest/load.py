@@ -1,6 +1,6 @@
 """Load all workloads of an input at once, for `lab try` and experiments."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
 from lab.core.model import UsageError
@@ -9,6 +9,12 @@ from lab.manifest.walk import Walker
 from lab.manifest.workloads import Workload
 
 NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
+
+
+def list_version_warnings(minors: Sequence[int]) -> tuple[str, ...]:
+    """Return a warning if a chart renders a workload like this only for some versions."""
+    versions = ", ".join(f"1.{minor}" for minor in minors)
+    return (f"the chart renders it like this only for Kubernetes {versions}",) if minors else ()
 
 
 def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:
@@ -23,7 +29,7 @@ def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str
                 number=len(placed) + 1,
                 context=placement.context,
                 placed_in=placement.namespace,
-                warnings=placement.warnings,
+                warnings=placement.warnings + list_version_warnings(workload.minors),
             )
             placed.append(placed_workload)
     errors = [text for text, is_harmless in format_problems(walker.problems) if not is_harmless]

@@ -46,9 +46,18 @@ _LONG_JSON = 1 << 20
 
 
 class RenderedText(str):
-    """The output of helm or kubectl. Its lines are not those of the file that it is attributed to."""
+    """The output of helm or kubectl. Its lines are not those of the file that it is attributed to.
 
-    __slots__ = ()
+    ``minors`` are the Kubernetes versions that a chart has this output for, unless that is all of them.
+    """
+
+    minors: tuple[int, ...]
+
+    def __new__(cls, text: str, minors: tuple[int, ...] = ()) -> RenderedText:
+        """Return the text with its versions."""
+        rendered = super().__new__(cls, text)
+        rendered.minors = minors
+        return rendered
 
 
 @dataclass

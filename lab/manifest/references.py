@@ -69,7 +69,7 @@ class References:
                 if key in _BASE_KEYS or key in _PLUGIN_KEYS:
                     self._add_base(folder, value, is_plugin=lists_plugins or key in _PLUGIN_KEYS)
                 elif key in _FILE_KEYS:
-                    self._add_file(folder, value)
+                    self._add_file(folder, key, value)
 
     def _add_base(self, folder: str, value: str, *, is_plugin: bool) -> None:
         path = _resolve(folder, value)
@@ -88,11 +88,12 @@ class References:
     def _add_plugin(self, folder: str, scalars: list[tuple[str, str]]) -> None:
         for key, value in scalars:
             if key in _FILE_KEYS:
-                self._add_file(folder, value)
+                self._add_file(folder, key, value)
 
-    def _add_file(self, folder: str, value: str) -> None:
-        # A generator accepts KEY=FILE.
-        for name in (value, value.partition("=")[2]):
+    def _add_file(self, folder: str, key: str, value: str) -> None:
+        # Only the files of a generator can be KEY=FILE (``api/kv/kv.go``).
+        names = (value, value.partition("=")[2]) if key == "files" else (value,)
+        for name in names:
             path = _resolve(folder, name)
             if _URL.match(name):
                 self._add_remote(name)
@@ -186,6 +187,7 @@ def _has_outside_reference(file: str) -> bool:
         json.loads(read_text(file), object_pairs_hook=pairs.extend)
     except (UnreadableText, ValueError, RecursionError):
         return True
+    bases = []
     for key, value in pairs:
         if not isinstance(value, str):
             continue
@@ -193,4 +195,8 @@ def _has_outside_reference(file: str) -> bool:
             return True
         if key == "$schema" and not _BUILT_IN_DRAFT.fullmatch(value):
             return True
-    return False
+        if (key == "$id" and not value.startswith("#")) or (key == "id" and _URL.match(value)):
+            bases.append(value)
+    # Up to 3.18.4, Helm resolves even a local reference against its base, unless that is the plain ID of the file.
+    has_reference = any(key in _SCHEMA_REFERENCES for key, _ in pairs)
+    return has_reference and (len(bases) > 1 or any("#" in base.removesuffix("#") for base in bases))

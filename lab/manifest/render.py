@@ -4,54 +4,63 @@ from __future__ import annotations
 
 import functools
 import os
-import re
-from collections import defaultdict
+import shlex
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest import charts, tools
+from lab.manifest import charts, helm, tools
 from lab.manifest.fragments import CREATES_PODS
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
-from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, identify_file
+from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
 from lab.manifest.scope import Located, Placement, cite
 from lab.manifest.workloads import get_namespace
 
-_HELM_DOCUMENT = re.compile(r"^(?=---\n# Source: )", re.MULTILINE)
-_HELM_SOURCE = re.compile(r"---\n# Source: [^/\n]+/(.+)")
-
 
 @dataclass
 class Unit:
-    """A chart or an outermost kustomization. ``error`` says why it was not rendered."""
+    """A chart, an outermost kustomization or an overlay. ``error`` says why it was not rendered, for some version."""
 
     root: str
     is_chart: bool
-    command: list[str] = field(default_factory=list)
+    commands: dict[helm.Minors, list[str]] = field(default_factory=dict)
+    """By the versions that they render for. A kustomization has one, for no version."""
     error: str = ""
+    has_failed: bool = False
+    """Whether the error is that of the tool, so that the same command would fail again."""
     sources: set[object] = field(default_factory=set)
     """The identities of the files that a kustomization reads."""
     workload_files: set[str] = field(default_factory=set)
     """Those of them that define pods. Kustomizations that share one are alternatives."""
-    outputs: dict[str, RenderedText] = field(default_factory=dict)
+    outputs: dict[str, list[RenderedText]] = field(default_factory=dict)
     """The rendered objects, by the file that they are attributed to."""
+
+    @property
+    def argument(self) -> str:
+        """The directory, for a command line."""
+        return shlex.quote(format_argument(self.root))
 
 
 class Rendering:
     """The result of rendering all charts and kustomizations among some files."""
 
     def __init__(
-        self, files: Sequence[str], kustomizations: Kustomizations, namespace: str | None, minor: int | None
+        self, files: Sequence[str], kustomizations: Kustomizations, namespace: str | None, minors: helm.Minors
     ) -> None:
         self._kustomizations = kustomizations
         self._namespace = namespace
         files = [os.path.normpath(file) for file in files if file != "-"]
-        self.units = [_plan_chart(chart, namespace, minor) for chart in _select_charts(files)]
+        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS) for chart in _select_charts(files)]
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
-        _render([unit for unit in self.units if unit.command])
+        included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
+        overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
+        _render([unit for unit in self.units + overlays if unit.commands])
+        # An included overlay need not be complete. If it is not, it is only a base of the others.
+        self.units += [unit for unit in overlays if unit.outputs]
+        self._bases = [unit for unit in included.values() if not unit.outputs]
         self._by_folder = {(unit.is_chart, os.path.realpath(unit.root)): unit for unit in self.units}
         self._by_root = {unit.root: unit for unit in self.units if not unit.is_chart}
         self._by_output: dict[str, Unit] = {}
@@ -59,7 +68,8 @@ class Rendering:
             for file in unit.outputs:
                 self._by_output[file] = unit
         rendered = [unit for unit in self.units if unit.outputs]
-        self._charts = {Path(unit.root).absolute() for unit in rendered if unit.is_chart}
+        self._charts = {Path(os.path.abspath(unit.root)): unit for unit in rendered if unit.is_chart}
+        self._output_files = set(map(identify_file, self._by_output))
         self._replaced = self._identify_replaced_files()
         rendered_roots = {root for root, unit in self._by_root.items() if unit.outputs}
         root_by_output = {file: unit.root for file, unit in self._by_output.items()}
@@ -73,8 +83,7 @@ class Rendering:
                 used |= unit.sources
             else:
                 still_needed |= unit.sources
-        outputs = {identify_file(file) for file in self._by_output}
-        return (used - still_needed) | outputs
+        return used - still_needed
 
     def find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
         """Return the chart or kustomization in a directory, if it is one of those to render."""
@@ -84,13 +93,51 @@ class Rendering:
         """Return the unit whose output is attributed to a file."""
         return self._by_output.get(file)
 
-    def is_replaced(self, path: str) -> bool:
+    def find_chart_unit(self, path: str) -> Unit | None:
+        """Return the rendered chart that a file or directory is a part of."""
+        for parent in Path(os.path.abspath(path)).parents:
+            if parent in self._charts and charts.is_part(path, str(parent)):
+                return self._charts[parent]
+        return None
+
+    def list_charts(self) -> list[Unit]:
+        """Return the charts that were rendered."""
+        return list(self._charts.values())
+
+    def list_builds(self, file: str) -> list[Unit]:
+        """Return the kustomizations that were built from a file."""
+        key = identify_file(file)
+        return [unit for unit in self.units if unit.outputs and key in unit.sources]
+
+    def is_generator_input(self, file: str) -> bool:
+        """Return whether the builds read a file neither as a resource nor as a patch."""
+        is_resource = any(os.path.realpath(file) in unit.workload_files for unit in self.units)
+        return not is_resource and not self._kustomizations.find_owner(file)
+
+    def find_unbuilt_base(self, file: str) -> str | None:
+        """Return a kustomization that includes a file, and was built only as a part of others."""
+        key = identify_file(file)
+        return next((unit.root for unit in self._bases if key in unit.sources), None)
+
+    def is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         """Return whether rendered output stands for a file or directory of the input."""
-        if identify_file(path) in self._replaced:
+        key = identify_file(path)
+        if key in self._output_files:
             return True
-        absolute = Path(os.path.normpath(path)).absolute()
-        parents = self._charts.intersection(absolute.parents)
-        return any(charts.is_part(path, str(chart)) for chart in parents)
+        if key in self._replaced:
+            return not (is_named and _is_plain_workload(path) and not self._kustomizations.find_owner(path))
+        chart = self.find_chart_unit(path)
+        if chart is None:
+            return False
+        is_data = "templates" not in Path(os.path.relpath(path, chart.root)).parts
+        return not ((is_named or is_data) and _is_plain_workload(path))
+
+    def is_disabled(self, path: str) -> bool:
+        """Return whether a file is a template with pods that has no output."""
+        is_template = path.lower().endswith(MANIFEST_SUFFIXES) and "templates" in Path(path).parts
+        if not is_template or os.path.basename(path).startswith("_") or identify_file(path) in self._output_files:
+            return False
+        return self.find_chart_unit(path) is not None and _defines_pods(path)
 
     def restrict(self, file: str, placement: Placement) -> Placement:
         """Remove the objects that share the namespace of a file's pods but are not deployed with them."""
@@ -155,18 +202,17 @@ def _select_roots(files: Sequence[str], kustomizations: Kustomizations) -> list[
     return list(dict.fromkeys([*kustomizations.roots, *roots]))
 
 
-def _plan_chart(chart: str, namespace: str | None, minor: int | None) -> Unit:
+def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors) -> Unit:
     command = ["helm", "template", os.path.abspath(chart)]
     if namespace:
         command.append(f"--namespace={namespace}")
-    if minor is not None:
-        command.append(f"--kube-version=1.{minor}.0")
     try:
         if may_fetch_schema(chart):
             command.append("--skip-schema-validation")
     except OSError as error:
         return Unit(chart, is_chart=True, error=f"its subcharts cannot be read: {error.strerror}")
-    return Unit(chart, is_chart=True, command=command)
+    commands = {group: [*command, helm.format_version_flag(group)] for group in helm.group_minors(chart, minors)}
+    return Unit(chart, is_chart=True, commands=commands)
 
 
 def _plan_kustomization(root: str, kustomizations: Kustomizations) -> Unit:
@@ -180,7 +226,7 @@ def _plan_kustomization(root: str, kustomizations: Kustomizations) -> Unit:
         unit.error = tools.shorten_paths(references.obstacles[0])
     else:
         # A relative path such as github.com/a/b would be cloned.
-        unit.command = ["kubectl", "kustomize", os.path.realpath(root)]
+        unit.commands = {(): ["kubectl", "kustomize", os.path.realpath(root)]}
     return unit
 
 
@@ -190,31 +236,37 @@ def _defines_pods(file: str) -> bool:
     return False
 
 
+def _is_plain_workload(file: str) -> bool:
+    """Return whether a file is a manifest with pods that can be applied as it is."""
+    with suppress(UnreadableText):
+        text = read_text(file) if file.lower().endswith(MANIFEST_SUFFIXES) and os.path.isfile(file) else ""
+        return "apiVersion" in text and "{{" not in text and CREATES_PODS.search(text) is not None
+    return False
+
+
 def _render(units: Sequence[Unit]) -> None:
-    outcomes = tools.run_all([unit.command for unit in units])
-    for unit, outcome in zip(units, outcomes, strict=True):
-        if outcome.error:
-            unit.error = outcome.error
-        elif unit.is_chart:
-            unit.outputs = _split_by_template(unit.root, outcome.output)
-        else:
+    results = iter(tools.run_all([command for unit in units for command in unit.commands.values()]))
+    for unit in units:
+        by_minors = {minors: next(results) for minors in unit.commands}
+        errors = {minors: result.error for minors, result in by_minors.items() if result.error}
+        outputs = {minors: result.output for minors, result in by_minors.items() if not result.error}
+        if unit.is_chart:
+            for template, text in helm.merge_versions(outputs, is_partial=bool(errors)):
+                unit.outputs.setdefault(_attribute(unit.root, template), []).append(text)
+        elif outputs and outputs[()].strip():
             name = find_file_name(unit.root) or NAMES[0]
-            unit.outputs = {_name_file(unit.root, name): RenderedText(outcome.output)}
+            unit.outputs = {_name_file(unit.root, name): [RenderedText(outputs[()])]}
+        if errors:
+            unit.error = helm.describe_failure(errors, len(by_minors))
+        elif not unit.outputs:
+            unit.error = f"{'helm' if unit.is_chart else 'kubectl'} rendered no object"
+        unit.has_failed = bool(unit.error) and all(result.has_run for result in by_minors.values())
 
 
-def _split_by_template(chart: str, output: str) -> dict[str, RenderedText]:
-    """Attribute each document to its template, or to Chart.yaml if that is no YAML file, as in an archive."""
-    documents: dict[str, list[str]] = defaultdict(list)
-    for document in _HELM_DOCUMENT.split(output):
-        if not document.strip():
-            continue
-        match = _HELM_SOURCE.match(document)
-        name = match[1] if match else charts.CHART_FILE
-        path = os.path.join(chart, name)
-        if not name.endswith(MANIFEST_SUFFIXES) or not os.path.isfile(path):
-            name = charts.CHART_FILE
-        documents[_name_file(chart, name)].append(document)
-    return {file: RenderedText("".join(parts)) for file, parts in documents.items()}
+def _attribute(chart: str, template: str) -> str:
+    """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
+    is_file = template.endswith(MANIFEST_SUFFIXES) and os.path.isfile(os.path.join(chart, template))
+    return _name_file(chart, template if is_file else charts.CHART_FILE)
 
 
 def _name_file(folder: str, name: str) -> str:

@@ -1,19 +1,27 @@
-"""Run the user's helm and kubectl in parallel, without plugins and without a cluster."""
+"""Run the user's helm and kubectl in parallel, with limits on time and output, and leave no process behind."""
 
 from __future__ import annotations
 
 import os
 import re
 import shutil
+import signal
 import subprocess
 import tempfile
-from collections.abc import Mapping, Sequence
+import threading
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import IO, NamedTuple
+
+from lab.core.signals import interrupt_on_signal
 
 TIMEOUT_S = 120
+MAX_OUTPUT_MIB = 64
 MAX_PROCESSES = 8
+OLDEST_HELM = (3, 16)
+"""The first release with ``--skip-schema-validation``."""
 _MAX_REASON = 400
 _NO_CLUSTER = """\
 apiVersion: v1
@@ -32,22 +40,46 @@ _BOILERPLATE = re.compile(
 )
 
 
-class Outcome(NamedTuple):
-    """What a tool printed, or else why it failed."""
+class ToolResult(NamedTuple):
+    """What a tool printed, or else why it failed. ``has_run`` is False if it is missing."""
 
     output: str = ""
     error: str = ""
+    has_run: bool = True
 
 
-def run_all(commands: Sequence[Sequence[str]]) -> list[Outcome]:
-    """Return the outcomes of commands, in their order."""
-    with tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
-        environment = _make_environment(Path(folder))
+def run_all(commands: Sequence[Sequence[str]], *, is_isolated: bool = True) -> list[ToolResult]:
+    """Return the results of commands, in their order. If ``is_isolated``, they get no plugins and no cluster."""
+    surroundings = _isolate() if is_isolated else nullcontext(dict(os.environ))
+    with interrupt_on_signal(), surroundings as environment:
+        runner = _Runner(environment)
         pool = ThreadPoolExecutor(min(os.cpu_count() or 1, MAX_PROCESSES))
         try:
-            return list(pool.map(lambda command: _run(command, environment), commands))
+            results = list(pool.map(runner.run, commands))
+            return _blame_old_helm(commands, results, runner)
         finally:
+            runner.stop()
             pool.shutdown(cancel_futures=True)
+
+
+def _blame_old_helm(commands: Sequence[Sequence[str]], results: list[ToolResult], runner: _Runner) -> list[ToolResult]:
+    """Add the version of helm to its errors, if it is too old. One that has reached a limit is not asked."""
+    failed = [index for index, result in enumerate(results) if commands[index][0] == "helm" and result.error]
+    if not failed or runner.has_reached_limit:
+        return results
+    match = re.search(r"\bv?(\d+)\.(\d+)(?:\.\d+)?", runner.run(["helm", "version", "--short"]).output)
+    if match is None or (int(match[1]), int(match[2])) >= OLDEST_HELM:
+        return results
+    advice = f"the lab needs helm {OLDEST_HELM[0]}.{OLDEST_HELM[1]} or later, and yours is {match[0]}"
+    for index in failed:
+        results[index] = ToolResult(error=f"{results[index].error} ({advice})", has_run=False)
+    return results
+
+
+@contextmanager
+def _isolate() -> Iterator[dict[str, str]]:
+    with tempfile.TemporaryDirectory(prefix="lab-render-") as folder:
+        yield _make_environment(Path(folder))
 
 
 def _make_environment(folder: Path) -> dict[str, str]:
@@ -69,31 +101,98 @@ def _make_environment(folder: Path) -> dict[str, str]:
     }
 
 
-def _run(command: Sequence[str], environment: Mapping[str, str]) -> Outcome:
-    tool, *arguments = command
-    program = shutil.which(tool)
-    if program is None:
-        return Outcome(error=f"{tool} is not on PATH")
-    try:
-        result = subprocess.run(
-            [program, *arguments],
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            encoding="utf-8",
-            errors="replace",
-            env=environment,
-            timeout=TIMEOUT_S,
-            check=False,
-        )
-    except subprocess.TimeoutExpired:
-        return Outcome(error=f"{tool} did not finish in {TIMEOUT_S} s")
-    except OSError as error:
-        return Outcome(error=f"{tool} cannot be started: {error.strerror}")
-    if result.returncode != 0:
-        return Outcome(error=_extract_reason(result.stderr) or f"{tool} exited with {result.returncode}")
-    if not result.stdout.strip():
-        return Outcome(error=f"{tool} rendered no object")
-    return Outcome(result.stdout)
+class _Runner:
+    """Runs each command in a process group of its own, because a tool may be a script that starts the real one."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        self.has_reached_limit = False
+        self._environment = environment
+        self._lock = threading.Lock()
+        self._running: set[subprocess.Popen[bytes]] = set()
+        self._is_stopped = False
+
+    def run(self, command: Sequence[str]) -> ToolResult:
+        tool, *arguments = command
+        program = shutil.which(tool)
+        if program is None:
+            return ToolResult(error=f"{tool} is not on PATH", has_run=False)
+        with self._lock:
+            if self._is_stopped:
+                return ToolResult(error="stopped", has_run=False)
+            try:
+                process = subprocess.Popen(
+                    [program, *arguments],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.PIPE,
+                    env=self._environment,
+                    start_new_session=True,
+                )
+            except OSError as error:
+                return ToolResult(error=f"{tool} cannot be started: {error.strerror}", has_run=False)
+            self._running.add(process)
+        return self._finish(tool, process)
+
+    def stop(self) -> None:
+        with self._lock:
+            self._is_stopped = True
+            for process in self._running:
+                _kill(process)
+
+    def _finish(self, tool: str, process: subprocess.Popen[bytes]) -> ToolResult:
+        stdout = _Reader(process, process.stdout)
+        stderr = _Reader(process, process.stderr)
+        has_timed_out = False
+        try:
+            process.wait(TIMEOUT_S)
+        except subprocess.TimeoutExpired:
+            has_timed_out = True
+        with self._lock:
+            _kill(process)
+            self._running.remove(process)
+        process.wait()
+        output, errors = stdout.finish(), stderr.finish()
+        if has_timed_out or output is None or errors is None:
+            self.has_reached_limit = True
+            limit = f"did not finish in {TIMEOUT_S} s" if has_timed_out else f"printed more than {MAX_OUTPUT_MIB} MiB"
+            return ToolResult(error=f"{tool} {limit}")
+        if process.returncode != 0:
+            return ToolResult(error=_extract_reason(errors) or f"{tool} exited with {process.returncode}")
+        return ToolResult(output)
+
+
+class _Reader:
+    """Reads a pipe in the background, and kills the process if it prints too much."""
+
+    def __init__(self, process: subprocess.Popen[bytes], pipe: IO[bytes] | None) -> None:
+        assert pipe is not None
+        self._data = bytearray()
+        self._thread = threading.Thread(target=self._read, args=(process, pipe), daemon=True)
+        self._thread.start()
+
+    def finish(self) -> str | None:
+        """Return the text, or None if it is too long. A daemon that a plugin has started may keep the pipe open."""
+        self._thread.join(timeout=2)
+        if len(self._data) > MAX_OUTPUT_MIB << 20:
+            return None
+        return self._data.decode(errors="replace").replace("\r\n", "\n")
+
+    def _read(self, process: subprocess.Popen[bytes], pipe: IO[bytes]) -> None:
+        with pipe:
+            while chunk := os.read(pipe.fileno(), 1 << 16):
+                self._data += chunk
+                if len(self._data) > MAX_OUTPUT_MIB << 20:
+                    _kill(process)
+                    return
+
+
+def _kill(process: subprocess.Popen[bytes]) -> None:
+    with suppress(OSError):
+        if hasattr(os, "killpg"):
+            os.killpg(process.pid, signal.SIGKILL)
+        else:
+            # On Windows, this is the same as kill().
+            process.terminate()
 
 
 def _extract_reason(stderr: str) -> str:

@@ -14,6 +14,8 @@ from lab.manifest.read import Problem
 
 SHOWN = 10
 """The most entries of a group without --details."""
+FEW = 3
+"""More entries than this get one line, if one command covers them all."""
 
 
 class Reason(Enum):
@@ -22,6 +24,7 @@ class Reason(Enum):
     CHART = "Helm chart", "Helm charts must be rendered"
     KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
     COMPONENT = "unused component", "No kustomization in the input includes these components"
+    DISABLED = "disabled template", "These templates have no output with the default values"
     RELEASE = "Helm release", "Helm releases must be rendered"
     CUSTOM = "custom resource", "A controller creates or changes the pods"
     UNRENDERED = "template", "Values, patches, templates and code must be rendered, or their pods inspected"
@@ -50,6 +53,8 @@ class Unevaluated:
     """Why ``--render`` failed."""
     is_renderable: bool = False
     """Whether ``--render`` would try to render it, and was not passed."""
+    for_all: str = ""
+    """One command that gives the answer for all entries with this reason."""
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
@@ -84,11 +89,16 @@ def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> I
 
 
 def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[str]:
+    if members[0].for_all and len(members) > FEW and not details:
+        kinds = Counter(entry.title.partition(" ")[0] for entry in members)
+        for kind, total in kinds.items():
+            yield f"  {count(total, printable(kind) + ' object')} (--details): {members[0].for_all}"
+        return
     shown = members if details else members[:SHOWN]
     commands = {entry.command for entry in members}
     is_shared = len(commands) == 1
     for entry in shown:
-        if is_shared:
+        if is_shared or not entry.command:
             yield f"  {entry}"
         elif entry.line or entry.title or entry.error or entry.file not in entry.command:
             yield f"  {entry}"

@@ -16,12 +16,22 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest import charts, fragments
+from lab.manifest import charts, fragments, releases
 from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, is_tool_directory, may_create_pods
 from lab.manifest.podspecs import search
-from lab.manifest.read import SUFFIXES, Item, Problem, find_files, format_argument, identify_file, is_special_file, read
+from lab.manifest.read import (
+    SUFFIXES,
+    Item,
+    Problem,
+    RenderedText,
+    find_files,
+    format_argument,
+    identify_file,
+    is_special_file,
+    read,
+)
 from lab.manifest.scope import Located, Placement, Scopes
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
@@ -31,6 +41,7 @@ if TYPE_CHECKING:
     from lab.manifest.render import Rendering, Unit
 
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
+_MISSING_DEPENDENCY = re.compile("missing in charts/|dependenc")
 
 
 class Source(NamedTuple):
@@ -44,7 +55,8 @@ class Source(NamedTuple):
 class Walker:
     """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context.
 
-    With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for 1.``minor``.
+    With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for ``minors``,
+    by default those that the empty block affects.
     """
 
     def __init__(
@@ -55,7 +67,7 @@ class Walker:
         extra_kinds: Iterable[str] = (),
         *,
         render: bool = False,
-        minor: int | None = None,
+        minors: tuple[int, ...] = (),
     ) -> None:
         self._listing = Listing(paths)
         self.problems = list(self._listing.problems)
@@ -72,9 +84,11 @@ class Walker:
         if render:
             from lab.manifest import render as renderer
 
-            self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minor)
+            self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minors)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.find_chart = functools.cache(charts.find_chart)
+        self._flux = releases.FluxTargets()
+        self._releases: dict[Unevaluated, Item] = {}
         self._count = 0
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
@@ -83,8 +97,10 @@ class Walker:
         """Yield the text files and the rendered output, and record the rest."""
         yield from self._open_rendered()
         for path, named in self._listing.files.values():
-            if not self._is_replaced(path):
+            if not self._is_replaced(path, is_named=named):
                 yield from self._open_file(path, named=named)
+            elif self._rendering and self._rendering.is_disabled(path):
+                self._add(Unevaluated(Reason.DISABLED, "", format_file_name(os.path.normpath(path))))
         for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
                 name = format_file_name(os.path.normpath(folder))
@@ -92,6 +108,15 @@ class Walker:
                 self._add(Unevaluated(Reason.UNNAMED, command, name))
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
+        # A Kustomization of Flux may come after the releases that it deploys.
+        for entry, item in list(self._releases.items()):
+            del self.unevaluated[entry]
+            self._skip_release(item)
+
+    @property
+    def rendering(self) -> Rendering | None:
+        """What ``render`` has produced."""
+        return self._rendering
 
     def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
         """Yield the text of a file, or record why it has none."""
@@ -124,11 +149,11 @@ class Walker:
                 self._skip_chart(unit.root)
             elif unit.error:
                 self._skip_kustomization(unit.root)
-            for file, text in unit.outputs.items():
-                yield Source(text, file)
+            for file, texts in unit.outputs.items():
+                yield from (Source(text, file) for text in texts)
 
-    def _is_replaced(self, path: str) -> bool:
-        return self._rendering is not None and self._rendering.is_replaced(path)
+    def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
+        return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
 
     def _find_origin(self, file: str) -> Unit | None:
         return self._rendering.find_origin(file) if self._rendering else None
@@ -148,7 +173,7 @@ class Walker:
 
     def skip_text(self, text: str, file: str) -> None:
         """Record text that is not parsed, if it may create pods."""
-        if not fragments.CREATES_PODS.search(text):
+        if fragments.is_documentation(file) or not fragments.CREATES_PODS.search(text):
             return
         if file.endswith(".jsonnet"):
             self._skip_file(file, Reason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
@@ -190,7 +215,7 @@ class Walker:
             entry = None
             for entry in read(source.text, source.file):
                 if isinstance(entry, Item):
-                    yield from self.split(entry)
+                    yield from self.split(entry, source.text.minors if isinstance(source.text, RenderedText) else ())
                 elif entry.is_template and self.is_chart_template(source.file):
                     self.skip_template(source.file)
                 else:
@@ -198,7 +223,7 @@ class Walker:
             if entry is None:
                 self.skip_scalars(source.text, source.file)
 
-    def split(self, item: Item) -> Iterator[Workload]:
+    def split(self, item: Item, minors: tuple[int, ...] = ()) -> Iterator[Workload]:
         """Account for an object and yield its complete workloads."""
         try:
             matches = [match for match in search(item) if isinstance(match, Workload)]
@@ -210,7 +235,7 @@ class Walker:
                 self.problems.append(Problem(*workload.location, f"{workload.title}: {message}"))
             else:
                 self._count += 1
-                yield replace(workload, number=self._count)
+                yield replace(workload, number=self._count, minors=minors)
 
     def account(self, item: Item, matches: Sequence[Workload], *, is_evaluated: bool = False) -> list[Workload]:
         """Return the complete workloads among an object's matches, and record whatever else it may lead to.
@@ -224,6 +249,10 @@ class Walker:
             if matches or self._mentions_pods(item):
                 for root in self._kustomizations.list_roots(folder):
                     self._skip_kustomization(root)
+            return []
+        if kind == "Kustomization":
+            self._flux.add(obj, item.file)
+        elif kind is None and fragments.is_api_description(obj):
             return []
         is_context = self.scopes.add(item, kind)
         if kind == "Pod" and _is_stored_pod(matches):
@@ -241,7 +270,7 @@ class Walker:
             for path, message in unknown:
                 self.skip_field(item, item.line(path), message)
         if kind in fragments.RELEASES:
-            self._skip_object(item, Reason.RELEASE, self._pipe(_format_release_query(item)))
+            self._skip_release(item)
         elif not is_context and not unknown:
             has_patches = len(whole) < len(matches)
             if has_patches or (not matches and self._mentions_pods(item)):
@@ -252,6 +281,19 @@ class Walker:
             return whole
         errors = tuple(message for _, message in unknown)
         return [replace(match, errors=errors) for match in whole]
+
+    def _skip_release(self, item: Item) -> None:
+        namespace = get_namespace(item.value)
+        if not self.scopes.is_selected(item.file, namespace):
+            return
+        inclusions = self._kustomizations.find_inclusions(item.file)
+        deployed_to = self._flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
+        query = releases.format_query(item.value, deployed_to)
+        command = self._pipe(query) if query else self._live
+        title = _format_title(item)
+        entry = Unevaluated(Reason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live)
+        self._releases[entry] = item
+        self._add(entry)
 
     def _mentions_pods(self, item: Item) -> bool:
         is_in_input = functools.partial(self._is_in_input, item.file)
@@ -336,17 +378,23 @@ class Walker:
 
     def _skip_chart(self, chart: str) -> None:
         flags = charts.list_helm_flags(chart)
-        if flags is not None:
-            entry = Unevaluated(Reason.CHART, self._pipe(_format_helm(chart, *flags)), chart)
-            self._skip_unit(entry, self._find_unit(chart, is_chart=True))
+        if flags is None:
+            return
+        unit = self._find_unit(chart, is_chart=True)
+        if unit and unit.has_failed and "kubeVersion" in unit.error:
+            flags = ["--kube-version=VERSION"]
+        elif unit and unit.has_failed and not (flags and _MISSING_DEPENDENCY.search(unit.error)):
+            flags = ["--values=VALUES.yaml"]
+        self._skip_unit(Unevaluated(Reason.CHART, self._pipe(_format_helm(chart, *flags)), chart), unit)
 
     def _skip_kustomization(self, root: str) -> None:
         if self._kustomizations.is_component(root):
             self._add(Unevaluated(Reason.COMPONENT, "", root))
         else:
             build = self._kustomizations.format_build(root)
-            entry = Unevaluated(Reason.KUSTOMIZE, self._pipe(build), root)
-            self._skip_unit(entry, self._find_unit(root, is_chart=False))
+            unit = self._find_unit(root, is_chart=False)
+            would_fail_again = unit and unit.has_failed and not self._kustomizations.needs_flags(root)
+            self._skip_unit(Unevaluated(Reason.KUSTOMIZE, "" if would_fail_again else self._pipe(build), root), unit)
 
     def _skip_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
         """Record a chart or kustomization, unless it was rendered."""
@@ -392,23 +440,6 @@ def _is_plain_manifest(text: str) -> bool:
     if "apiVersion" not in text:
         return False
     return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
-
-
-def _format_release_query(item: Item) -> str:
-    """Return the command that prints what Flux or k3s has installed."""
-    spec = get_mapping(item.value, "spec")
-    name = get_mapping(item.value, "metadata").get("name")
-    namespace = spec.get("storageNamespace") or get_namespace(item.value)
-    target = spec.get("targetNamespace")
-    if item.value.get("kind") == "HelmRelease":
-        default_name = f"{target}-{name}" if target else name
-        name = spec.get("releaseName") or default_name
-    else:
-        namespace = target or namespace
-    command = ["helm", "get", "manifest", str(name)]
-    if namespace:
-        command += ["-n", str(namespace)]
-    return shlex.join(command)
 
 
 def _format_title(item: Item) -> str:

@@ -39,6 +39,8 @@ class Workload:
     """Unknown fields around the spec, for which kubectl rejects the owner."""
     number: int = 1
     """Its position in the input, which distinguishes workloads without a unique name."""
+    minors: tuple[int, ...] = ()
+    """The Kubernetes versions for which its chart renders it like this, unless that is all of them."""
 
     @property
     def location(self) -> tuple[str, int | None]:
@@ -47,9 +49,19 @@ class Workload:
 
     @property
     def name(self) -> str:
-        """The name of the owner or template, or a generated one."""
+        """The name of the owner, the template or the object around them, or else a generated one."""
         name = get_mapping(self.owner, "metadata").get("name") or self.metadata.get("name")
-        return str(name) if name else f"pod-{self.number}"
+        return str(name or self.outer_name or f"pod-{self.number}")
+
+    @property
+    def outer_name(self) -> str | None:
+        """The name of the nearest object of the input that contains the spec and has one."""
+        item: Item | None = self.item
+        while item is not None:
+            if name := get_mapping(item.value, "metadata").get("name"):
+                return str(name)
+            item = item.parent
+        return None
 
     @property
     def title(self) -> str:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import Problem
+from lab.manifest.read import Problem, format_argument
 from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
@@ -131,6 +131,21 @@ class Report:
     live: bool = False
     cured: bool = False
     flags: tuple[str, ...] = ()
+    default_charts: dict[str, list[str]] = field(default_factory=dict)
+    """The charts that were rendered with their default values, and the other values files of each."""
+
+    @property
+    def unused_values(self) -> list[tuple[str, str]]:
+        """Those values files with the command that scans each, unless they are listed as not evaluated."""
+        listed = {entry.file for entry in self.unevaluated}
+        flags = [f"--namespace={self.namespace}"] if self.namespace else []
+        if self.minor is not None:
+            flags.append(f"--cluster-version=1.{self.minor}")
+        unused = []
+        for chart, files in self.default_charts.items():
+            command = ["lab", "scan", *flags, f"--helm={format_argument(chart)}"]
+            unused += [(file, shlex.join([*command, f"--values={file}"])) for file in files if file not in listed]
+        return unused
 
     @property
     def hits(self) -> list[Diagnosis]:
@@ -210,6 +225,8 @@ class Report:
         evaluated = " and ".join(counts) or "no pod spec"
         place = count(self.objects, "object") if self.objects else count(self.files, "file")
         text = f"{evaluated} in {place}"
+        if self.default_charts:
+            text += f", with only the default values of {count(len(self.default_charts), 'chart')}"
         if self.is_incomplete:
             return f"INCOMPLETE: nothing is affected in the readable input ({text}).", "possible"
         if self.later_hits:
@@ -225,7 +242,7 @@ class Report:
             return f"Nothing to check: no Kubernetes object in {place}.", "plain"
         if not counts:
             return f"Nothing to check: {text}. For a chart: lab scan --helm CHART -f values.yaml", "plain"
-        return f"Not affected: {text}.", "fine"
+        return f"Not affected: {text}.", "possible" if self.unused_values else "fine"
 
     def _describe_upgrade(self) -> str:
         later = self.later_hits
@@ -280,6 +297,7 @@ class Report:
                 {"file": format_file_name(problem.file), "line": problem.line, "text": printable(problem.text)}
                 for problem in self.problems
             ],
+            "unused_values": [{"file": file, "command": command} for file, command in self.unused_values],
             "not_evaluated": [entry.as_json() for entry in self.unevaluated],
         }
 

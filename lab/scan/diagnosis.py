@@ -195,7 +195,7 @@ def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) ->
         api_version=to_text(workload.owner.get("apiVersion")),
         kind=to_text(workload.kind),
         namespace=to_text(metadata.get("namespace")),
-        name=to_text(metadata.get("name")) or to_text(metadata.get("generateName")),
+        name=to_text(metadata.get("name")) or to_text(metadata.get("generateName") or workload.outer_name),
         path=format_path(workload.path),
         affected=affected,
         after_upgrade=after_upgrade,

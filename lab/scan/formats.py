@@ -42,6 +42,8 @@ def render_markdown(report: Report) -> str:
         rows += ["", f"**{format_count(report.unevaluated)}**", "", "| where | why | command |", "|:--|:--|:--|"]
     for entry in report.unevaluated:
         rows.append(_render_unevaluated_row(entry))
+    if files := [printable(file) for file, _ in report.unused_values]:
+        rows += ["", escape_literal(f"These values files were not used: {', '.join(files)}")]
     return "\n".join(rows)
 
 

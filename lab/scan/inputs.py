@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
-import subprocess
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -17,6 +15,7 @@ from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import ParseError, UsageError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
+from lab.manifest import charts
 from lab.manifest.fragments import EMBEDDED
 from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
@@ -53,9 +52,10 @@ class Scan:
     ) -> None:
         self.namespace = namespace
         minor = None if version is None else parse_minor(version)
-        self._walker = Walker(paths, "scan", namespace, render=render, minor=minor)
+        self._walker = Walker(paths, "scan", namespace, render=render, minors=() if minor is None else (minor,))
         self.report = Report(minor=minor, namespace=namespace, problems=self._walker.problems)
         self._templates = templates
+        self._named = set(map(os.path.normpath, paths))
         self._gitlab = RunnerContext()
         self._trials = Trials(self._walker.scopes)
         self._cluster_ranges: dict[str, list[Object]] = {}
@@ -67,6 +67,17 @@ class Scan:
         self._rendered: list[str] = []
         for source in self._walker.open():
             self.add_text(*source)
+        self._plain: list[Diagnosis] = []
+        """What a scan without rendering finds. Standard input and pipes cannot be read again, but are not replaced."""
+        if rendering := self._walker.rendering:
+            for unit in rendering.list_charts():
+                self._note_default_values(unit.root)
+            if any(unit.outputs for unit in rendering.units):
+                files = [path for path in paths if os.path.isdir(path) or os.path.isfile(path)]
+                self._plain = Scan(namespace, templates, version, files).finish().diagnoses
+
+    def _note_default_values(self, chart: str) -> None:
+        self.report.default_charts[chart] = charts.list_other_values(chart)
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
         """Scan a file's content. See :class:`lab.manifest.walk.Source`."""
@@ -134,7 +145,12 @@ class Scan:
 
     def add_chart(self, chart: str, values: Sequence[Path]) -> None:
         """Render a Helm chart and scan the output."""
-        manifests = _render_chart(chart, values, self.report.minor, self.namespace)
+        from lab.manifest import helm
+
+        minors = helm.AFFECTED_MINORS if self.report.minor is None else (self.report.minor,)
+        manifests = helm.render_named(chart, values, minors, self.namespace)
+        if not values:
+            self._note_default_values(chart)
         file = f"{HELM}{chart}"
         self._walker.scopes.origins.add_named(file)
         self.add_text(manifests, file)
@@ -169,6 +185,7 @@ class Scan:
             self._add(diagnosis)
         self._resolve()
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
+        self._keep_plain_findings()
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
         if self.report.diagnoses and self._walker.scopes.objects:
@@ -178,10 +195,23 @@ class Scan:
         self.report.unevaluated = list(filter(self._may_hide_findings, self._walker.unevaluated))
         return self.report
 
+    def _keep_plain_findings(self) -> None:
+        """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
+        rendering = self._walker.rendering
+        if rendering is None:
+            return
+        from lab.scan import carryover
+
+        diagnoses = [carryover.doubt_defaults(entry, rendering, self.report.minor) for entry in self.report.diagnoses]
+        self.report.diagnoses = [*diagnoses, *carryover.carry_over(self._plain, diagnoses, rendering)]
+
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""
         if entry.reason is Reason.ADMISSION or self._gitlab.has_evaluated(entry):
             return False
+        if entry.reason is Reason.DISABLED:
+            # Its text was scanned, but the answer about the chart's output is not one about this file.
+            return entry.file in self._named
         if entry.reason is Reason.SCOPE:
             return entry.title.startswith("LimitRange")
         if entry.reason is Reason.CHART:
@@ -359,28 +389,6 @@ class Scan:
     def _add(self, diagnosis: Diagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
         self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
-
-
-def _render_chart(chart: str, values: Sequence[Path], minor: int | None, namespace: str | None) -> str:
-    if shutil.which("helm") is None:
-        raise UsageError("--helm needs helm on PATH; or render elsewhere: helm template CHART | lab scan -")
-    flags = [f"--values={path}" for path in values]
-    if minor is not None:
-        flags.append(f"--kube-version=1.{minor}.0")
-    if namespace:
-        flags.append(f"--namespace={namespace}")
-    result = subprocess.run(
-        ["helm", "template", *flags, "--", "release", chart],
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        encoding="utf-8",
-        errors="replace",
-        check=False,
-    )
-    if result.returncode != 0:
-        last_output = result.stderr.strip()[-500:]
-        raise UsageError(f"helm cannot render {chart}: {last_output}")
-    return result.stdout
 
 
 def _describe_invalid_spec(workload: Workload, error: ParseError) -> Problem:

@@ -21,7 +21,7 @@ _EMPTY = re.compile(r"\{?(?:[\"']?(?:requests|limits)[\"']?:(?:\{\}|null|~)?,?)*
 """Matches a line that has no quantity, after whitespace is removed."""
 _VALUE = re.compile(r"\$?(?:\.\w+)+|(?<=\s)\.(?=\s|$)")
 _GUARD = re.compile(r"(with|if)\s+(?!or\b|not (?!\(?empty)|ne\b|eq\b|empty\b|hasKey\b)")
-_REMOVE = "remove the empty `resources` next to `containers`"
+REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
 def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
@@ -55,7 +55,7 @@ def _diagnose_block(block: list[str], file: str, line: int | None) -> Diagnosis:
         fix = _suggest_guard(block)
     else:
         note = "this unrendered text has an empty block"
-        fix = _REMOVE
+        fix = REMOVE_BLOCK
     return Diagnosis(
         file=file,
         line=line,

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from rich.cells import cell_len
 
 from lab.core.formatting import align, group_pairs, wrap
-from lab.manifest.unevaluated import format_groups
+from lab.core.texts import printable
+from lab.manifest.unevaluated import SHOWN, format_groups
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from lab.scan.answer import Cause, Line, Report, format_subject
@@ -59,6 +60,22 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
             yield from _wrap(line, width, style="possible")
         else:
             yield line, "plain"
+    yield from _render_unused_values(report, width, details=details)
+
+
+def _render_unused_values(report: Report, width: int, *, details: bool) -> Iterator[Line]:
+    unused = report.unused_values
+    if not unused:
+        return
+    yield "", "plain"
+    yield from _wrap(f"These values files were not used ({len(unused)}):", width, style="possible")
+    shown = unused if details else unused[:SHOWN]
+    for file, _ in shown:
+        yield f"  {printable(file)}", "plain"
+    if len(shown) < len(unused):
+        yield f"  and {len(unused) - len(shown)} more (--details)", "plain"
+    _, command = unused[0]
+    yield f"  {'Use' if len(unused) == 1 else 'For the first'}: {printable(command)}", "plain"
 
 
 def _render_causes(report: Report, listed: Sequence[Cause], width: int, *, details: bool) -> Iterator[Line]:

@@ -20,8 +20,10 @@ needs_helm = pytest.mark.skipif(shutil.which("helm") is None, reason="helm is no
 AFFECTED = pod(spec=EMPTY_BLOCK) + "    resources: {requests: {cpu: 1}}\n"
 BASE = {"base/web.yaml": pod(spec=EMPTY_BLOCK), f"base/{K}": "resources: [web.yaml]"}
 FAKE_HELM = """\
-import os, sys, time
+import os, re, sys, time
 from pathlib import Path
+if sys.argv[1] == "version":
+    sys.exit(print(os.environ.get("FAKE_VERSION", "v3.18.0+g1")))
 chart = Path(next(argument for argument in sys.argv[1:] if os.path.isdir(argument)))
 with open(os.environ["CALLS"], "a") as calls:
     print(chart.name, *(argument for argument in sys.argv if argument.startswith("--")), file=calls)
@@ -29,9 +31,16 @@ if (chart / "hangs").exists():
     time.sleep(600)
 if (chart / "fails").exists():
     sys.exit("WARNING: noise\\nError: a value\\n  is required\\n\\nUse --debug flag to render out invalid YAML")
+minor = int(re.search(r"--kube-version=1.(\\d+)", " ".join(sys.argv))[1])
+values = (chart / "values.yaml").read_text() if (chart / "values.yaml").exists() else ""
+def decide(match):
+    version = re.search(r">=1.(\\d+)", match[1])
+    return match[2] if (minor >= int(version[1]) if version else f"{match[1][8:]}: true" in values) else ""
 for template in sorted(chart.glob("**/templates/*")):
-    print(f"---\\n# Source: name/{template.relative_to(chart)}")
-    print(template.read_text().replace("{{ .Release.Namespace }}", "default"))
+    text = re.sub(r"(?s){{- if (.*?) }}\\n(.*?){{- end }}\\n", decide, template.read_text())
+    if text.strip():
+        print(f"---\\n# Source: name/{template.relative_to(chart)}")
+        print(text.replace("{{ .Release.Namespace }}", "default"))
 """
 
 
@@ -106,7 +115,7 @@ def test_output_replaces_a_chart_and_names_its_template(calls):
         ("app/templates/web.yaml", None, "yes"),
         ("app/examples/pod.yaml", 5, "yes"),
     ]
-    assert calls.read_text() == "app\n"
+    assert calls.read_text() == "app --kube-version=1.36.0\n"
     assert list_skipped("scan . --render") == []
     assert len(list_classes("why . --render")) == 3
     [run_log] = json.loads(run("scan app/templates --render -o sarif")[1])["runs"]
@@ -176,7 +185,8 @@ def test_helm_can_be_repeated(calls):
     write({**chart("affected", web=AFFECTED), **chart("clean", web=pod())})
 
     assert run("scan --helm affected --helm clean --helm affected -f a.yaml")[0] == 1
-    assert calls.read_text() == "affected --values=a.yaml --\nclean --values=a.yaml --\n"
+    flags = "--values=a.yaml --kube-version=1.36.0 --"
+    assert calls.read_text().splitlines() == [f"affected {flags}", f"clean {flags}"]
 
 
 @needs_kubectl
@@ -204,7 +214,8 @@ def test_a_patch_is_applied_to_a_base_outside_the_input():
     write({"prod/p.yaml": "- {op: remove, path: /spec/resources}"})
     write({f"prod/{K}": "{resources: [../base], patches: [{path: p.yaml, target: {kind: Pod}}]}"})
 
-    for path in (".", "prod", "prod/p.yaml"):
+    assert list_findings("scan . --render") == [("base/web.yaml", 5, "possible")]
+    for path in ("prod", "prod/p.yaml"):
         assert run(f"scan {path} --render --strict") == (0, "Not affected: 1 pod spec in 1 object.\n")
 
 
@@ -302,8 +313,14 @@ def test_only_a_schema_that_may_be_fetched_is_skipped(calls):
     write({**chart("remote"), "remote/values.schema.json": '{"items": [{"$ref": "https://example.test"}]}'})
     write({**chart("vendored"), "vendored/charts/a.tgz": ""})
 
-    run("scan . --render")
-    assert sorted(calls.read_text().splitlines()) == [
+    schema = {"$id": "https://example.test/a.json", "items": {"$ref": "#/definitions/a"}}
+    write({**chart("id"), "id/values.schema.json": json.dumps(schema)})
+    write({**chart("fragment"), "fragment/values.schema.json": json.dumps(schema).replace(".json", ".json#/root")})
+
+    run("scan . --render --cluster-version 1.36")
+    assert sorted(calls.read_text().replace(" --kube-version=1.36.0", "").splitlines()) == [
+        "fragment --skip-schema-validation",
+        "id",
         "local",
         "remote --skip-schema-validation",
         "vendored --skip-schema-validation",

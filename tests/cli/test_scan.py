@@ -290,11 +290,11 @@ def test_helm_renders_and_its_output_is_scanned(run, tmp_path, monkeypatch):
     (tmp_path / "helm").write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/argv\ncat {tmp_path}/pod.yaml\n')
     (tmp_path / "helm").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
-    code, out, _ = run("--helm", "./chart", "-f", "values.yaml", "-o", "json")
+    code, out, _ = run("--helm", "./chart", "-f", "values.yaml", "--cluster-version=1.35", "-o", "json")
 
     assert code == 1
     assert json.loads(out)["causes"][0]["producer"] == "Helm c/templates/p.yaml"
-    assert (tmp_path / "argv").read_text() == "template --values=values.yaml -- release ./chart\n"
+    assert (tmp_path / "argv").read_text() == "template --values=values.yaml --kube-version=1.35.0 -- release ./chart\n"
 
 
 def test_templates_are_read_only_on_request(run, tmp_path):

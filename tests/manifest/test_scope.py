@@ -10,11 +10,12 @@ import pytest
 import yaml
 
 from lab.cli.main import main
+from lab.manifest import tools
 from lab.manifest.origins import Origins
 from lab.manifest.read import read
 from lab.manifest.walk import Walker
 from lab.rules.qos import classify
-from lab.scan import candidates, inputs
+from lab.scan import candidates
 from tests.manifest_helper import load_workloads
 
 KUSTOMIZATION = "kustomization.yaml"
@@ -277,20 +278,18 @@ def test_a_file_reaches_a_chart_although_another_chart_has_the_same_name():
 @pytest.mark.parametrize(("flag", "expected"), [("", "possible"), ("-n shop", "yes")])
 def test_a_named_chart_may_be_applied_with_a_file(lab, monkeypatch, flag, expected):
     write({"app/web.yaml": pod()})
-    monkeypatch.setattr(inputs.shutil, "which", Mock(return_value="helm"))
-    monkeypatch.setattr(inputs.subprocess, "run", Mock(return_value=Mock(returncode=0, stdout=limits())))
+    monkeypatch.setattr(tools, "run_all", lambda commands, **_: [tools.ToolResult(limits()) for _ in commands])
 
     assert list_answers(lab(f"scan app --helm policy {flag}")[1]) == [expected]
 
 
 def test_a_chart_is_rendered_for_the_namespace_of_the_flag(lab, monkeypatch):
-    def render(command, **options):
-        namespace = "shop" if "--namespace=shop" in command else "default"
-        return Mock(returncode=0, stdout=pod(namespace=namespace))
+    def render(commands, **options):
+        namespaces = ["shop" if "--namespace=shop" in command else "default" for command in commands]
+        return [tools.ToolResult(pod(namespace=namespace)) for namespace in namespaces]
 
     write({"limits.yaml": limits()})
-    monkeypatch.setattr(inputs.shutil, "which", Mock(return_value="helm"))
-    monkeypatch.setattr(inputs.subprocess, "run", render)
+    monkeypatch.setattr(tools, "run_all", render)
 
     assert list_answers(lab("scan limits.yaml --helm web -n shop")[1]) == ["yes"]
 

@@ -1,0 +1,130 @@
+"""Render a chart for several Kubernetes versions, and keep only the outputs that differ in what the lab reads."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from lab.core.model import UsageError
+from lab.core.texts import UnreadableText, read_text
+from lab.manifest import tools
+from lab.manifest.read import Item, RenderedText, read
+
+AFFECTED_MINORS = (34, 35, 36)
+Minors = tuple[int, ...]
+
+_DOCUMENT = re.compile(r"^(?=---\n# Source: )", re.MULTILINE)
+_SOURCE = re.compile(r"---\n# Source: [^/\n]+/(.+)")
+_VERSION_USE = re.compile(r"Capabilities|^kubeVersion", re.MULTILINE)
+_DECIDING_KEYS = ("kind", "namespace", "resources", "limits", "hard", "overhead", "runtimeClassName")
+
+
+def group_minors(chart: str, minors: Minors) -> list[Minors]:
+    """Return the versions that need a rendering of their own. The last one of each group stands for it."""
+    if len(minors) > 1 and _may_depend_on_version(chart):
+        return [(minor,) for minor in minors]
+    return [minors]
+
+
+def _may_depend_on_version(chart: str) -> bool:
+    if not os.path.isdir(chart):
+        return True
+    for folder, subfolders, names in os.walk(chart):
+        paths = [os.path.join(folder, name) for name in names]
+        if any(os.path.islink(os.path.join(folder, name)) for name in subfolders):
+            return True
+        if any(path.endswith(".tgz") or _mentions_version(path) for path in paths):
+            return True
+    return False
+
+
+def _mentions_version(path: str) -> bool:
+    try:
+        return os.path.isfile(path) and _VERSION_USE.search(read_text(path)) is not None
+    except UnreadableText:
+        return False
+
+
+def format_version_flag(minors: Minors) -> str:
+    """Return helm's flag for a group of versions."""
+    return f"--kube-version=1.{minors[-1]}.0"
+
+
+def describe_failure(errors: Mapping[Minors, str], groups: int) -> str:
+    """Return the first error, with its versions unless all have failed."""
+    minors = [minor for group in errors for minor in group]
+    first = next(iter(errors.values()))
+    if len(errors) == groups:
+        return first
+    return f"for Kubernetes {', '.join(f'1.{minor}' for minor in minors)}: {first}"
+
+
+def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -> Iterator[tuple[str, RenderedText]]:
+    """Yield each distinct output of each template, after the template's path in its chart.
+
+    An output has its versions unless all have it. ``is_partial`` means that helm has failed for further ones.
+    """
+    texts: dict[str, dict[Minors, str]] = defaultdict(lambda: defaultdict(str))
+    for minors, output in outputs.items():
+        for document in _DOCUMENT.split(output):
+            if document.strip():
+                match = _SOURCE.match(document)
+                texts[match[1] if match else ""][minors] += document
+    for template, by_minors in texts.items():
+        is_uniform = len(set(by_minors.values())) == 1
+        variants: dict[str, tuple[Minors, str]] = {}
+        for minors, text in by_minors.items():
+            # Generated passwords and their checksums differ in every rendering.
+            key = "" if is_uniform else _summarize(text)
+            earlier, _ = variants.get(key, ((), ""))
+            variants[key] = (earlier + minors, text)
+        is_universal = len(variants) == 1 and len(by_minors) == len(outputs) and not is_partial
+        for minors, text in variants.values():
+            yield template, RenderedText(text, () if is_universal else minors)
+
+
+def _summarize(text: str) -> str:
+    """Return what decides the class and the cgroups of the pods in a text."""
+    values: list[Any] = []
+    pending: list[Any] = [entry.value if isinstance(entry, Item) else entry.text for entry in read(text, "")]
+    while pending:
+        node = pending.pop()
+        if isinstance(node, dict):
+            values += [(key, node[key]) for key in _DECIDING_KEYS if key in node]
+            values += [len(node[key]) for key in ("containers", "initContainers") if isinstance(node.get(key), list)]
+            pending += node.values()
+        elif isinstance(node, list):
+            pending += node
+        elif isinstance(node, str) and ("resources" in node or "runners" in node):
+            values.append(node)
+    return repr(values)
+
+
+def render_named(chart: str, values: Sequence[object], minors: Minors, namespace: str | None) -> str:
+    """Return the output of a chart for ``--helm``, with the user's plugins and repositories. Raise UsageError."""
+    groups = group_minors(chart, minors)
+    if any(_mentions_version(str(path)) for path in values):
+        groups = [(minor,) for minor in minors]
+    flags = [f"--values={path}" for path in values]
+    if namespace:
+        flags.append(f"--namespace={namespace}")
+    if any(_is_stream(str(path)) for path in values):
+        groups = [minors]
+    commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", chart] for group in groups]
+    results = dict(zip(groups, tools.run_all(commands, is_isolated=False), strict=True))
+    if errors := {group: result.error for group, result in results.items() if result.error}:
+        message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
+        if not any(result.has_run for result in results.values()):
+            message += "; to render it elsewhere: helm template CHART | lab scan -"
+        elif len(minors) > 1 and (len(errors) < len(groups) or "kubeVersion" in message):
+            message += "; name your version with --cluster-version"
+        raise UsageError(message)
+    return "".join(text for _, text in merge_versions({group: result.output for group, result in results.items()}))
+
+
+def _is_stream(path: str) -> bool:
+    """Return whether a file can be read only once."""
+    return os.path.exists(path) and not os.path.isfile(path)

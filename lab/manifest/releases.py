@@ -1,0 +1,52 @@
+"""Find the name and the namespace under which Flux or k3s installs a Helm release."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+
+from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace
+
+
+class FluxTargets:
+    """The namespaces into which Flux Kustomizations deploy directories."""
+
+    def __init__(self) -> None:
+        self._namespaces: dict[Path, set[str]] = {}
+
+    def add(self, obj: Object, file: str) -> None:
+        """Record a Kustomization of Flux. Its path is relative to the unknown root of the repository."""
+        spec = get_mapping(obj, "spec")
+        if get_group(obj) != "kustomize.toolkit.fluxcd.io" or not spec.get("targetNamespace") or not spec.get("path"):
+            return
+        for parent in Path(file).absolute().parents:
+            folder = parent / str(spec["path"]).lstrip("/")
+            self._namespaces.setdefault(folder, set()).add(str(spec["targetNamespace"]))
+
+    def find(self, file: str) -> set[str]:
+        """Return the namespaces of the nearest directory around a file that has any."""
+        for folder in Path(file).absolute().parents:
+            if folder in self._namespaces:
+                return self._namespaces[folder]
+        return set()
+
+
+def format_query(obj: Object, deployed_to: set[str]) -> str:
+    """Return the command that prints what a release has installed, or nothing if its namespace is not known.
+
+    ``deployed_to`` has the namespaces that kustomizations give to the object.
+    """
+    if len(deployed_to) > 1:
+        return ""
+    spec = get_mapping(obj, "spec")
+    name = get_mapping(obj, "metadata").get("name")
+    namespace = spec.get("storageNamespace") or min(deployed_to, default=get_namespace(obj))
+    target = spec.get("targetNamespace")
+    if obj.get("kind") == "HelmRelease":
+        default_name = f"{target}-{name}" if target else name
+        name = spec.get("releaseName") or default_name
+    else:
+        namespace = target or namespace
+    if not namespace or "${" in f"{name}{namespace}":
+        return ""
+    return shlex.join(["helm", "get", "manifest", str(name), "-n", str(namespace)])

@@ -1,0 +1,92 @@
+"""Keep the findings of a scan without ``--render`` that the rendered output neither repeats nor refutes.
+
+A chart has other values, and a base can be applied without its overlays. Only a kustomization has one possible output.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lab.manifest.render import Rendering
+from lab.rules.cgroups import BEST_EFFORT
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis, adjust_to_cluster
+from lab.scan.effects import BEST_EFFORT_EFFECTS
+from lab.scan.facts import EMPTY_BLOCK
+from lab.scan.templates import REMOVE_BLOCK
+
+_OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
+
+
+def doubt_defaults(diagnosis: Diagnosis, rendering: Rendering, minor: int | None) -> Diagnosis:
+    """Make an empty block in a chart's output a possible finding if it is harmless only for lack of requests."""
+    unit = rendering.find_origin(diagnosis.file)
+    requests_nothing = diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT
+    if unit is None or not unit.is_chart or not requests_nothing or _is_finding(diagnosis):
+        return diagnosis
+    note = f"the default values request nothing, but any that do make it affected; {_OWN_VALUES}"
+    doubted = replace(
+        diagnosis,
+        affected=None,
+        classes={},
+        note=note.format(chart=unit.argument),
+        effects=BEST_EFFORT_EFFECTS,
+        fixes=(REMOVE_BLOCK,),
+    )
+    return adjust_to_cluster(doubted, minor)
+
+
+def carry_over(plain: Sequence[Diagnosis], rendered: Sequence[Diagnosis], rendering: Rendering) -> Iterator[Diagnosis]:
+    """Yield the findings of the plain scan that have to stay, as possible ones."""
+    findings = [diagnosis for diagnosis in rendered if _is_finding(diagnosis)]
+    places = {(finding.file, finding.line, finding.path) for finding in findings}
+    remaining = [item for item in plain if _is_finding(item) and (item.file, item.line, item.path) not in places]
+    written = Counter(diagnosis.file for diagnosis in remaining)
+    for diagnosis in remaining:
+        if chart := rendering.find_chart_unit(diagnosis.file):
+            own = [finding for finding in findings if finding.file in chart.outputs]
+            note = _explain_in_chart(
+                diagnosis, own, written[diagnosis.file], has_output=diagnosis.file in chart.outputs
+            )
+            note = note and f"{note}; {_OWN_VALUES.format(chart=chart.argument)}"
+        else:
+            note = _explain_elsewhere(diagnosis, findings, rendering)
+        if note:
+            is_current = diagnosis.affected is not False
+            yield replace(diagnosis, affected=None if is_current else False, depends=not is_current, note=note)
+
+
+def _is_finding(diagnosis: Diagnosis) -> bool:
+    return diagnosis.affected is not False or diagnosis.after_upgrade or bool(diagnosis.warning)
+
+
+def _explain_in_chart(diagnosis: Diagnosis, findings: Sequence[Diagnosis], written: int, *, has_output: bool) -> str:
+    """Return what a finding depends on, or nothing if the chart's output repeats it. Its file has ``written`` ones."""
+    repeated = sum(finding.file == diagnosis.file for finding in findings)
+    is_repeated_runner = diagnosis.reason == RUNNER_CONFIG and any(item.reason == RUNNER_CONFIG for item in findings)
+    if repeated >= written or is_repeated_runner:
+        return ""
+    if repeated:
+        return "the default values render only some of the empty blocks of this template"
+    if has_output:
+        return "it is not affected with the default values, but other values may change that"
+    if diagnosis.reason == TEMPLATE:
+        return "this file has no output of its own with the default values, but other values or templates may use it"
+    return "whether the chart deploys this depends on its values"
+
+
+def _explain_elsewhere(diagnosis: Diagnosis, findings: Sequence[Diagnosis], rendering: Rendering) -> str:
+    """Return what a finding depends on, or nothing if a build repeats it, or all possible builds refute it."""
+    builds = rendering.list_builds(diagnosis.file)
+    if not builds:
+        return "it is affected only together with objects that --render has replaced; check it without that flag"
+    for finding in findings:
+        is_same = finding.kind == diagnosis.kind and (diagnosis.name or "") in (finding.name or "")
+        if is_same and any(finding.file in unit.outputs for unit in builds):
+            return ""
+    if base := rendering.find_unbuilt_base(diagnosis.file):
+        return f"it is affected if you apply {base} without an overlay"
+    if rendering.is_generator_input(diagnosis.file):
+        return "a kustomization stores this file in a Secret or ConfigMap, and something may apply it from there"
+    return ""
