@@ -151,7 +151,8 @@ class _Runner:
             _kill(process)
             self._running.remove(process)
         process.wait()
-        output, errors = stdout.finish(), stderr.finish()
+        output = stdout.finish()
+        errors = stderr.finish()
         if has_timed_out or output is None or errors is None:
             self.has_reached_limit = True
             limit = f"did not finish in {TIMEOUT_S} s" if has_timed_out else f"printed more than {MAX_OUTPUT_MIB} MiB"

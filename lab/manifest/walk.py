@@ -109,9 +109,8 @@ class Walker:
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
         # A Kustomization of Flux may come after the releases that it deploys.
-        for entry, item in list(self._releases.items()):
-            del self.unevaluated[entry]
-            self._skip_release(item)
+        updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
+        self.unevaluated = {updated.get(entry, entry): None for entry in self.unevaluated}
 
     @property
     def rendering(self) -> Rendering | None:
@@ -283,17 +282,19 @@ class Walker:
         return [replace(match, errors=errors) for match in whole]
 
     def _skip_release(self, item: Item) -> None:
+        if self.scopes.is_selected(item.file, get_namespace(item.value)):
+            entry = self._describe_release(item)
+            self._releases[entry] = item
+            self._add(entry)
+
+    def _describe_release(self, item: Item) -> Unevaluated:
         namespace = get_namespace(item.value)
-        if not self.scopes.is_selected(item.file, namespace):
-            return
         inclusions = self._kustomizations.find_inclusions(item.file)
         deployed_to = self._flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
         query = releases.format_query(item.value, deployed_to)
         command = self._pipe(query) if query else self._live
         title = _format_title(item)
-        entry = Unevaluated(Reason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live)
-        self._releases[entry] = item
-        self._add(entry)
+        return Unevaluated(Reason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live)
 
     def _mentions_pods(self, item: Item) -> bool:
         is_in_input = functools.partial(self._is_in_input, item.file)

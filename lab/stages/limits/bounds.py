@@ -63,7 +63,8 @@ class Room:
         while refused_mib - allowed_mib > 1:
             middle_mib = math.floor((allowed_mib + refused_mib + 1) / 2)
             if found := self._find_obstacle({**limits, target: middle_mib}, target.pod):
-                refused_mib, obstacle = middle_mib, found
+                refused_mib = middle_mib
+                obstacle = found
             else:
                 best_mib = allowed_mib = middle_mib
         return best_mib, obstacle

@@ -31,6 +31,8 @@ LEAST_MIB = 32
 MUCH_HIGHER = 8
 """A container that also fails under this multiple of its limit has another problem."""
 NO_LIMIT = math.inf
+_STEPS_MIB = {64: 4, 256: 8, NO_LIMIT: 16}
+"""Up to each size, limits are multiples of this step."""
 
 
 class TrialOutcome(enum.Enum):
@@ -263,5 +265,5 @@ def round_up(size_mib: float) -> float:
     """Round up to a size that a person would write."""
     if size_mib == NO_LIMIT:
         return NO_LIMIT
-    step_mib = 16 if size_mib > 256 else 8 if size_mib > 64 else 4
+    step_mib = next(step for most_mib, step in _STEPS_MIB.items() if size_mib <= most_mib)
     return math.ceil(size_mib / step_mib) * step_mib
