@@ -1,6 +1,6 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
 .DEFAULT_GOAL := help
-.PHONY: help setup packages test-packages run article summary test e2e lint mutate confirm-k3s clean
+.PHONY: help setup packages test-packages run article summary test test-fast e2e lint mutate confirm-k3s clean
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
@@ -19,6 +19,8 @@ export LAB_ARTIFACTS := $(ARTIFACTS)
 endif
 
 BIN := .venv/bin
+# Tests on real nodes are one group, so that they share their nodes and never run two at a time.
+PARALLEL := --numprocesses=auto --maxprocesses=4 --dist=loadgroup
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
 PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc6-dev mmdebstrap openssh-client patch \
 	python3-venv uidmap xz-utils
@@ -76,7 +78,6 @@ $(BIN)/docker-registry: | .venv/.installed
 run: packages .venv/.installed ## show the finding in a quick run on local nodes: v1.37.1 with and without the fix, one repetition per stage
 	$(BIN)/lab run --quick --stages $(STAGES) --versions $(VERSIONS) --gate-leg $(GATE_LEG) \
 		--results $(RESULTS) $(LOCAL) $(RUN_FLAGS)
-	@echo 'Next: `make article RUN_FLAGS=--provider=local` measures all versions, three times each, into $(RESULTS)/. Your own pod: $(BIN)/lab try POD.yaml'
 
 article: packages .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
@@ -85,7 +86,10 @@ summary: packages .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)
 
 test: setup ## run all tests except e2e; tests on real nodes use cached binaries or LAB_ARTIFACTS
-	$(BIN)/pytest $(PYTEST_FLAGS)
+	$(BIN)/pytest $(PARALLEL) $(PYTEST_FLAGS)
+
+test-fast: setup ## run the tests that need no node
+	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node' $(PYTEST_FLAGS)
 
 e2e: setup ## run the end-to-end tests: all stages, a killed run, a fake k3s, QEMU, API servers
 	$(BIN)/pytest -m e2e $(PYTEST_FLAGS)

@@ -40,6 +40,15 @@ def require_version(version: str) -> None:
         pytest.skip(f"{NO_BINARIES} of {version}")
 
 
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items):
+    """Mark the tests that start real components. One worker runs them all, and `make test-fast` leaves them out."""
+    for item in items:
+        if "artifacts" in item.fixturenames:
+            item.add_marker(pytest.mark.node)
+            item.add_marker(pytest.mark.xdist_group("nodes"))
+
+
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_terminal_summary(terminalreporter):
     """End the report with what was not tested, and how to enable it."""
