@@ -50,7 +50,11 @@ def bisect(
 
     Each step is a normal run, and stored results are reused if this lab would measure them the same way.
 
-    Exit code: 0 answered, 2 invalid arguments or over --max-cost, 5 a node failed, 6 a node was left behind.
+    Exit code:
+      0  answered
+      2  invalid arguments or over --max-cost
+      5  a node failed
+      6  a node was left behind
     """
     from lab.claims import history
     from lab.cli.run_report import update_summary

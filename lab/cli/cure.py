@@ -26,7 +26,8 @@ def cure(
 ) -> None:
     """Print a mitigation that gives new pods the right QoS class on Kubernetes 1.34 to 1.36.
 
-    This command changes nothing. To apply its output: lab cure | kubectl apply -f -
+    This command changes nothing. To apply its output:
+      lab cure | kubectl apply -f -
     """
     from lab.cluster.client import ClusterReader, KubectlError
     from lab.scan import cure as cures

@@ -17,6 +17,7 @@ from typer.exceptions import TyperException
 
 from lab import __version__
 from lab.cli import console, legacy
+from lab.cli.help import format_description
 from lab.cli.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
@@ -77,8 +78,12 @@ def build_app(subcommand: str = "") -> typer.Typer:
                 continue
             # Arguments after the node name belong to the remote command: `lab ssh NODE df -h`.
             settings = {"allow_interspersed_args": name != "ssh"}
-            register = app.command(name, cls=WarningCommand, rich_help_panel=panel, context_settings=settings)
-            register(_import_command(target))
+            function = _import_command(target)
+            description = format_description(function.__doc__ or summary)
+            register = app.command(
+                name, cls=WarningCommand, help=description, rich_help_panel=panel, context_settings=settings
+            )
+            register(function)
     return app
 
 

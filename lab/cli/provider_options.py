@@ -16,6 +16,11 @@ from lab.core.model import UsageError
 from lab.nodes import PROVIDERS, load_provider
 from lab.nodes.contract import NodeOptions, Provider
 
+NODES = "Nodes"
+PANELS = {"host": "Your own machine (--provider host)", "digitalocean": "Droplets (--provider digitalocean)"}
+"""The headings in --help, by provider."""
+PROVIDER_HELP = "Where nodes run: local, digitalocean or host."
+
 
 def format_flag(name: str) -> str:
     """Return the flag of a parameter."""
@@ -36,7 +41,7 @@ def _read_help(options: type[NodeOptions]) -> dict[str, str]:
 
 
 def _collect_help() -> dict[str, str]:
-    texts = {"provider": "Node provider (default: local; except for `lab try`, digitalocean if a token is set)."}
+    texts = {"provider": f"{PROVIDER_HELP} Default: digitalocean if a DigitalOcean token is set, otherwise local."}
     for name in PROVIDERS:
         texts.update(_read_help(load_provider(name).options))
     return texts
@@ -45,8 +50,18 @@ def _collect_help() -> dict[str, str]:
 _HELP = _collect_help()
 
 
+def _find_owner(name: str) -> str:
+    """Return the provider that has this option."""
+    return next(provider for provider in PROVIDERS if name in _read_help(load_provider(provider).options))
+
+
 def _build_option(name: str) -> Any:
-    return typer.Option(format_flag(name), help=_HELP[name], rich_help_panel="Nodes")
+    panel = PANELS.get(_find_owner(name), NODES)
+    return typer.Option(format_flag(name), help=_HELP[name], rich_help_panel=panel)
+
+
+def _build_provider_option(text: str) -> Any:
+    return typer.Option("--provider", metavar="NAME", help=text, rich_help_panel=NODES)
 
 
 if TYPE_CHECKING:
@@ -54,7 +69,10 @@ if TYPE_CHECKING:
 else:
     ProviderName = Literal[tuple(PROVIDERS)]
 
-ProviderOption = Annotated[ProviderName | None, _build_option("provider")]
+ProviderOption = Annotated[ProviderName | None, _build_provider_option(_HELP["provider"])]
+LocalProviderOption = Annotated[
+    ProviderName | None, _build_provider_option(f"{PROVIDER_HELP} Default: local, even if a DigitalOcean token is set.")
+]
 HostOption = Annotated[str | None, _build_option("host")]
 IdentityOption = Annotated[Path | None, _build_option("identity")]
 AllowNodeCommandsOption = Annotated[bool | None, _build_option("allow_node_commands")]
@@ -106,7 +124,7 @@ class NodeFlags:
         """Combine the experiment's requirements with the flags. Raise UsageError for a flag of another provider."""
         for name in self.given:
             if name not in _read_help(chosen.options):
-                owner = next(other for other in PROVIDERS if name in _read_help(load_provider(other).options))
+                owner = _find_owner(name)
                 flag = format_flag(name)
                 raise UsageError(
                     f"{flag} has no effect with provider {chosen.name}: remove it, or use --provider {owner}"

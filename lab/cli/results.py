@@ -141,7 +141,8 @@ def diff(
     folder: FolderOption = None,
     results: ResultsOption = None,
     output: Annotated[
-        Literal["markdown", "json", "html"] | None, typer.Option("--output", "-o", help="Output format.")
+        Literal["markdown", "json", "html"] | None,
+        typer.Option("--output", "-o", metavar="FORMAT", help="markdown, json or html."),
     ] = None,
     as_json: console.JsonOption = False,
 ) -> None:

@@ -9,13 +9,13 @@ from typing import Annotated, Any, Literal
 
 import typer
 
+from lab.cli.provider_options import NODES
 from lab.cli.results import JUNIT_HELP, RESULTS_HELP
 from lab.cli.setup import VERBOSE_HELP, Distro
 
-# The headings in --help.
-MEASURE = "What to measure"
+# The headings in --help. The common options have none, and come first.
+MEASURE = "Presets, feature gates and upgrades"
 REPETITIONS = "Repetitions"
-NODES = "Nodes"
 MACHINES = "Other machines"
 OUTPUT = "Output"
 
@@ -23,9 +23,7 @@ MAX_COST_HELP = "Do not start if the estimate exceeds this many US dollars."
 
 VersionsOption = Annotated[
     list[str] | None,
-    typer.Option(
-        "--versions", help="v1.36.5,v1.37.1; 1.36 is the pinned patch. Or folders of binaries.", rich_help_panel=MEASURE
-    ),
+    typer.Option("--versions", help="v1.36.5,v1.37.1; 1.36 is the pinned patch. Or folders of binaries."),
 ]
 PresetOption = Annotated[
     str | None, typer.Option("--preset", help="Use a preset from cases.toml.", rich_help_panel=MEASURE)
@@ -36,7 +34,6 @@ StagesOption = Annotated[
         "--stages",
         "--stage",
         help="Any of class, kernel, quota, cpu, eviction, eviction-priority, steps and watch.",
-        rich_help_panel=MEASURE,
     ),
 ]
 GateOption = Annotated[
@@ -60,21 +57,22 @@ PathOption = Annotated[
         "--path", help="Upgrade with running pods: v1.36.5,v1.37.1,v1.36.5 or GATE=on,off,on.", rich_help_panel=MEASURE
     ),
 ]
-MissingOption = Annotated[
-    bool, typer.Option("--missing", help="Skip stages that have a valid stored result.", rich_help_panel=MEASURE)
-]
+MissingOption = Annotated[bool, typer.Option("--missing", help="Skip stages that have a valid stored result.")]
 ParallelOption = Annotated[
     int | None,
-    typer.Option("--parallel", min=1, help="Nodes at a time (default: as many as fit).", rich_help_panel=NODES),
+    typer.Option(
+        "--parallel", min=1, metavar="N", help="Nodes at a time (default: as many as fit).", rich_help_panel=NODES
+    ),
 ]
 QuickOption = Annotated[
     bool,
-    typer.Option("--quick", help="Run one short repetition, excluded from the summary.", rich_help_panel=REPETITIONS),
+    typer.Option("--quick", help="Run one short repetition, excluded from the summary."),
 ]
 RepsOption = Annotated[
     int | None,
     typer.Option(
         "--reps",
+        metavar="N",
         min=1,
         help="Repetitions of the cpu, eviction and watch stages (default: 3).",
         rich_help_panel=REPETITIONS,
@@ -82,12 +80,17 @@ RepsOption = Annotated[
 ]
 OrderOption = Annotated[
     Literal["alternate", "random"],
-    typer.Option("--order", help="Order of the pods in each CPU repetition.", rich_help_panel=REPETITIONS),
+    typer.Option(
+        "--order",
+        metavar="ORDER",
+        help="Order of the pods in each CPU repetition: alternate or random.",
+        rich_help_panel=REPETITIONS,
+    ),
 ]
 SeedOption = Annotated[int | None, typer.Option("--seed", help="Seed for --order random.", rich_help_panel=REPETITIONS)]
 DistroOption = Annotated[
     Distro | None,
-    typer.Option("--distro", help="Upstream Kubernetes (local nodes only), or k3s.", rich_help_panel=NODES),
+    typer.Option("--distro", metavar="NAME", help="upstream (local nodes only) or k3s.", rich_help_panel=NODES),
 ]
 MaxCostOption = Annotated[float | None, typer.Option("--max-cost", help=MAX_COST_HELP, rich_help_panel=NODES)]
 DaskOption = Annotated[
@@ -104,9 +107,11 @@ CountedElsewhereOption = Annotated[
 ]
 KeepOption = Annotated[
     Literal["never", "failed", "always"],
-    typer.Option("--keep", help="Keep nodes for eight hours.", rich_help_panel=NODES),
+    typer.Option(
+        "--keep", metavar="WHEN", help="Keep nodes for eight hours: never, failed or always.", rich_help_panel=NODES
+    ),
 ]
-ResultsOption = Annotated[Path | None, typer.Option("--results", help=RESULTS_HELP, rich_help_panel=OUTPUT)]
+ResultsOption = Annotated[Path | None, typer.Option("--results", help=RESULTS_HELP)]
 ArtifactsOption = Annotated[
     Path | None,
     typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Folder with binaries.", rich_help_panel=NODES),

@@ -40,7 +40,10 @@ def scan(
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
     context: ContextOption = None,
     kubeconfig: KubeconfigOption = None,
-    output: Annotated[Format | None, typer.Option("--output", "-o", help="Output format.")] = None,
+    output: Annotated[
+        Format | None,
+        typer.Option("--output", "-o", metavar="FORMAT", help="json, yaml, markdown, sarif or codequality."),
+    ] = None,
     as_json: JsonOption = False,
     details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and non-fixes.")] = False,
     cluster_version: VersionOption = None,
@@ -53,7 +56,10 @@ def scan(
 ) -> None:
     """Find pods that get the wrong QoS class on Kubernetes 1.34 to 1.36, and show how to fix them.
 
-    Exit code: 0 not affected, 1 affected or possibly affected, 2 unreadable or missing input.
+    Exit code:
+      0  not affected
+      1  affected or possibly affected
+      2  unreadable or missing input
     """
     from lab.cluster.client import ClusterReader
     from lab.scan import formats

@@ -13,7 +13,7 @@ import typer
 
 from lab.cli import console, provider_options
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
-from lab.cli.provider_options import NodeFlags
+from lab.cli.provider_options import NODES, NodeFlags
 from lab.cli.scan import RenderOption
 from lab.cli.try_plan import TryFlags, check_flags, choose_default_versions, make_plan
 from lab.core.model import (
@@ -40,6 +40,10 @@ if TYPE_CHECKING:
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
 
+# The headings in --help. The common options have none, and come first.
+REAL_IMAGES = "Real images"
+CLUSTER = "Your cluster"
+
 
 def try_pod(
     paths: Annotated[list[str], typer.Argument(help="Manifests, directories, or - for standard input.")],
@@ -58,33 +62,56 @@ def try_pod(
     ] = None,
     cpu: Annotated[bool, typer.Option("--cpu", help="Also measure CPU next to a busy neighbour.")] = False,
     keep: Annotated[bool, typer.Option("--keep", help="Keep the cluster for eight hours, to work in.")] = False,
-    node_cpus: Annotated[int | None, typer.Option("--node-cpus", min=1, help="CPUs of a local node.")] = None,
-    node_memory: Annotated[str | None, typer.Option("--node-memory", help="Memory of a local node: 2Gi.")] = None,
+    results: Annotated[Path | None, typer.Option("--results", help="Keep the results in this directory.")] = None,
     real_images: Annotated[
-        bool, typer.Option("--real-images", help="Run the pods' own images and watch them.")
+        bool,
+        typer.Option("--real-images", help="Run the pods' own images and watch them.", rich_help_panel=REAL_IMAGES),
     ] = False,
     duration: Annotated[
         int | None,
-        typer.Option("--duration", min=1, max=86400, metavar="SECONDS", help="For --real-images (default: 30)."),
+        typer.Option(
+            "--duration",
+            min=1,
+            max=86400,
+            metavar="SECONDS",
+            help="For --real-images (default: 30).",
+            rich_help_panel=REAL_IMAGES,
+        ),
     ] = None,
     find_limit: Annotated[
-        bool, typer.Option("--find-limit", help="For --real-images: search for memory limits that work.")
+        bool,
+        typer.Option(
+            "--find-limit", help="For --real-images: search for memory limits that work.", rich_help_panel=REAL_IMAGES
+        ),
     ] = False,
     image_archive: Annotated[
         list[str] | None,
-        typer.Option("--image-archive", help="REFERENCE=ARCHIVE: load an image, for --real-images or --keep."),
+        typer.Option(
+            "--image-archive",
+            help="REFERENCE=ARCHIVE: load an image, for --real-images or --keep.",
+            rich_help_panel=REAL_IMAGES,
+        ),
+    ] = None,
+    live: Annotated[
+        bool, typer.Option("--live", help="Get the class from a dry run on your cluster.", rich_help_panel=CLUSTER)
+    ] = False,
+    context: Annotated[str | None, typer.Option("--context", help="For --live.", rich_help_panel=CLUSTER)] = None,
+    kubeconfig: Annotated[str | None, typer.Option("--kubeconfig", help="For --live.", rich_help_panel=CLUSTER)] = None,
+    provider: provider_options.LocalProviderOption = None,
+    node_cpus: Annotated[
+        int | None, typer.Option("--node-cpus", min=1, metavar="N", help="CPUs of a local node.", rich_help_panel=NODES)
+    ] = None,
+    node_memory: Annotated[
+        str | None, typer.Option("--node-memory", help="Memory of a local node: 2Gi.", rich_help_panel=NODES)
     ] = None,
     kernel_parameter: Annotated[
-        list[str] | None, typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.")
+        list[str] | None,
+        typer.Option("--kernel-parameter", help="Boot local nodes with this parameter.", rich_help_panel=NODES),
     ] = None,
-    live: Annotated[bool, typer.Option("--live", help="Get the class from a dry run on your cluster.")] = False,
-    context: Annotated[str | None, typer.Option("--context", help="For --live.")] = None,
-    kubeconfig: Annotated[str | None, typer.Option("--kubeconfig", help="For --live.")] = None,
-    results: Annotated[Path | None, typer.Option("--results", help="Keep the results in this directory.")] = None,
     artifacts: Annotated[
-        Path | None, typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Directory with binaries.")
+        Path | None,
+        typer.Option("--artifacts", envvar="LAB_ARTIFACTS", help="Directory with binaries.", rich_help_panel=NODES),
     ] = None,
-    provider: provider_options.ProviderOption = None,
     host: provider_options.HostOption = None,
     identity: provider_options.IdentityOption = None,
     allow_node_commands: provider_options.AllowNodeCommandsOption = None,
@@ -96,9 +123,17 @@ def try_pod(
     """Run your pods on real nodes of several versions and compare their cgroups.
 
     LimitRanges, quotas, Pod Security labels, RuntimeClasses and PriorityClasses in the input are applied. Values that
-    differ from `lab why` are marked. Exit code: 0 measured or rejected, 2 invalid input, 3 a pod did not run, 5 a node
-    failed. With --real-images: 1 a container was killed, failed or restarted, 3 one did not start or is not ready.
-    With --find-limit: 0 every container has a tested limit, 3 one has none.
+    differ from `lab why` are marked.
+
+    Exit code:
+      0  measured or rejected
+         with --find-limit: every container has a tested limit
+      1  with --real-images: a container was killed, failed or restarted
+      2  invalid input
+      3  a pod did not run
+         with --real-images: a container did not start or is not ready
+         with --find-limit: a container has no tested limit
+      5  a node failed
     """
     flags = TryFlags.from_arguments(locals())
     nodes = NodeFlags.from_arguments(locals())

@@ -62,7 +62,11 @@ def why(
     """Explain the QoS class of your pods and compute their cgroup settings, without a node.
 
     OOM kills, evictions and restarts in a pod's status come first.
-    LimitRanges and RuntimeClasses in the input are applied. Exit code: 0 success, 2 unreadable input or no pod.
+    LimitRanges and RuntimeClasses in the input are applied.
+
+    Exit code:
+      0  success
+      2  unreadable input or no pod
     """
     minors = parse_minors(versions)
     memory = None if node_memory is None else parse_node_memory(node_memory)

@@ -1,0 +1,74 @@
+"""The help of every subcommand in an 80-column terminal."""
+
+import re
+from itertools import pairwise
+
+import pytest
+import typer
+
+from lab.cli.help import format_description
+from lab.cli.main import COMMANDS, build_app, main
+from lab.core.model import EXIT_OK
+
+WIDTH = 80
+NAMES = [name for commands in COMMANDS.values() for name in commands]
+
+
+@pytest.fixture
+def read_help(capfd, monkeypatch):
+    monkeypatch.setenv("COLUMNS", str(WIDTH))
+    monkeypatch.setattr("typer.rich_utils.MAX_WIDTH", WIDTH)
+
+    def read(name):
+        assert main([name, "--help"]) == EXIT_OK
+        return re.sub(r"\x1b\[[\d;]*m", "", capfd.readouterr().out)
+
+    return read
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_help_fits_and_breaks_no_word(read_help, name):
+    text = read_help(name)
+    assert max(len(line) for line in text.splitlines()) <= WIDTH
+    command = typer.main.get_command(build_app(name)).commands[name]
+    for parameter in command.params:
+        if getattr(parameter, "hidden", False):
+            continue
+        choices = getattr(parameter.type, "choices", ())
+        words = (parameter.help or "").split()
+        for word in [*choices, *words]:
+            assert word in text
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_a_paragraph_fills_its_lines(read_help, name):
+    description, _, _ = read_help(name).partition("╭")
+    lines = [line.rstrip() for line in description.splitlines()]
+    for line, following in pairwise(lines):
+        is_list_item = re.match(r" +\d  |  ", following) or line.endswith(":")
+        if line and following and not is_list_item:
+            assert len(f"{line} {following.split()[0]}") >= WIDTH - 1
+
+
+def test_only_the_lines_of_a_paragraph_are_joined():
+    docstring = "Title.\n\n    One\n    two.\n\n    Exit code:\n      0  good\n      1  bad\n    "
+    assert format_description(docstring).rstrip() == "Title.\n\nOne two.\n\nExit code:\n  0  good\n  1  bad"
+
+
+@pytest.mark.parametrize("name", ["run", "plan"])
+def test_the_common_options_come_first(read_help, name):
+    options = re.findall(r"^│ (--[a-z-]+)", read_help(name), flags=re.MULTILINE)
+    assert options[:5] == ["--versions", "--stages", "--quick", "--missing", "--results"]
+    assert options[-2:] == ["--dask", "--github"]
+
+
+@pytest.mark.parametrize(
+    ("name", "default"),
+    [
+        ("run", "Default: digitalocean if a DigitalOcean token is set, otherwise local."),
+        ("try", "Default: local, even if a DigitalOcean token is set."),
+    ],
+)
+def test_each_subcommand_names_its_own_default_provider(read_help, name, default):
+    words = read_help(name).replace("│", " ").split()
+    assert default in " ".join(words)
