@@ -24,6 +24,7 @@ from lab.report.selection import group_attempts
 from lab.report.summary import list_notes
 from lab.report.summary_files import format_upgrades, write_reports
 from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
+from lab.report.versions import explain_gates
 from lab.results.reading import Reading
 from lab.results.store import Attempt
 from lab.runner.lab import Lab
@@ -31,6 +32,8 @@ from lab.runner.plan import Plan
 from lab.runner.run import read_results
 
 MAX_WARNINGS = 12
+FULL_RUN = "lab run --versions v1.34.12,v1.37.1"
+"""The README's command for the bundled experiment."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,10 +91,13 @@ class RunReport:
         if with_values:
             for stage in finding.group.comparisons:
                 _show_stage(finding, stage)
-        answer = format_answer(finding)
+        answer = format_answer(finding.focus_on_effect())
         console.show("" if answer == total else f"\n{answer}\n", "bold")
         verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
         _show_tables([build_effects_table(finding), verdicts])
+        if not with_values:
+            for text in explain_gates(finding.group.cells):
+                console.show(f"{text}.")
         for text in finding.list_failed_stages():
             console.show(f"The stage {text}")
         _explain_unknown(finding, with_notes=not with_values)
@@ -129,6 +135,8 @@ class RunReport:
             if complete and not is_quick:
                 return "see the cause above. Add --missing to measure only what is incomplete."
             return "see the cause above before you repeat the command."
+        if is_quick and self._is_article():
+            return f"`{FULL_RUN}` is the full run, which counts."
         if is_quick:
             return "repeat the command without --quick, for results that count."
         if self._is_article():

@@ -6,7 +6,7 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from typing import NamedTuple
 
@@ -16,6 +16,7 @@ from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
 from lab.report.selection import Group
+from lab.report.versions import describe_gates_in_sentence, join_names, name_exactly
 from lab.results.revisions import Change
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
@@ -67,6 +68,8 @@ class Finding:
     heading: str = ""
     doubts: Sequence[str] = ()
     """What errors in the experiment's files leave undecided."""
+    focus: Sequence[Cell] = ()
+    """The cells that headlines describe instead of the usual ones. They have the same feature gates."""
 
     @property
     def measured_stages(self) -> list[str]:
@@ -81,6 +84,8 @@ class Finding:
     @property
     def leading_cells(self) -> list[Cell]:
         """The cells that headlines describe: those with default gates, or else with the gates of the first cell."""
+        if self.focus:
+            return list(self.focus)
         if self.plain_cells:
             return self.plain_cells
         cells = self.group.cells
@@ -127,7 +132,9 @@ class Finding:
         changes = cells[0].changes
         excluded = [cell for cell in failed if cell.changes == changes]
         versions = format_versions(cells, excluded)
-        if changes:
+        if self.focus:
+            versions += f" with {describe_gates_in_sentence(cells[0])}"
+        elif changes:
             versions += f" with {', '.join(changes)}"
         return claim.headline.replace("{versions}", versions)
 
@@ -230,6 +237,36 @@ class Finding:
                 rows.append(EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts))
         return sorted(rows, key=lambda row: not row.has_bad_value)
 
+    def focus_on_effect(self) -> Finding:
+        """Return a finding whose headlines describe a bad effect, even if only changed feature gates produce it."""
+        if self._has_bad_effect(self.leading_cells):
+            return self
+        for affected in self.gated_cells:
+            if self._has_bad_effect([affected]):
+                cells = [cell for cell in self.gated_cells if cell.changes == affected.changes]
+                focused = replace(self, focus=cells)
+                return focused if focused.collect_headlines() else self
+        return self
+
+    def _has_bad_effect(self, cells: Sequence[Cell]) -> bool:
+        return any(row.has_bad_value for row in self.effects(cells))
+
+    def describe_missed_effect(self, claim: Claim) -> str:
+        """Say how large a claim's effect is where its prediction was missed. Return "" unless it is bad there."""
+        if claim.effect is None or claim.stage not in self.group.comparisons:
+            return ""
+        sizes = []
+        for attempt in self.group.comparisons[claim.stage].attempts:
+            outcomes = {verdict.claim: verdict.outcome for verdict in attempt.verdicts}
+            if outcomes.get(claim.id) is not Outcome.MISSED:
+                continue
+            text, good = evaluate_effect(claim.effect, attempt.cell, attempt.view)
+            if good is False:
+                sizes.append(f"{text} on {name_exactly(attempt.cell)}")
+        if not sizes:
+            return ""
+        return f"The effect is there: {'; '.join(sizes)} ({claim.effect.label})."
+
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
         outcomes: Counter[Outcome | None] = Counter()
@@ -251,7 +288,7 @@ class Finding:
 
     def list_remarks(self) -> list[Remark]:
         """Describe the claims that did not hold or have a warning, worst first, grouped by reason."""
-        labels = {cell.name: cell.label for cell in self.group.cells}
+        labels = {cell.name: name_exactly(cell) for cell in self.group.cells}
         claims: dict[tuple[Outcome, str], list[str]] = {}
         versions: dict[tuple[Outcome, str], list[str]] = {}
         for claim, verdicts in self.verdicts().items():
@@ -264,7 +301,7 @@ class Finding:
         remarks = []
         for key in claims:
             outcome, reason = key
-            text = f"{_join_distinct(claims[key])} on {_join_distinct(versions[key])}: {reason}"
+            text = f"{_join_distinct(claims[key])} on {join_names(versions[key])}: {reason}"
             remarks.append(Remark(outcome, text))
         return sorted(remarks, key=lambda remark: WORST_FIRST.index(remark.outcome))
 

@@ -101,22 +101,57 @@ def fits_page(grid: Grid) -> bool:
 
 
 def split(grid: Grid, fits: Callable[[Grid], bool] = fits_page) -> list[Grid]:
-    """Distribute the columns over grids that fit. What differs between versions then comes first."""
+    """Distribute the columns over grids that fit. What differs between versions then comes first.
+
+    A pod and its control get a grid of their own, which leaves room for their headers.
+    """
     if not grid.columns:
         return []
     if fits(grid):
         return [grid]
-    differing = [column for column in grid.columns if column.versions]
-    common = [column for column in grid.columns if not column.versions]
-    first, *others = _fill(grid, differing, fits) + _fill(grid, common, fits)
+    with_controls = []
+    differing = []
+    common = []
+    for bundle in _bundle_columns(grid):
+        has_control = bundle[0].title != bundle[-1].title
+        if has_control:
+            with_controls += _fill(grid, [bundle], fits)
+        elif bundle[0].versions:
+            differing.append(bundle)
+        else:
+            common.append(bundle)
+    first, *others = with_controls + _fill(grid, differing, fits) + _fill(grid, common, fits)
     return [first, *(replace(part, caption="") for part in others)]
 
 
-def _fill(grid: Grid, columns: Sequence[Column], fits: Callable[[Grid], bool]) -> list[Grid]:
-    """Fill one grid after the other. The columns of one title stay together if they fit."""
+def _bundle_columns(grid: Grid) -> list[list[Column]]:
+    """Return the columns that belong side by side: those of one title, after their control if they have one."""
     bundles: list[list[Column]] = []
-    by_title = group_pairs((column.title, column) for column in columns)
-    for bundle in by_title.values():
+    by_title = group_pairs((column.title, column) for column in grid.columns)
+    for columns in by_title.values():
+        if bundles and _is_control(bundles[-1][-1], columns):
+            (control,) = bundles.pop()
+            bundles.append([replace(control, versions=grid.scope), *columns])
+        else:
+            bundles.append(columns)
+    return bundles
+
+
+def _is_control(candidate: Column, columns: Sequence[Column]) -> bool:
+    """Return whether the candidate has on every version the values that the columns have on only some."""
+    if candidate.versions or len(columns) == 1:
+        return False
+    return any(_collect_texts(column) == _collect_texts(candidate) for column in columns)
+
+
+def _collect_texts(column: Column) -> dict[tuple[str, ...], str]:
+    return {key: entry.text for key, entry in column.entries.items()}
+
+
+def _fill(grid: Grid, wanted: Sequence[list[Column]], fits: Callable[[Grid], bool]) -> list[Grid]:
+    """Fill one grid after the other. The columns of one bundle stay together if they fit."""
+    bundles: list[list[Column]] = []
+    for bundle in wanted:
         if fits(replace(grid, columns=bundle)):
             bundles.append(bundle)
         else:

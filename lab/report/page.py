@@ -12,7 +12,7 @@ from markdown_it import MarkdownIt
 from markupsafe import Markup
 
 from lab.core import markdown
-from lab.report import grids, pictures, pivot, runs, summary, versions
+from lab.report import article, grids, pictures, pivot, runs, summary, versions
 from lab.report.finding import Finding, format_value
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, Selection
@@ -73,6 +73,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         left_out=summary.list_excluded(selection),
         advice=Markup(MARKDOWN.render(summary.extract_advice(notes))),
         notes=Markup(MARKDOWN.render(summary.remove_advice(notes))),
+        article=article,
         summary=summary,
         values=lambda finding, comparison: build_values_table(finding, comparison, raw),
         picture=_render_picture,

@@ -9,6 +9,7 @@ from dataclasses import replace
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
 from lab.core.model import Cell, Outcome
+from lab.report import article
 from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
@@ -54,6 +55,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     title = first.heading or first.title()
     blocks = [
         f"# {escape(title)}",
+        _render_subject(first),
         _render_answer(first, is_in_title=not first.heading),
         origin,
         *_render_overview(first),
@@ -96,6 +98,11 @@ def _render_other(finding: Finding, level: str) -> list[str]:
     blocks += _render_overview(finding)
     blocks.append(_collapse("The measurements behind these results", evidence))
     return blocks
+
+
+def _render_subject(finding: Finding) -> str:
+    subject = article.get_subject(finding.claims)
+    return f"```yaml\n{subject}\n```" if subject else ""
 
 
 def _render_answer(finding: Finding, *, is_in_title: bool) -> str:
@@ -197,8 +204,12 @@ def _describe_differing_software(comparison: Comparison) -> dict[str, str]:
 
 
 def list_misses(finding: Finding) -> list[str]:
-    """List the claims whose prediction was wrong but that were not falsified."""
+    """List the claims whose prediction was wrong but that were not falsified, after the effects that they found."""
     lines = []
+    for claim in finding.claims:
+        if effect := finding.describe_missed_effect(claim):
+            sentences = [f"`{claim.id}` missed its prediction.", effect, article.describe_same_miss(claim)]
+            lines.append(" ".join(sentences).rstrip())
     for remark in finding.list_remarks():
         if remark.outcome is Outcome.MISSED:
             lines.append(_add_label(remark.outcome, remark.text))

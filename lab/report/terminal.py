@@ -12,11 +12,12 @@ from lab.core.model import Outcome
 from lab.report.finding import SIGNS, WORST_FIRST, Finding
 from lab.report.grids import Grid, split
 from lab.report.pivot import build_grids
-from lab.report.versions import explain_gates, name_exactly
+from lab.report.versions import explain_gates, join_names, name_exactly
 
 WIDTH = 78
 """The usable width of a table in an 80-column terminal."""
 MIN_COLUMN = 12
+EFFECTS_TITLE = "What happens"
 SAME_CAUSE = ": the same cause as above"
 
 TextTable = tuple[list[str], list[list[str]]]
@@ -35,10 +36,9 @@ def build_effects_table(finding: Finding) -> TextTable:
     header, *lines = align([versions, *values])
     if labels and WIDTH // 2 < cell_len(header) <= WIDTH:
         stacked = [[f"{label}\n{line}"] for label, line in zip(labels, lines, strict=True)]
-        footnotes = [[text] for text in explain_gates(cells)]
-        return [f"what happens\n{header}"], stacked + footnotes
+        return [f"{EFFECTS_TITLE}\n{header}"], stacked
     rows = [[label, *texts] for label, texts in zip(labels, values, strict=True)]
-    return ["what happens", *(cell.label for cell in cells)], rows
+    return [EFFECTS_TITLE, *versions], rows
 
 
 def build_stage_tables(finding: Finding, stage: str) -> tuple[list[TextTable], list[str]]:
@@ -77,7 +77,7 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
 
     The cause of a failed stage is given for its first claim only.
     """
-    labels = {cell.name: cell.label for cell in finding.group.cells}
+    labels = {cell.name: name_exactly(cell) for cell in finding.group.cells}
     verdicts = finding.verdicts()
     causes = {attempt.problem for attempt in finding.group.attempts if attempt.problem}
     shown: set[tuple[str, str, str]] = set()
@@ -93,8 +93,11 @@ def build_verdicts_table(finding: Finding, *, with_held: bool, with_values: bool
                         reason = SAME_CAUSE
                     shown.add((cell, claim.stage, reason))
                 versions_by_reason.setdefault(reason, []).append(labels[cell])
-        lines = [", ".join(versions) + reason for reason, versions in versions_by_reason.items()]
+        lines = [join_names(versions) + reason for reason, versions in versions_by_reason.items()]
         if lines:
-            text = "\n  ".join([claim.title, *lines])
+            title = claim.title
+            if outcome is Outcome.MISSED and (effect := finding.describe_missed_effect(claim)):
+                title += f"\n{strip_markup(effect)}"
+            text = "\n  ".join([title, *lines])
             rows.append([outcome.value, text])
-    return ["verdict", "claim"], rows
+    return ["Verdict", "Claim"], rows

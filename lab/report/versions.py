@@ -21,6 +21,15 @@ def describe_gates(cell: Cell) -> str:
     return ", ".join(map(_describe_gate, cell.gates))
 
 
+def describe_gates_in_sentence(cell: Cell) -> str:
+    """Describe the feature gates of a cell for use after "with": ``the fix off and MemoryQoS on``."""
+    phrases = []
+    for gate in cell.gates:
+        article = "the " if gate.name == FIX_GATE else ""
+        phrases.append(article + _describe_gate(gate))
+    return " and ".join(phrases)
+
+
 def _describe_gate(gate: Gate) -> str:
     name = "fix" if gate.name == FIX_GATE else gate.name
     state = "on" if gate.enabled else "off"
@@ -42,6 +51,12 @@ def explain_gates(cells: Sequence[Cell]) -> list[str]:
 def name_exactly(cell: Cell) -> str:
     """Name a cell with its patch release: ``v1.37.1, fix off``."""
     return _add_gates(cell.version, cell)
+
+
+def join_names(names: Sequence[str]) -> str:
+    """Join the distinct names of cells, with semicolons if a name has a comma: ``v1.36.5; v1.37.1, fix off``."""
+    separator = "; " if any("," in name for name in names) else ", "
+    return separator.join(dict.fromkeys(names))
 
 
 def name_cells(cells: Sequence[Cell], known: Sequence[Cell], separator: str = "; ") -> str:

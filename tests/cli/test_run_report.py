@@ -5,8 +5,10 @@ import json
 import pytest
 
 from lab.cli.main import main
+from lab.cli.run_report import FULL_RUN
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
 from tests.cli.conftest import CLAIM
+from tests.conftest import ROOT
 
 RUN = ["run", "--versions", "v1.37.1", "--stages", "class"]
 
@@ -83,3 +85,11 @@ def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, mon
     monkeypatch.setattr("lab.stages.common.admission.list_notes", lambda *_: ["a note of the stage"])
     assert main([*RUN, "--quick"]) == EXIT_OK
     assert "- a note of the stage" in capfd.readouterr().out
+
+
+def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experiment, node, capfd, tmp_path):
+    assert main([*RUN, str(ROOT), "--quick", "--results", str(tmp_path / "results")]) == EXIT_OK
+    out = capfd.readouterr().out
+    assert out.count("Next:") == 1
+    assert FULL_RUN in out.splitlines()[-1]
+    assert FULL_RUN in (ROOT / "README.md").read_text()

@@ -2,6 +2,7 @@
 
 import dataclasses
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -182,3 +183,50 @@ def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings,
     )
     assert "resources: {}" in answer
     assert ". " not in answer
+
+
+def test_the_kernel_table_has_each_pod_beside_its_control(readings):
+    [grid] = build_grids(find(readings), "kernel")
+    titles = [[column.title for column in part.columns] for part in split(grid)]
+    for control, part in zip(["Burstable", "Guaranteed"], titles, strict=False):
+        pod = f"{control}, with resources: {{}}"
+        assert part == [control, pod, pod]
+
+
+def test_the_closing_screen_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
+    finding = find([reading for reading in readings if reading.cell.minor == 37])
+    answer = format_answer(finding.focus_on_effect())
+    assert answer.startswith("On Kubernetes 1.37 with the fix off an empty")
+    assert answer.endswith("makes a pod BestEffort.")
+
+
+@pytest.mark.parametrize("labels", [{"v1.37.1"}, {"v1.34.12", "v1.37.1"}], ids=len)
+def test_the_closing_screen_otherwise_opens_like_the_summary(readings, labels):
+    finding = find([reading for reading in readings if reading.cell.label in labels])
+    assert finding.focus_on_effect() is finding
+
+
+def test_a_missed_prediction_says_how_large_the_effect_is(readings):
+    finding = find(readings)
+    _, rows = terminal.build_verdicts_table(finding, with_held=False, with_values=False)
+    assert "The effect is there: 12% on v1.34.12; " in rows[0][1]
+    assert "v1.34.12: predicted ratio < 0.10" in rows[0][1]
+    assert "The article missed the same prediction" in summary.list_misses(finding)[0]
+
+
+@pytest.mark.parametrize("good", ["True", None])
+def test_a_missed_prediction_claims_no_effect_that_the_values_do_not_show(readings, good):
+    finding = find(readings)
+    [claim] = [claim for claim in finding.claims if claim.id == "cpu-starved"]
+    assert finding.describe_missed_effect(replace(claim, effect=replace(claim.effect, good=good))) == ""
+
+
+@pytest.mark.parametrize("render", [summary.render, page.render], ids=["Markdown", "HTML"])
+def test_only_reports_about_the_article_show_its_yaml(readings, render):
+    finding = find(readings)
+    selection = select(readings, EXPERIMENT)
+    assert "spec:\n  resources: {}" in render([finding], selection)
+    other = replace(finding, claims=[replace(claim, when="True") for claim in finding.claims])
+    text = render([other], selection)
+    assert "spec:\n  resources: {}" not in text
+    assert "The article missed" not in text

@@ -548,7 +548,6 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
     assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
-    assert lines[-1] == '"fix off" means the feature gate PodLevelResourcesFixKubeletQOSClass=false'
 
 
 @pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])
