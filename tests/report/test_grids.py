@@ -69,10 +69,12 @@ def test_a_narrow_table_has_a_column_for_the_gate_leg(readings):
 
 
 def test_a_wide_table_shows_first_what_differs_between_versions(readings):
-    differing, common = split(build_grids(find(readings), "kernel")[0])
+    *differing, common = split(build_grids(find(readings), "kernel")[0])
 
-    assert [column.versions for column in differing.columns] == [AFFECTED, "1.37", AFFECTED, "1.37"]
-    assert [column.versions for column in common.columns] == ["", "", "", ""]
+    assert len(differing) == 2
+    for part in differing:
+        assert [column.versions for column in part.columns] == ["every version", AFFECTED, "1.37"]
+    assert [column.versions for column in common.columns] == ["", ""]
     assert common.list_captions() == ["These values apply to every version"]
 
 

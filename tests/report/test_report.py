@@ -208,7 +208,9 @@ def test_a_quick_run_is_not_the_newest_run():
 
 def test_the_heading_of_the_claims_is_the_title_and_the_headline_is_the_answer():
     reading = attempt(BEFORE, "class")
-    assert render_all(summary, reading, heading="Why?").startswith("# Why?\n\n**On Kubernetes 1.34 an empty")
+    title, _, answer, *_ = render_all(summary, reading, heading="Why?").split("\n\n")
+    assert title == "# Why?"
+    assert answer.startswith("**On Kubernetes 1.34 an empty")
     html = render_all(page, reading, heading="Why?")
     assert "<title>Why?</title>" in html
     assert html.index("<h1>Why?</h1>") < html.index("<strong>On Kubernetes 1.34 an empty")
