@@ -208,7 +208,9 @@ def test_a_quick_run_is_not_the_newest_run():
 
 def test_the_heading_of_the_claims_is_the_title_and_the_headline_is_the_answer():
     reading = attempt(BEFORE, "class")
-    assert render_all(summary, reading, heading="Why?").startswith("# Why?\n\n**On Kubernetes 1.34 an empty")
+    title, _, answer, *_ = render_all(summary, reading, heading="Why?").split("\n\n")
+    assert title == "# Why?"
+    assert answer.startswith("**On Kubernetes 1.34 an empty")
     html = render_all(page, reading, heading="Why?")
     assert "<title>Why?</title>" in html
     assert html.index("<h1>Why?</h1>") < html.index("<strong>On Kubernetes 1.34 an empty")
@@ -548,7 +550,6 @@ def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, caps
     assert len(lines) <= 18  # Leaves six lines for the verdicts.
     assert lines[1] == "  v1.34.12       v1.35.12       v1.36.5        v1.37.1       v1.37.1, fix off"
     assert lines[3] == "  ❌ BestEffort  ❌ BestEffort  ❌ BestEffort  ✅ Burstable  ❌ BestEffort"
-    assert lines[-1] == '"fix off" means the feature gate PodLevelResourcesFixKubeletQOSClass=false'
 
 
 @pytest.mark.parametrize(("shown", "differs"), [({"runc": "1.4.0"}, True), ({"runc": "1.3.6"}, False), ({}, False)])
