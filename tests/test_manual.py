@@ -1,0 +1,99 @@
+"""The manual's ``console`` examples that need no node print what the manual shows.
+
+In an example, a line ``...`` stands for any number of lines. Line breaks and the width of columns do not count, because
+they depend on the terminal.
+"""
+
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from typing import NamedTuple
+
+import pytest
+
+from tests.captures_helper import ROOT
+
+PAGES = sorted(ROOT.glob("docs/*.md"))
+CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n# ([\w/-]+\.\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+SUBCOMMANDS_WITH_NODES = {"try", "run", "bisect", "nodes", "ssh", "fetch"}
+# The estimate depends on the machine and on its earlier runs.
+ESTIMATE = re.compile(r"roughly \d+ min")
+
+
+class Example(NamedTuple):
+    page: str
+    command: str
+    output: str
+
+    @property
+    def arguments(self):
+        return shlex.split(self.command)[1:]
+
+
+def list_examples():
+    examples = []
+    for page in PAGES:
+        examples += [Example(page.name, *match) for match in CONSOLE_BLOCK.findall(page.read_text())]
+    return [example for example in examples if example.arguments[0] not in SUBCOMMANDS_WITH_NODES]
+
+
+def normalize(text):
+    return ESTIMATE.sub("roughly N min", " ".join(text.split()))
+
+
+def matches(shown, actual):
+    parts = re.split(r"^\.\.\.$", shown, flags=re.MULTILINE)
+    pattern = ".*".join(re.escape(normalize(part)) for part in parts)
+    return re.fullmatch(pattern, normalize(actual)) is not None
+
+
+def prepare_directory(example, tmp_path):
+    """Return the clone, or a copy of its examples if the command writes files or reads those that its page shows."""
+    files = FILE_BLOCK.findall((ROOT / "docs" / example.page).read_text())
+    is_shown = any(name.split("/")[0] in example.arguments for name, _ in files)
+    if not is_shown and example.arguments[0] != "new":
+        return ROOT
+    directory = tmp_path / "clone"
+    shutil.copytree(ROOT / "examples", directory / "examples")
+    for name, text in files:
+        path = directory / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    return directory
+
+
+@pytest.mark.parametrize("example", list_examples(), ids=lambda example: f"{example.page}: {example.command}")
+def test_an_example_prints_what_the_manual_shows(example, tmp_path):
+    if "--render" in example.arguments and not shutil.which("helm"):
+        pytest.skip("helm is not installed")
+    environment = {name: value for name, value in os.environ.items() if not name.startswith("DIGITALOCEAN_")}
+    result = subprocess.run(
+        [sys.executable, "-m", "lab", *example.arguments],
+        cwd=prepare_directory(example, tmp_path),
+        env=environment | {"PYTHONPATH": str(ROOT), "PYTHONUNBUFFERED": "1"},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+    assert matches(example.output, result.stdout), f"The manual shows:\n{example.output}\nFound:\n{result.stdout}"
+
+
+@pytest.mark.parametrize(
+    ("shown", "is_match"),
+    [
+        ("a\nb  c\nd\n", True),
+        ("...\nb c\n...\n", True),
+        ("a\n...\nd\n", True),
+        ("a\nd\n", False),
+        ("a\nb c\n", False),
+        ("...\nd\n...\na\n", False),
+    ],
+)
+def test_only_an_ellipsis_skips_lines(shown, is_match):
+    assert matches(shown, "a\nb c\nd\n") is is_match
