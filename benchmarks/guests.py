@@ -46,10 +46,10 @@ def build_root(folder: Path) -> Path:
     return root
 
 
-def build_disk(folder: Path) -> image.Image:
+def build_disk(folder: Path) -> image.NodeImage:
     """Return the disk in a folder."""
     root = build_root(folder)
-    disk = image.Image(folder=folder)
+    disk = image.NodeImage(folder=folder)
     subprocess.run(["mke2fs", "-q", "-F", "-t", "ext4", "-d", root, disk.disk, "4G"], check=True)
     node_image = image.ensure(get_cache_folder(), print)
     for name in ("vmlinuz", "initrd"):
@@ -81,7 +81,7 @@ def _add_programs(target: Path) -> None:
     subprocess.run(["gcc", "-O1", "-o", "calls", "calls.c"], cwd=target, check=True)
 
 
-def run_program(disk: image.Image, program: str, limit_mib: int, *, is_stock: bool) -> Run:
+def run_program(disk: image.NodeImage, program: str, limit_mib: int, *, is_stock: bool) -> Run:
     """Boot a new guest, so that no program finds the files of an earlier run."""
     parameters = ("init=/programs/init.sh", f"PROGRAM={program}", f"LIMIT_MIB={limit_mib}")
     options = NodeOptions(memory_mib=MEMORY_MIB, kernel_parameters=parameters)

@@ -11,7 +11,7 @@ from pathlib import Path
 from guests import Run, build_disk, run_program
 from tabulate import tabulate
 
-from lab.nodes.local.image import Image
+from lab.nodes.local.image import NodeImage
 
 LIMITS_MIB = {
     "valkey": (1024, 256),
@@ -35,7 +35,7 @@ def describe_outcome(run: Run) -> str:
     return f"exit code {run.results['exit_code']}"
 
 
-def run_on_both(disk: Image, program: str, limit_mib: int) -> tuple[Run, Run]:
+def run_on_both(disk: NodeImage, program: str, limit_mib: int) -> tuple[Run, Run]:
     """Return the runs on User-Mode Linux and on the stock kernel."""
     with ThreadPoolExecutor() as pool:
         own = pool.submit(run_program, disk, program, limit_mib, is_stock=False)

@@ -108,7 +108,7 @@ def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> 
         return result
     if (value := operands.parse_boolean(result.value)) is not None:
         return Result(value=value, reads=result.reads)
-    is_measured_list = isinstance(result.value, _Record) and not result.value.is_mapping
+    is_measured_list = isinstance(result.value, _ViewRecord) and not result.value.is_mapping
     if is_measured_list:
         return evaluate_expression(f"len({expression}) > 0", cell, view)
     reason = f"{expression} is neither true nor false; write a comparison"
@@ -118,7 +118,7 @@ def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> 
 def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
     """Evaluate an expression. A missing value or an error leaves it undecided."""
     reads: dict[str, Any] = {}
-    names = _Record("", {**view, "minor": cell.minor, "version": cell.version}, reads)
+    names = _ViewRecord("", {**view, "minor": cell.minor, "version": cell.version}, reads)
     gate = functools.partial(_read_gate, cell, reads)
     try:
         evaluator = _build_evaluator(names, gate)
@@ -133,7 +133,7 @@ def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) ->
     return Result(value=value, reads=reads)
 
 
-def _build_evaluator(names: _Record, gate: Callable[..., bool]) -> Any:
+def _build_evaluator(names: _ViewRecord, gate: Callable[..., bool]) -> Any:
     evaluator = simpleeval.EvalWithCompoundTypes(operators=dict(_OPERATORS), names=names)
     # Replace the functions that the constructor adds (list, tuple, dict and set).
     evaluator.functions = {**_FUNCTIONS, "gate": gate}
@@ -171,12 +171,12 @@ def _combine_undecided(first: Undecided, rest: Any, *, stops_at: bool) -> Truth:
 
 
 def _get_attribute(value: Any, name: str) -> Any:
-    if not isinstance(value, _Record):
+    if not isinstance(value, _ViewRecord):
         raise TypeError(f"cannot read .{name}: {abbreviate(value)} is not a record")
     return value[name]
 
 
-class _Record:
+class _ViewRecord:
     """A mapping or list in the view, with its path. Accessing a missing value raises Missing."""
 
     __slots__ = ("_path", "_raw", "_reads", "is_mapping")
@@ -210,7 +210,7 @@ class _Record:
         if isinstance(value, PartialText):
             return HiddenText.from_text(label, value)
         if isinstance(value, (Mapping, list, tuple)):
-            return _Record(label, value, self._reads)
+            return _ViewRecord(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):
             raise ValueError(f"{label} has the type {type(value).__name__}, which a claim cannot read")
         if key == "Ready" and value == "Unknown":
@@ -241,7 +241,7 @@ class _Record:
                 raise Missing(self._raw[UNKNOWN_KEYS].explain(f"{label} was not found, and the log"))
             raise Missing(f"{label} was not measured: the record has no such value")
         child = self._get_child(key)
-        if not isinstance(child, _Record):
+        if not isinstance(child, _ViewRecord):
             self._reads[self._format_path(key)] = child
         return child
 
@@ -269,7 +269,7 @@ def _mark_as_name(key: Any) -> Any:
 
 
 def _unwrap(value: Any) -> Any:
-    if isinstance(value, _Record):
+    if isinstance(value, _ViewRecord):
         return value.unwrap()
     if isinstance(value, (list, tuple)):
         return [_unwrap(item) for item in value]
@@ -317,7 +317,7 @@ def _equal(left: Any, right: Any) -> Truth:
 
 def _contains(item: Any, container: Any) -> Truth:
     # A key that is absent from a mapping was not measured, so the lookup raises instead of returning False.
-    if isinstance(container, _Record) and container.is_mapping:
+    if isinstance(container, _ViewRecord) and container.is_mapping:
         return not container.has_extra(item) and container[item] is not None
     return operands.contains(_unwrap(item), _unwrap(container))
 

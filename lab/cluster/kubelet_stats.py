@@ -28,7 +28,7 @@ class Throttling:
 
 
 @dataclass(frozen=True, slots=True)
-class Cgroup:
+class CadvisorCgroup:
     """A cgroup as cAdvisor reports it."""
 
     files: Files
@@ -57,7 +57,7 @@ def _read_working_sets(pod: Mapping[str, Any]) -> dict[str, int]:
     return sizes
 
 
-def parse_cgroups(text: str) -> dict[str, Cgroup]:
+def parse_cgroups(text: str) -> dict[str, CadvisorCgroup]:
     """Return the cgroups by path. Samples that are not finite numbers are left out."""
     samples: dict[str, dict[str, float]] = {}
     for metric, labels, value in _SAMPLE.findall(text):
@@ -85,7 +85,7 @@ def recover_weight(shares: int) -> int | None:
     return steps + 1 if converted == shares else None
 
 
-def find_cgroup(cgroups: Mapping[str, Cgroup], identifier: str) -> Cgroup | None:
+def find_cgroup(cgroups: Mapping[str, CadvisorCgroup], identifier: str) -> CadvisorCgroup | None:
     """Return the cgroup of a pod UID or container ID. Names are ambiguous after a restart."""
     for path, cgroup in cgroups.items():
         name = path.rpartition("/")[2].replace("_", "-")
@@ -94,7 +94,7 @@ def find_cgroup(cgroups: Mapping[str, Cgroup], identifier: str) -> Cgroup | None
     return None
 
 
-def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]) -> Cgroup:
+def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]) -> CadvisorCgroup:
     counts = {metric: int(value) for metric, value in values.items()}
     # cAdvisor omits an unlimited quota, and reports unlimited memory as 0.
     quota = counts.get("spec_cpu_quota") or "max"
@@ -110,4 +110,4 @@ def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]
     throttling = None
     if periods and throttled is not None:
         throttling = Throttling(periods, throttled, values.get("cpu_cfs_throttled_seconds_total"))
-    return Cgroup(files, throttling, counts.get("oom_events_total"))
+    return CadvisorCgroup(files, throttling, counts.get("oom_events_total"))

@@ -14,7 +14,7 @@ T = TypeVar("T")
 _TYPE_NAMES = {str: "a string", int: "an integer", float: "a number", bool: "a boolean"}
 
 
-class Table(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class TomlTable(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A TOML table. Unknown keys are rejected, so that a typo never selects a default."""
 
 
@@ -50,7 +50,7 @@ def _iter_children(value: object, schema: Any, key: str) -> Iterator[tuple[objec
         for name, item in value.items():
             yield name, name_schema, key
             yield item, item_schema, prefix + name
-    elif isinstance(value, dict) and isinstance(schema, type) and issubclass(schema, Table):
+    elif isinstance(value, dict) and isinstance(schema, type) and issubclass(schema, TomlTable):
         fields = {field.name: field for field in msgspec.structs.fields(schema)}
         for name, item in value.items():
             if name not in fields:

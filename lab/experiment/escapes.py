@@ -36,11 +36,11 @@ class _Edit(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class DecodedText:
     """A text that results from ``edits`` of its ``source``. The text as it was written has no source."""
 
     text: str
-    source: Reading | None = None
+    source: DecodedText | None = None
     edits: list[_Edit] = field(default_factory=list)
 
     def locate(self, start: int, end: int) -> tuple[int, int]:
@@ -60,7 +60,7 @@ class Reading:
             position += edit.source_end - edit.end
         return position, position + 1
 
-    def rewrite(self, pattern: re.Pattern[str], convert: Callable[[re.Match[str]], str]) -> Reading:
+    def rewrite(self, pattern: re.Pattern[str], convert: Callable[[re.Match[str]], str]) -> DecodedText:
         """Return the reading in which every match is converted; this one if there is no match."""
         edits: list[_Edit] = []
 
@@ -72,7 +72,7 @@ class Reading:
             return converted
 
         text = pattern.sub(replace, self.text)
-        return Reading(text, self, edits) if edits else self
+        return DecodedText(text, self, edits) if edits else self
 
 
 def normalize(text: str) -> str:
@@ -80,9 +80,9 @@ def normalize(text: str) -> str:
     return _IRREGULAR.sub(_regularize, text)
 
 
-def list_readings(text: str) -> Iterator[Reading]:
+def list_readings(text: str) -> Iterator[DecodedText]:
     """Yield the text as it is and after each layer of quoting is undone, each also as a URL and as HTML."""
-    layer = Reading(text)
+    layer = DecodedText(text)
     for _ in range(MAX_DEPTH + 1):
         yield layer.rewrite(_IRREGULAR, _regularize)
         as_url = layer.rewrite(_PERCENT, lambda match: unquote(match[0]))

@@ -15,7 +15,16 @@ from lab.experiment.mistakes import find_quantity_error, is_tolerated, list_pod_
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
-from lab.manifest.read import MANIFEST_SUFFIXES, Item, Problem, Text, describe_error, find_files, is_special_file, read
+from lab.manifest.read import (
+    MANIFEST_SUFFIXES,
+    Item,
+    Problem,
+    SourceText,
+    describe_error,
+    find_files,
+    is_special_file,
+    read,
+)
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
@@ -113,7 +122,7 @@ def read_cases(path: Path) -> JSON:
     except tomllib.TOMLDecodeError as error:
         line = re.search(r"at line (\d+)", str(error))
         number = int(line[1]) - 1 if line else text.count("\n")
-        problem = describe_error(Text(text, strict=True), str(path), number, f"not TOML: {error}")
+        problem = describe_error(SourceText(text, strict=True), str(path), number, f"not TOML: {error}")
         raise UsageError(str(problem)) from None
     except ValueError as error:
         # Python limits the digits of an integer.
@@ -173,7 +182,7 @@ def _read_items(folder: Path, warn: Callable[[str], None]) -> Iterator[Item | Pr
         if not path.is_file():
             warn(f"{path} is not read: it is not a regular file")
             continue
-        text = Text(read_text(path), strict=True)
+        text = SourceText(read_text(path), strict=True)
         for item in read(text, str(path)):
             if isinstance(item, Item) and item.kind:
                 yield replace(item, value={"kind": item.kind, **item.value})

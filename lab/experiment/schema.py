@@ -8,7 +8,7 @@ import yaml
 from msgspec import Meta, field
 
 from lab.core.model import GATE_PATTERN, JSON, VERSION_PATTERN, canonical_json
-from lab.experiment.decode import Table
+from lab.experiment.decode import TomlTable
 from lab.experiment.mistakes import find_quantity_error
 from lab.manifest.yaml_values import MAX_DEPTH, load_limited
 from lab.nodes import kernel_parameters
@@ -49,7 +49,7 @@ def _check_json(key: str, value: object) -> None:
         raise ValueError(f"{key}: nested deeper than {MAX_DEPTH} levels") from None
 
 
-class Load(Table, frozen=True):
+class Load(TomlTable, frozen=True):
     """The busy processes, allocated memory, lifetime, page cache and written data of a container."""
 
     busy: Count = 0
@@ -89,7 +89,7 @@ class TemplateCase(ManifestCase, frozen=True):
         _check_quantities("pod_resources.", requests=pod_level.get("requests"), limits=pod_level.get("limits"))
 
 
-class Resize(Table, frozen=True):
+class Resize(TomlTable, frozen=True):
     """An in-place resize of a container (by default the first) or of the pod-level resources."""
 
     pod: str
@@ -102,13 +102,13 @@ class Resize(Table, frozen=True):
         _check_quantities(requests=self.requests, limits=self.limits)
 
 
-class Press(Table, frozen=True):
+class Press(TomlTable, frozen=True):
     """Memory pressure that leaves the quantity ``available`` on the node."""
 
     available: str | int | float
 
 
-class Exec(Table, frozen=True):
+class Exec(TomlTable, frozen=True):
     """A command in a container (by default the first) or on the node. A shell runs it if it is a string."""
 
     command: str | list[str]
@@ -125,7 +125,7 @@ class Exec(Table, frozen=True):
             raise ValueError("command is empty")
 
 
-class Patch(Table, frozen=True):
+class Patch(TomlTable, frozen=True):
     """A patch of a pod, or of any ``object`` such as ``node/node``. ``body`` may be YAML or JSON in a string."""
 
     body: Any
@@ -155,7 +155,7 @@ class Patch(Table, frozen=True):
             raise ValueError(f"body: neither YAML nor JSON: {cause}") from None
 
 
-class Step(Table, frozen=True):
+class Step(TomlTable, frozen=True):
     """``[[steps]]``: one action, and the conditions to wait for before and after it."""
 
     name: str
@@ -194,7 +194,7 @@ class Step(Table, frozen=True):
         return to_tuple(self.apply or self.delete)
 
 
-class StageSettings(Table, frozen=True):
+class StageSettings(TomlTable, frozen=True):
     """``[stages.NAME]``. None selects the default of the stage."""
 
     pods: Names | None = None
@@ -206,7 +206,7 @@ class StageSettings(Table, frozen=True):
     sequential: bool = False
 
 
-class NodeSettings(Table, frozen=True):
+class NodeSettings(TomlTable, frozen=True):
     """``[node]``: the size and kernel parameters of a local node, and what runs on it."""
 
     cpus: Positive = 2
@@ -223,7 +223,7 @@ class NodeSettings(Table, frozen=True):
             raise ValueError(f"kernel_parameters: {problem}")
 
 
-class Preset(Table, frozen=True):
+class Preset(TomlTable, frozen=True):
     """``[presets.NAME]``: defaults for the flags of the same names."""
 
     versions: list[str] = field(default_factory=list)
@@ -231,7 +231,7 @@ class Preset(Table, frozen=True):
     reps: Positive = 3
 
 
-class CasesFile(Table, frozen=True):
+class CasesFile(TomlTable, frozen=True):
     """The whole file. Cases are decoded separately, because their schema depends on the manifests."""
 
     cases: dict[str, JSON] = field(default_factory=dict)

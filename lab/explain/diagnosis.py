@@ -7,7 +7,7 @@ from typing import Any
 
 from lab.core.formatting import count
 from lab.core.model import ParseError
-from lab.explain.incidents import Incident, Kind
+from lab.explain.incidents import Incident, IncidentKind
 from lab.explain.inventory import Explainer, Record
 from lab.explain.memory_limits import Limit, find_memory_limits
 from lab.explain.why import format_memory
@@ -15,15 +15,15 @@ from lab.manifest.workloads import Object, list_mappings
 from lab.rules.statuses import LOST, OOM_KILLED, REMOVED
 
 LABELS = {
-    Kind.OOM_KILL: "OOM-killed",
-    Kind.EVICTION: "Evicted",
-    Kind.SIGKILL: "Killed",
-    Kind.THROTTLING: "Throttled",
-    Kind.PENDING: "Pending",
-    Kind.START_FAILURE: "Cannot start",
-    Kind.DISRUPTION: "Stopped",
-    Kind.FAILURE: "Failed",
-    Kind.RESTART: "Restarted",
+    IncidentKind.OOM_KILL: "OOM-killed",
+    IncidentKind.EVICTION: "Evicted",
+    IncidentKind.SIGKILL: "Killed",
+    IncidentKind.THROTTLING: "Throttled",
+    IncidentKind.PENDING: "Pending",
+    IncidentKind.START_FAILURE: "Cannot start",
+    IncidentKind.DISRUPTION: "Stopped",
+    IncidentKind.FAILURE: "Failed",
+    IncidentKind.RESTART: "Restarted",
 }
 _EPHEMERAL = "ephemeral container"
 _SIGKILL_CAUSE = (
@@ -89,9 +89,9 @@ def _diagnose_group(record: Record, group: Sequence[Incident], explainer: Explai
     workload = record.build_workload()
     role = _find_role(workload.spec, incident.container)
     summary = _summarize(incident, role, _format_pods(record, incident, len(group)))
-    if incident.kind is Kind.SIGKILL:
+    if incident.kind is IncidentKind.SIGKILL:
         return Diagnosis(incident=incident, summary=summary, cause=_SIGKILL_CAUSE)
-    if incident.kind is not Kind.OOM_KILL:
+    if incident.kind is not IncidentKind.OOM_KILL:
         cause = _PLACEHOLDER_CAUSES.get(incident.reason, incident.message)
         return Diagnosis(incident=incident, summary=summary, cause=cause)
     try:
@@ -138,7 +138,7 @@ def _summarize(incident: Incident, role: str, pods: str) -> str:
 
 def _list_facts(incident: Incident) -> list[str]:
     facts = []
-    if incident.kind is not Kind.OOM_KILL and incident.exit_code is not None:
+    if incident.kind is not IncidentKind.OOM_KILL and incident.exit_code is not None:
         facts.append(f"exit code {incident.exit_code}")
     if incident.reason not in (OOM_KILLED, "Evicted", "Error", "Completed"):
         facts.append(incident.reason)

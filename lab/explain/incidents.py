@@ -20,7 +20,7 @@ _LIMIT_RANGER = "kubernetes.io/limit-ranger"
 _EVICTIONS = ("Evicted", "EvictionByEvictionAPI", "DeletionByTaintManager")
 
 
-class Kind(StrEnum):
+class IncidentKind(StrEnum):
     """The kinds of incident, most serious first. The values are those of ``--json``."""
 
     OOM_KILL = "oom_kill"
@@ -36,17 +36,24 @@ class Kind(StrEnum):
     @property
     def rank(self) -> int:
         """The position in the order of seriousness."""
-        return list(Kind).index(self)
+        return list(IncidentKind).index(self)
 
 
-SERIOUS = (Kind.OOM_KILL, Kind.EVICTION, Kind.SIGKILL, Kind.THROTTLING, Kind.PENDING, Kind.START_FAILURE)
+SERIOUS = (
+    IncidentKind.OOM_KILL,
+    IncidentKind.EVICTION,
+    IncidentKind.SIGKILL,
+    IncidentKind.THROTTLING,
+    IncidentKind.PENDING,
+    IncidentKind.START_FAILURE,
+)
 """These are described even in a table, which only marks the others."""
 
 
 class Incident(NamedTuple):
     """Something that happened to a container, or to the whole pod if ``container`` is None."""
 
-    kind: Kind
+    kind: IncidentKind
     pod: str
     container: str | None = None
     time: str | None = None
@@ -91,7 +98,7 @@ def read_incidents(pod: Object, status: Object) -> tuple[Incident, ...]:
 def is_eviction_or_oom_kill(pod: Object) -> bool:
     """Return whether a pod was evicted or has an OOM-killed container."""
     incidents = read_incidents(pod, get_mapping(pod, "status"))
-    return any(incident.kind in (Kind.OOM_KILL, Kind.EVICTION) for incident in incidents)
+    return any(incident.kind in (IncidentKind.OOM_KILL, IncidentKind.EVICTION) for incident in incidents)
 
 
 def _read_disruption(pod: Object, status: Object) -> Incident | None:
@@ -106,7 +113,7 @@ def _read_disruption(pod: Object, status: Object) -> Incident | None:
     message = str(status.get("message") or condition.get("message") or "").strip()
     is_eviction = reason in _EVICTIONS or message.startswith("The node was low on resource")
     return Incident(
-        kind=Kind.EVICTION if is_eviction else Kind.DISRUPTION,
+        kind=IncidentKind.EVICTION if is_eviction else IncidentKind.DISRUPTION,
         pod=_get_name(pod),
         time=_get_text(condition, "lastTransitionTime"),
         reason=reason,
@@ -118,7 +125,7 @@ def _read_scheduling(pod: Object, status: Object) -> Iterator[Incident]:
     for condition in list_mappings(status, "conditions"):
         if condition.get("type") == "PodScheduled" and condition.get("status") in ("False", False):
             yield Incident(
-                kind=Kind.PENDING,
+                kind=IncidentKind.PENDING,
                 pod=_get_name(pod),
                 reason=_get_text(condition, "reason") or "not scheduled",
                 message=shorten_scheduler_message(_get_text(condition, "message") or ""),
@@ -132,7 +139,7 @@ def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:
     has_start_error = reason == "RunContainerError" and _get_end(entry, "lastState").get("reason") == START_ERROR
     if cannot_start(reason) and not has_start_error:
         yield Incident(
-            kind=Kind.START_FAILURE,
+            kind=IncidentKind.START_FAILURE,
             pod=_get_name(pod),
             container=str(entry.get("name")),
             reason=reason,
@@ -151,7 +158,7 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
         previous = {}
         restarts = max((restarts or 0) - 1, 0)
     kind, end = _select_end(current, previous)
-    if kind is Kind.RESTART and not restarts:
+    if kind is IncidentKind.RESTART and not restarts:
         return None
     generation = _get_integer(get_mapping(pod, "metadata"), "generation") or 1
     is_in_shortage = disruption and end is current and "low on resource: memory" in disruption.message
@@ -175,17 +182,17 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
     )
 
 
-def _select_end(current: Object, previous: Object) -> tuple[Kind, Object]:
+def _select_end(current: Object, previous: Object) -> tuple[IncidentKind, Object]:
     """Return the more serious of a container's two terminations, or the later of equal ones."""
     for end in (current, previous):
         if _interpret(end).is_oom_kill:
-            return Kind.OOM_KILL, end
+            return IncidentKind.OOM_KILL, end
     for end in (current, previous):
         if _interpret(end).exit_code == SIGKILL_EXIT_CODE:
-            return Kind.SIGKILL, end
+            return IncidentKind.SIGKILL, end
     if _interpret(current).exit_code or current.get("reason") == LOST:
-        return Kind.FAILURE, current
-    return Kind.RESTART, previous
+        return IncidentKind.FAILURE, current
+    return IncidentKind.RESTART, previous
 
 
 def _interpret(end: Object) -> Termination:

@@ -8,10 +8,10 @@ from datetime import datetime
 from typing import TypeVar
 
 from lab.cluster.client import ClusterReader, KubectlError, NodeInfo
-from lab.cluster.kubelet_stats import Cgroup, Throttling, find_cgroup, parse_cgroups, parse_working_sets
+from lab.cluster.kubelet_stats import CadvisorCgroup, Throttling, find_cgroup, parse_cgroups, parse_working_sets
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
-from lab.explain.incidents import Incident, Kind, read_incidents
+from lab.explain.incidents import Incident, IncidentKind, read_incidents
 from lab.explain.running import STATUSES, apply_status
 from lab.explain.tree import format_value
 from lab.manifest.workloads import Object, get_mapping
@@ -53,7 +53,7 @@ class StartFailure:
 
 
 @dataclass(frozen=True, slots=True)
-class Gap:
+class MissingPart:
     """A missing part of the report. ``permission`` is set if the request was forbidden."""
 
     what: str
@@ -88,7 +88,7 @@ class LiveReport:
     is_critical: bool
     eviction_position: int | None = None
     eviction_order: list[Candidate] | None = None
-    missing: list[Gap] = field(default_factory=list)
+    missing: list[MissingPart] = field(default_factory=list)
 
     @property
     def has_oom_counters(self) -> bool:
@@ -104,7 +104,7 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     if node:
         report.node = _fetch(report, "the node's size and version", "get nodes", lambda: reader.get_node(node))
     incidents = read_incidents(pod, pod["status"])
-    if node and any(incident.kind is Kind.OOM_KILL for incident in incidents):
+    if node and any(incident.kind is IncidentKind.OOM_KILL for incident in incidents):
         report.system_ooms = _fetch(
             report,
             "whether the node ran out of memory",
@@ -112,10 +112,10 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
             lambda: reader.list_system_ooms(node),
         )
     if not node:
-        report.missing.append(Gap(KUBELET_PARTS, "the pod is not scheduled"))
+        report.missing.append(MissingPart(KUBELET_PARTS, "the pod is not scheduled"))
         return report
     if pod["status"].get("phase") in ("Succeeded", "Failed"):
-        report.missing.append(Gap(KUBELET_PARTS, "the pod has terminated"))
+        report.missing.append(MissingPart(KUBELET_PARTS, "the pod has terminated"))
         return report
 
     if pod["status"].get("phase") == "Pending" and not incidents:
@@ -148,12 +148,12 @@ def _fetch(report: LiveReport, what: str, permission: str, request: Callable[[],
     except (KubectlError, ParseError) as error:
         reason = str(error)
         is_forbidden = "(Forbidden)" in reason
-        report.missing.append(Gap(what, reason, permission if is_forbidden else None))
+        report.missing.append(MissingPart(what, reason, permission if is_forbidden else None))
         return None
 
 
 def _add_cgroups(report: LiveReport, pod: Object, reader: ClusterReader, usage: WorkingSets) -> None:
-    def read_cgroups() -> dict[str, Cgroup]:
+    def read_cgroups() -> dict[str, CadvisorCgroup]:
         return parse_cgroups(reader.query_kubelet(pod["spec"]["nodeName"], "metrics/cadvisor"))
 
     cgroups = _fetch(report, "actual weights and limits, CPU throttling and killed processes", PROXY, read_cgroups)
@@ -167,11 +167,11 @@ def _add_cgroups(report: LiveReport, pod: Object, reader: ClusterReader, usage: 
         report.weight_formula, report.cgroups = _select_formula(pod, parse_minor(version), cgroups or {}, own_usage)
     if cgroups is not None and any(None in row.actual.values() for row in report.cgroups):
         reason = "cAdvisor does not report them, as for a new or sandboxed container, or weights with cgroup v1"
-        report.missing.append(Gap("some actual values", reason))
+        report.missing.append(MissingPart("some actual values", reason))
 
 
 def _select_formula(
-    pod: Object, minor: int, cgroups: Mapping[str, Cgroup], usage: Mapping[str, int]
+    pod: Object, minor: int, cgroups: Mapping[str, CadvisorCgroup], usage: Mapping[str, int]
 ) -> tuple[str | None, list[Comparison]]:
     """Return the name of the formula that gives more of the actual weights, None for a tie, and its comparisons."""
     quadratic = list(_compare(pod, minor, LOG_QUADRATIC, cgroups, usage))
@@ -209,10 +209,14 @@ def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: st
         else:
             result.append(incident)
     if failure := report.start_failure:
-        result.append(Incident(kind=Kind.START_FAILURE, pod=pod, reason=failure.reason, message=failure.message))
+        result.append(
+            Incident(kind=IncidentKind.START_FAILURE, pod=pod, reason=failure.reason, message=failure.message)
+        )
     for entry in report.cgroups:
         if entry.container and entry.oom_events:
-            result.append(Incident(kind=Kind.OOM_KILL, pod=pod, container=entry.container, oom_events=entry.oom_events))
+            result.append(
+                Incident(kind=IncidentKind.OOM_KILL, pod=pod, container=entry.container, oom_events=entry.oom_events)
+            )
     throttled = []
     for entry in report.cgroups:
         if throttling := _read_throttling(entry, pod):
@@ -232,7 +236,7 @@ def _read_throttling(entry: Comparison, pod: str) -> Incident | None:
         return None
     limit = format_value(("", CPU_MAX), entry.actual[CPU_MAX] or entry.computed[CPU_MAX])
     return Incident(
-        kind=Kind.THROTTLING,
+        kind=IncidentKind.THROTTLING,
         pod=pod,
         container=entry.container,
         reason=f"{share:.1%} of {throttling.periods} periods",
@@ -252,13 +256,13 @@ def find_last_oom_kill(pod: Object) -> OomKill | None:
     """Return the latest OOM kill among the current and previous states of the containers."""
     kills = []
     for incident in read_incidents(pod, get_mapping(pod, "status")):
-        if incident.kind is Kind.OOM_KILL:
+        if incident.kind is IncidentKind.OOM_KILL:
             kills.append(OomKill(str(incident.container), incident.time, incident.restarts or 0))
     return max(kills, key=lambda kill: kill.time or "", default=None)
 
 
 def _compare(
-    pod: Object, minor: int, formula: WeightFormula, cgroups: Mapping[str, Cgroup], usage: Mapping[str, int]
+    pod: Object, minor: int, formula: WeightFormula, cgroups: Mapping[str, CadvisorCgroup], usage: Mapping[str, int]
 ) -> Iterator[Comparison]:
     # The node's memory affects only oom_score_adj, which the kubelet does not report.
     rules = NodeRules(kubelet_minor=minor, formula=formula, memory_bytes=1, pod_level=minor >= 34)
@@ -273,7 +277,7 @@ def _compare(
             levels.append((branch.name, container_id, branch.files))
     for name, identifier, files in levels:
         computed = {file: value for file, value in files.items() if file != OOM}
-        cgroup = find_cgroup(cgroups, identifier) or Cgroup(dict.fromkeys(computed), None)
+        cgroup = find_cgroup(cgroups, identifier) or CadvisorCgroup(dict.fromkeys(computed), None)
         yield Comparison(
             container=name or None,
             computed=computed,

@@ -11,7 +11,7 @@ from lab.core.formatting import group_pairs, wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
-from lab.explain.incidents import SERIOUS, Kind
+from lab.explain.incidents import SERIOUS, IncidentKind
 from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, Record, rank_by_incidents
 from lab.explain.running import REJECTED
 
@@ -53,7 +53,7 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Workl
 
 def format_problems(rows: Sequence[WorkloadRow]) -> str:
     """Count the pods by their most serious incident. Return an empty string if there is none."""
-    worst: dict[object, Kind] = {}
+    worst: dict[object, IncidentKind] = {}
     for record, _ in rows:
         for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
             worst.setdefault((record.file, record.namespace, incident.pod), incident.kind)

@@ -29,7 +29,7 @@ SHORTAGE_S = 45.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Sample:
+class NodeMemorySample:
     """The kubelet's sample of the node's memory, and its threshold. Active page cache counts as used."""
 
     sampled_at: str
@@ -107,7 +107,7 @@ def has_displaced(pod: Status) -> bool:
     return "low on resource: memory" in pod.message or "MemoryPressure" in pod.message
 
 
-def explain(event: str, node: Node, sample: Sample | None) -> str:
+def explain(event: str, node: Node, sample: NodeMemorySample | None) -> str:
     """Return a message about an ``event``, with the kubelet's figures and a larger node to try."""
     if sample is None:
         return f"{event}; the kubelet gave no figures. {suggest_node(node, 0)}."
@@ -125,7 +125,7 @@ def suggest_node(node: Node, lacking_mib: int) -> str:
     return f"Stop other programs on the host, or use one with {needed_gib} GiB of memory"
 
 
-def read_sample(node: Node, credentials: str) -> Sample | None:
+def read_sample(node: Node, credentials: str) -> NodeMemorySample | None:
     """Return the kubelet's newest sample with the threshold that decides its condition, or None if it has none."""
     try:
         summary = query_kubelet(node.host, credentials, SUMMARY)
@@ -135,7 +135,7 @@ def read_sample(node: Node, credentials: str) -> Sample | None:
         return None
 
 
-def parse_sample(summary: str, configz: str, settings: Sequence[str]) -> Sample:
+def parse_sample(summary: str, configz: str, settings: Sequence[str]) -> NodeMemorySample:
     """Parse the node's memory, with the highest threshold among these ``settings`` of the kubelet."""
     memory = parse_object(summary).get("node", {}).get("memory", {})
     if not memory.keys() >= {"time", "availableBytes", "workingSetBytes"}:
@@ -144,7 +144,7 @@ def parse_sample(summary: str, configz: str, settings: Sequence[str]) -> Sample:
     config = parse_object(configz)["kubeletconfig"]
     thresholds = [config.get(name, {}).get("memory.available", "0%") for name in settings]
     threshold_bytes = max(_parse_threshold_bytes(threshold, capacity_bytes) for threshold in thresholds)
-    return Sample(
+    return NodeMemorySample(
         sampled_at=memory["time"],
         available_mib=memory["availableBytes"] // MIB,
         used_mib=memory["workingSetBytes"] // MIB,

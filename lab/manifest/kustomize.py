@@ -30,7 +30,7 @@ _PARENTS = {"", "spec", "template", "jobTemplate", "namespace", *_CONTAINERS}
 _HARMLESS_TRANSFORMER = re.compile(r"(?:Annotations|ImageTag|Label|Prefix|Suffix|PrefixSuffix)Transformer")
 
 
-class Patch(NamedTuple):
+class PatchTarget(NamedTuple):
     """The target of a patch that may change resources. An empty pattern matches everything."""
 
     kind: str = ""
@@ -48,7 +48,7 @@ class Inclusion(NamedTuple):
 
     root: str
     namespace: str | None = None
-    patches: frozenset[Patch] = frozenset()
+    patches: frozenset[PatchTarget] = frozenset()
 
 
 @dataclass
@@ -59,7 +59,7 @@ class Kustomization:
     resources: list[str] = field(default_factory=list)
     components: list[str] = field(default_factory=list)
     parts: set[str] = field(default_factory=set)
-    patches: set[Patch] = field(default_factory=set)
+    patches: set[PatchTarget] = field(default_factory=set)
     flags: set[str] = field(default_factory=set)
     """The flags of ``kubectl kustomize`` without which the build fails."""
     has_generators: bool = False
@@ -179,7 +179,7 @@ class Kustomizations:
         if outside:
             self.incomplete[root] = None
         # A local file that was not read may be a LimitRange.
-        unknown = {Patch()} if any(map(os.path.exists, outside)) else set()
+        unknown = {PatchTarget()} if any(map(os.path.exists, outside)) else set()
         is_component = self.is_component(root)
         for path, inclusion in leaves:
             patches = inclusion.patches | unknown
@@ -294,7 +294,7 @@ class _Loader:
     def _add_transformers(self) -> None:
         for obj in self._expand_list("transformers"):
             if not _HARMLESS_TRANSFORMER.fullmatch(str(obj.get("kind"))):
-                self._entry.patches.add(Patch())
+                self._entry.patches.add(PatchTarget())
 
     def _add_generators(self) -> None:
         charts = list_mappings(self._value, "helmCharts")
@@ -360,18 +360,18 @@ def _is_deciding_path(steps: list[str]) -> bool:
     return steps[-1] in _PARENTS
 
 
-def _find_replaced(replacements: Iterable[Object]) -> Iterator[Patch]:
+def _find_replaced(replacements: Iterable[Object]) -> Iterator[PatchTarget]:
     for replacement in replacements:
         if "$patch" in replacement:
-            yield Patch()
+            yield PatchTarget()
         for target in list_mappings(replacement, "targets"):
             paths = _get_list(target, "fieldPaths")
             if any(_is_deciding_path(str(path).split(".")) for path in paths):
                 yield _read_target(get_mapping(target, "select"))
 
 
-def _read_target(target: Object) -> Patch:
-    return Patch(kind=str(target.get("kind") or ""), name=str(target.get("name") or ""))
+def _read_target(target: Object) -> PatchTarget:
+    return PatchTarget(kind=str(target.get("kind") or ""), name=str(target.get("name") or ""))
 
 
 def _read_objects(file: str) -> list[Object]:

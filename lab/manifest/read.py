@@ -61,7 +61,7 @@ class RenderedText(str):
 
 
 @dataclass
-class Text:
+class SourceText:
     """Source text that starts at line ``first`` of a file. Unless ``exact``, all of it maps to that line."""
 
     text: str
@@ -86,9 +86,9 @@ class Text:
         """Convert a zero-based line of this text to a line number in the file."""
         return self.first + number if self.exact else self.first
 
-    def derive(self, text: str, line: int = 0) -> Text:
+    def derive(self, text: str, line: int = 0) -> SourceText:
         """Return a part of this text that starts at the zero-based ``line``."""
-        return Text(text, self.line(line), self.exact, self.strict)
+        return SourceText(text, self.line(line), self.exact, self.strict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +98,7 @@ class Problem:
     file: str
     line: int | None
     text: str
-    source: Text | None = field(default=None, repr=False)
+    source: SourceText | None = field(default=None, repr=False)
     harmless: bool = False
 
     @property
@@ -119,7 +119,7 @@ class Item:
 
     value: Any
     file: str
-    text: Text | None = None
+    text: SourceText | None = None
     path: KeyPath = ()
     kind: str | None = None
     source: str | None = None
@@ -141,22 +141,22 @@ class Item:
         position = self.text.locate((*self.path, *path))
         return None if position is None else self.text.line(position.key_line)
 
-    def extract(self, path: KeyPath, text: str) -> Text:
-        """Return the string at ``path`` as a Text. Only a literal block has exact line numbers."""
+    def extract(self, path: KeyPath, text: str) -> SourceText:
+        """Return the string at ``path`` as a SourceText. Only a literal block has exact line numbers."""
         position = None if self.text is None else self.text.locate((*self.path, *path))
         if position is None or self.text is None:
-            return Text(text, 0, exact=False)
+            return SourceText(text, 0, exact=False)
         line = self.text.line(position.line)
         if self.text.exact and position.style == "|":
-            return Text(text, line + 1)
-        return Text(text, line, exact=False)
+            return SourceText(text, line + 1)
+        return SourceText(text, line, exact=False)
 
 
 def read(
-    text: str | Text, file: str, parent: Item | None = None, parent_path: KeyPath = ()
+    text: str | SourceText, file: str, parent: Item | None = None, parent_path: KeyPath = ()
 ) -> Iterator[Item | Problem]:
     """Yield the objects of a text, expanding lists. An invalid document yields a Problem and parsing continues."""
-    whole = text if isinstance(text, Text) else Text(text)
+    whole = text if isinstance(text, SourceText) else SourceText(text)
     has_lines = not isinstance(whole.text, RenderedText)
     for document in _split_documents(whole):
         comment = _SOURCE.search(document.text, 0, 1000)
@@ -188,7 +188,7 @@ def read(
                 yield Problem(file, document.first, "not a Kubernetes object: it has no kind")
 
 
-def _split_documents(whole: Text) -> Iterator[Text]:
+def _split_documents(whole: SourceText) -> Iterator[SourceText]:
     starts = [match.start() + 1 for match in _DOCUMENT.finditer(whole.text)]
     if starts and re.search("(?m)^%(YAML|TAG) ", whole.text[: starts[0]]):
         del starts[0]  # Directives belong to the document that follows them.
@@ -265,11 +265,11 @@ def _list_children(node: Any) -> Iterable[tuple[Any, Any]]:
     return enumerate(node) if isinstance(node, list) else ()
 
 
-_Entry = tuple[Text | None, KeyPath, Any, str | None]
+_Entry = tuple[SourceText | None, KeyPath, Any, str | None]
 """The source text of a value, its path in that text, the value, and the kind implied by its list."""
 
 
-def _parse_document(document: Text, file: str) -> Iterator[Problem | _Entry]:
+def _parse_document(document: SourceText, file: str) -> Iterator[Problem | _Entry]:
     """Parse concatenated JSON values, then the rest as YAML, which can also start with a brace."""
     text = replace_lone_surrogates(document.text)
     offset = _skip(text, 0)
@@ -305,7 +305,7 @@ def _parse_document(document: Text, file: str) -> Iterator[Problem | _Entry]:
         yield from _parse_yaml(document.derive(text[offset:], line), file, yielded)
 
 
-def _parse_yaml(document: Text, file: str, yielded: int) -> Iterator[Problem | _Entry]:
+def _parse_yaml(document: SourceText, file: str, yielded: int) -> Iterator[Problem | _Entry]:
     """Parse YAML, skipping the list items that the JSON parser has already ``yielded``."""
     read_entries = _read_typed_values if document.strict else read_values
     number = 0
@@ -355,7 +355,7 @@ def _skip(text: str, offset: int) -> int:
     return _BLANK.match(text, offset).end()  # type: ignore[union-attr]
 
 
-def _expand(text: Text | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
+def _expand(text: SourceText | None, value: Any, kind: str | None = None, path: KeyPath = ()) -> Iterator[_Entry]:
     if isinstance(value, list):
         for index, child in enumerate(value):
             yield from _expand(text, child, None, (*path, index))
@@ -374,7 +374,7 @@ def _expand(text: Text | None, value: Any, kind: str | None = None, path: KeyPat
         yield text, path, value, kind
 
 
-def _describe_yaml_error(text: Text, file: str, error: Exception) -> Problem:
+def _describe_yaml_error(text: SourceText, file: str, error: Exception) -> Problem:
     mark = getattr(error, "problem_mark", None)
     cause = getattr(error, "problem", None) or getattr(error, "reason", None) or error
     if isinstance(error, RecursionError):
@@ -383,7 +383,7 @@ def _describe_yaml_error(text: Text, file: str, error: Exception) -> Problem:
     return describe_error(text, file, number, f"not YAML: {cause}")
 
 
-def describe_error(text: Text, file: str, number: int, cause: str) -> Problem:
+def describe_error(text: SourceText, file: str, number: int, cause: str) -> Problem:
     """Return the Problem for a syntax error at a zero-based line, with a hint for common mistakes."""
     # Parsers often report an error one line late.
     lines = text.text.split("\n", number + 1)

@@ -66,14 +66,14 @@ class Placement(NamedTuple):
     warnings: tuple[str, ...] = ()
 
 
-class Candidate(NamedTuple):
+class CandidateRange(NamedTuple):
     """A LimitRange that would reach a pod if both were applied to one namespace, and its own namespace."""
 
     obj: Located
     namespace: str | None
 
 
-Candidates = dict[int, Candidate]
+Candidates = dict[int, CandidateRange]
 """The candidates of one group of files, by the identity of their objects. All pods near them share it."""
 
 
@@ -176,7 +176,7 @@ class Scopes:
             sort = "loose"
         else:
             return
-        self._candidates[group, sort][id(member.obj)] = Candidate(member.obj, member.namespace)
+        self._candidates[group, sort][id(member.obj)] = CandidateRange(member.obj, member.namespace)
 
     def _should_keep(self, obj: Object, kind: str | None) -> bool:
         if kind == "Namespace":
@@ -364,7 +364,7 @@ def _may_be_patched(inclusion: Inclusion, kind: str | None, name: str, context: 
     return False
 
 
-def _iter_unreached(groups: Iterable[Candidates], reached: set[int]) -> Iterator[Candidate]:
+def _iter_unreached(groups: Iterable[Candidates], reached: set[int]) -> Iterator[CandidateRange]:
     for group in groups:
         for key, candidate in group.items():
             if key not in reached:

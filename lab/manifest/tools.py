@@ -140,8 +140,8 @@ class _Runner:
                 _kill(process)
 
     def _finish(self, tool: str, process: subprocess.Popen[bytes]) -> ToolResult:
-        stdout = _Reader(process, process.stdout)
-        stderr = _Reader(process, process.stderr)
+        stdout = _PipeReader(process, process.stdout)
+        stderr = _PipeReader(process, process.stderr)
         has_timed_out = False
         try:
             process.wait(TIMEOUT_S)
@@ -161,7 +161,7 @@ class _Runner:
         return ToolResult(output)
 
 
-class _Reader:
+class _PipeReader:
     """Reads a pipe in the background, and kills the process if it prints too much."""
 
     def __init__(self, process: subprocess.Popen[bytes], pipe: IO[bytes] | None) -> None:

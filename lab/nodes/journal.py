@@ -10,23 +10,23 @@ JOURNALCTL = ("journalctl", "--output=short-unix", "--no-pager", "--quiet", "--a
 
 
 @dataclass(frozen=True, slots=True)
-class Position:
+class JournalPosition:
     """An entry of the journal: its cursor, and its text as :func:`read_after` would return it."""
 
     cursor: str
     entry: str
 
 
-def find_end(host: Host, unit: str | None = None) -> Position | None:
+def find_end(host: Host, unit: str | None = None) -> JournalPosition | None:
     """Return the newest entry, of one unit or of the whole journal; None if no entry is readable."""
     selection = ("--unit", unit) if unit else ()
     argv = (*JOURNALCTL, *selection, "--lines=1", "--show-cursor")
     output = host.run(Command(argv=argv, timeout_s=90, repeatable=True, check=False)).stdout
     entry, separator, cursor = output.rpartition("-- cursor: ")
-    return Position(cursor.strip(), entry) if separator else None
+    return JournalPosition(cursor.strip(), entry) if separator else None
 
 
-def read_after(host: Host, position: Position, unit: str | None) -> str:
+def read_after(host: Host, position: JournalPosition, unit: str | None) -> str:
     """Return the later entries of a unit, or of the kernel if ``unit`` is None."""
     selection = ("--unit", unit) if unit else ("--dmesg",)
     # With a filter, --after-cursor drops the first match on older systemd (systemd/systemd#30288).

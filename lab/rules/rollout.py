@@ -11,24 +11,24 @@ from typing import NamedTuple
 from lab.core.model import JSON
 
 
-class Bounds(NamedTuple):
+class RolloutBounds(NamedTuple):
     """The pods that may exist beyond the replicas, and the replicas that may be unavailable."""
 
     surge: int
     unavailable: int
 
 
-def compute_bounds(replicas: int, strategy: JSON) -> Bounds:
+def compute_bounds(replicas: int, strategy: JSON) -> RolloutBounds:
     """Resolve a strategy that the API server has defaulted and validated."""
     if strategy["type"] == "Recreate":
-        return Bounds(surge=0, unavailable=replicas)
+        return RolloutBounds(surge=0, unavailable=replicas)
     settings = strategy["rollingUpdate"]
     surge = math.ceil(_scale(settings["maxSurge"], replicas))
     unavailable = math.floor(_scale(settings["maxUnavailable"], replicas))
     if surge == 0 and unavailable == 0:
         unavailable = 1
     # The new ReplicaSet never grows beyond the replicas.
-    return Bounds(surge=min(surge, replicas), unavailable=min(unavailable, replicas))
+    return RolloutBounds(surge=min(surge, replicas), unavailable=min(unavailable, replicas))
 
 
 def _scale(value: int | str, replicas: int) -> Fraction:

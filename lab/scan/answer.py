@@ -15,7 +15,7 @@ from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
 from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.producers import RUNNER
 
@@ -28,7 +28,7 @@ class Cause:
     """Diagnoses that one change fixes: the pods of one owner in a cluster, or one location in a file."""
 
     name: str
-    diagnoses: list[Diagnosis] = field(default_factory=list)
+    diagnoses: list[ScanDiagnosis] = field(default_factory=list)
 
     @property
     def place(self) -> str:
@@ -117,7 +117,7 @@ class Report:
     ``flags`` select the cluster for kubectl. ``cured`` means that it has the policy of ``lab cure``.
     """
 
-    diagnoses: list[Diagnosis] = field(default_factory=list)
+    diagnoses: list[ScanDiagnosis] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
     unevaluated: list[Unevaluated] = field(default_factory=list)
     files: int = 0
@@ -148,17 +148,17 @@ class Report:
         return unused
 
     @property
-    def hits(self) -> list[Diagnosis]:
+    def hits(self) -> list[ScanDiagnosis]:
         """The diagnoses that are affected or possibly affected."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.affected is not False]
 
     @property
-    def later_hits(self) -> list[Diagnosis]:
+    def later_hits(self) -> list[ScanDiagnosis]:
         """The diagnoses that an upgrade to 1.34 will affect."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.after_upgrade]
 
     @property
-    def warnings(self) -> list[Diagnosis]:
+    def warnings(self) -> list[ScanDiagnosis]:
         """The diagnoses that have a warning."""
         return [diagnosis for diagnosis in self.diagnoses if diagnosis.warning]
 
@@ -179,7 +179,7 @@ class Report:
             return EXIT_USAGE
         return EXIT_FALSIFIED if self.hits else EXIT_OK
 
-    def group_by_cause(self, diagnoses: Sequence[Diagnosis]) -> list[Cause]:
+    def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Cause]:
         """Group diagnoses by cause, largest group first."""
         groups: dict[tuple[str, ...], Cause] = {}
         for diagnosis in diagnoses:
@@ -301,7 +301,7 @@ class Report:
             "not_evaluated": [entry.as_json() for entry in self.unevaluated],
         }
 
-    def _flatten(self, diagnosis: Diagnosis) -> JSON:
+    def _flatten(self, diagnosis: ScanDiagnosis) -> JSON:
         producer = diagnosis.producer
         today = None
         if self.minor is not None:
@@ -318,7 +318,7 @@ class Report:
             "does_not_help": list(diagnosis.no_help),
         }
 
-    def _format_share(self, diagnoses: Sequence[Diagnosis]) -> str:
+    def _format_share(self, diagnoses: Sequence[ScanDiagnosis]) -> str:
         """Format counts such as ``1 of 3 pod specs``; return an empty string if there are only live pods."""
         runners = sum(diagnosis.reason == RUNNER_CONFIG for diagnosis in diagnoses)
         templates = sum(diagnosis.reason == TEMPLATE for diagnosis in diagnoses)
@@ -341,7 +341,7 @@ class Report:
         return "no YAML, JSON or TOML file was found"
 
 
-def format_subject(diagnosis: Diagnosis) -> str:
+def format_subject(diagnosis: ScanDiagnosis) -> str:
     """Return a title such as ``Deployment web, namespace team``."""
     kind = str(diagnosis.producer) if diagnosis.reason == RUNNER_CONFIG else diagnosis.kind
     name = " ".join(part for part in (kind, diagnosis.name) if part) or diagnosis.reason
@@ -352,11 +352,11 @@ def format_subject(diagnosis: Diagnosis) -> str:
     return name
 
 
-def _is_from_cluster(diagnosis: Diagnosis) -> bool:
+def _is_from_cluster(diagnosis: ScanDiagnosis) -> bool:
     return diagnosis.file == "cluster" or diagnosis.stored is not None
 
 
-def _name_cause(diagnosis: Diagnosis) -> str:
+def _name_cause(diagnosis: ScanDiagnosis) -> str:
     """Name the object to change: a runner, the top-level owner of a live pod, or the object itself."""
     if not _is_from_cluster(diagnosis):
         return format_subject(diagnosis)
@@ -369,7 +369,7 @@ def _name_cause(diagnosis: Diagnosis) -> str:
     return format_subject(diagnosis)
 
 
-def _describe(diagnoses: Sequence[Diagnosis], pods: int = 2) -> str:
+def _describe(diagnoses: Sequence[ScanDiagnosis], pods: int = 2) -> str:
     if {diagnosis.wrong for diagnosis in diagnoses} == {BEST_EFFORT}:
         subject = "it requests" if pods == 1 else "they request"
         return f"as BestEffort although {subject} CPU or memory"

@@ -10,11 +10,11 @@ from typing import NamedTuple
 from lab.core.formatting import group_pairs
 from lab.core.model import ParseError
 from lab.core.texts import printable
-from lab.manifest.scope import Candidate, Candidates, Located, Scopes, cite, format_flag
+from lab.manifest.scope import CandidateRange, Candidates, Located, Scopes, cite, format_flag
 from lab.manifest.workloads import Workload
 from lab.rules.defaults import COMPUTE, read_limit_range_defaults, read_pod
 from lab.rules.qos import Behaviour, classify
-from lab.scan.diagnosis import Diagnosis, diagnose
+from lab.scan.diagnosis import ScanDiagnosis, diagnose
 
 MAX_DISTINCT = 10
 """The most candidates with different defaults that are tried of one group. For an empty block, any one decides."""
@@ -23,7 +23,7 @@ _ASSUMED_SPEC = {"limits": [{"type": "Container", "defaultRequest": {"cpu": "1m"
 """Stands in for a spec that cannot be read, such as one with placeholders."""
 
 
-class Trial(NamedTuple):
+class LimitRangeTrial(NamedTuple):
     """LimitRanges that may be applied with a pod, and the namespace in which that would be, if the input names one."""
 
     limit_ranges: tuple[Located, ...]
@@ -35,10 +35,10 @@ class Trials:
 
     def __init__(self, scopes: Scopes) -> None:
         self._scopes = scopes
-        self._distinct: dict[int, list[Candidate]] = {}
+        self._distinct: dict[int, list[CandidateRange]] = {}
         self._wrong: dict[object, bool] = {}
 
-    def select(self, file: str, namespace: str | None) -> list[Trial]:
+    def select(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
         """Return each candidate for a pod alone, and then those of each namespace together."""
         pairs = []
         for group in self._scopes.find_candidates(file, namespace):
@@ -46,13 +46,13 @@ class Trials:
                 self._distinct[id(group)] = _select_distinct(group)
             for candidate in self._distinct[id(group)]:
                 pairs.append((namespace or candidate.namespace, candidate.obj))
-        trials = [Trial((obj,), name) for name, obj in pairs]
+        trials = [LimitRangeTrial((obj,), name) for name, obj in pairs]
         for name, objects in group_pairs(pairs).items():
             if len(objects) > 1:
-                trials.append(Trial(tuple(objects), name))
+                trials.append(LimitRangeTrial(tuple(objects), name))
         return trials
 
-    def diagnose(self, workload: Workload, minor: int | None) -> Diagnosis | None:
+    def diagnose(self, workload: Workload, minor: int | None) -> ScanDiagnosis | None:
         """Return "possibly affected" if a candidate would make a placed workload affected."""
         trials = self.select(workload.item.file, workload.namespace)
         if not trials:
@@ -71,7 +71,7 @@ class Trials:
         return None
 
 
-def qualify(diagnosis: Diagnosis, trial: Trial) -> Diagnosis:
+def qualify(diagnosis: ScanDiagnosis, trial: LimitRangeTrial) -> ScanDiagnosis:
     """Make a diagnosis conditional on the LimitRanges that it was computed with."""
     condition = f"affected if deployed with {_format_names(trial.limit_ranges)}"
     note = printable(f"pass {format_flag(trial.namespace)} to decide: {condition}")
@@ -97,9 +97,9 @@ def _has_wrong_class(workload: Workload) -> bool:
         return False
 
 
-def _select_distinct(group: Candidates) -> list[Candidate]:
+def _select_distinct(group: Candidates) -> list[CandidateRange]:
     """Return the first candidate for each set of defaults that can change a class."""
-    distinct: dict[object, Candidate] = {}
+    distinct: dict[object, CandidateRange] = {}
     for candidate in group.values():
         readable = _make_readable(candidate.obj)
         defaults = read_limit_range_defaults(readable)

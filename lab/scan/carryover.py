@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from lab.manifest.render import Rendering
 from lab.rules.cgroups import BEST_EFFORT
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis, adjust_to_cluster
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, adjust_to_cluster
 from lab.scan.effects import BEST_EFFORT_EFFECTS
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.templates import REMOVE_BLOCK
@@ -19,7 +19,7 @@ from lab.scan.templates import REMOVE_BLOCK
 _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 
 
-def doubt_defaults(diagnosis: Diagnosis, rendering: Rendering, minor: int | None) -> Diagnosis:
+def doubt_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, minor: int | None) -> ScanDiagnosis:
     """Make an empty block in a chart's output a possible finding if it is harmless only for lack of requests."""
     unit = rendering.find_origin(diagnosis.file)
     requests_nothing = diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT
@@ -37,7 +37,9 @@ def doubt_defaults(diagnosis: Diagnosis, rendering: Rendering, minor: int | None
     return adjust_to_cluster(doubted, minor)
 
 
-def carry_over(plain: Sequence[Diagnosis], rendered: Sequence[Diagnosis], rendering: Rendering) -> Iterator[Diagnosis]:
+def carry_over(
+    plain: Sequence[ScanDiagnosis], rendered: Sequence[ScanDiagnosis], rendering: Rendering
+) -> Iterator[ScanDiagnosis]:
     """Yield the findings of the plain scan that have to stay, as possible ones."""
     findings = [diagnosis for diagnosis in rendered if _is_finding(diagnosis)]
     places = {(finding.file, finding.line, finding.path) for finding in findings}
@@ -57,11 +59,13 @@ def carry_over(plain: Sequence[Diagnosis], rendered: Sequence[Diagnosis], render
             yield replace(diagnosis, affected=None if is_current else False, depends=not is_current, note=note)
 
 
-def _is_finding(diagnosis: Diagnosis) -> bool:
+def _is_finding(diagnosis: ScanDiagnosis) -> bool:
     return diagnosis.affected is not False or diagnosis.after_upgrade or bool(diagnosis.warning)
 
 
-def _explain_in_chart(diagnosis: Diagnosis, findings: Sequence[Diagnosis], written: int, *, has_output: bool) -> str:
+def _explain_in_chart(
+    diagnosis: ScanDiagnosis, findings: Sequence[ScanDiagnosis], written: int, *, has_output: bool
+) -> str:
     """Return what a finding depends on, or nothing if the chart's output repeats it. Its file has ``written`` ones."""
     repeated = sum(finding.file == diagnosis.file for finding in findings)
     is_repeated_runner = diagnosis.reason == RUNNER_CONFIG and any(item.reason == RUNNER_CONFIG for item in findings)
@@ -76,7 +80,7 @@ def _explain_in_chart(diagnosis: Diagnosis, findings: Sequence[Diagnosis], writt
     return "whether the chart deploys this depends on its values"
 
 
-def _explain_elsewhere(diagnosis: Diagnosis, findings: Sequence[Diagnosis], rendering: Rendering) -> str:
+def _explain_elsewhere(diagnosis: ScanDiagnosis, findings: Sequence[ScanDiagnosis], rendering: Rendering) -> str:
     """Return what a finding depends on, or nothing if a build repeats it, or all possible builds refute it."""
     builds = rendering.list_builds(diagnosis.file)
     if not builds:

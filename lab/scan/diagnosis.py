@@ -26,7 +26,7 @@ from lab.scan.effects import list_effects, read_priority
 from lab.scan.facts import Facts, Situation, gather_facts, to_text
 from lab.scan.producers import Producer
 
-# The values of Diagnosis.reason for what is not a pod spec.
+# The values of ScanDiagnosis.reason for what is not a pod spec.
 TEMPLATE = "template that may render an empty pod-level block"
 RUNNER_CONFIG = "GitLab Runner configuration"
 
@@ -59,7 +59,7 @@ ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Diagnosis:
+class ScanDiagnosis:
     """The result for one pod spec, template or runner configuration.
 
     ``affected`` is None if the input cannot decide it; ``note`` says why. ``after_upgrade`` means affected only after
@@ -135,7 +135,7 @@ class Diagnosis:
         }
 
 
-def adjust_to_cluster(base: Diagnosis, minor: int | None, *, cured: bool = False) -> Diagnosis:
+def adjust_to_cluster(base: ScanDiagnosis, minor: int | None, *, cured: bool = False) -> ScanDiagnosis:
     """Adjust the diagnosis of a template or runner to the cluster's version and admission policy."""
     if base.affected is False:
         return base
@@ -159,7 +159,7 @@ def diagnose(
     live: bool = False,
     owners: tuple[str, ...] | None = None,
     cured: bool = False,
-) -> Diagnosis | None:
+) -> ScanDiagnosis | None:
     """Diagnose a workload; return None if it has no block and the right class. Raise ParseError if it is invalid.
 
     ``minor`` is the cluster's version, and ``cured`` means that it has the policy of ``lab cure``. A stored pod is
@@ -184,12 +184,12 @@ def diagnose(
     )
 
 
-def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) -> Diagnosis:
+def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) -> ScanDiagnosis:
     item = workload.item
     metadata = get_mapping(workload.owner, "metadata")
     depends = facts.situation is Situation.PARTIAL_AFTER_UPGRADE
     after_upgrade = depends or facts.situation is Situation.AFTER_UPGRADE
-    return Diagnosis(
+    return ScanDiagnosis(
         file=item.file,
         line=item.line((*workload.path, "resources")),
         api_version=to_text(workload.owner.get("apiVersion")),

@@ -14,7 +14,7 @@ from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
 from lab.manifest.unevaluated import Unevaluated, format_count
 from lab.scan.answer import Cause, Report, format_subject
-from lab.scan.diagnosis import Diagnosis
+from lab.scan.diagnosis import ScanDiagnosis
 from lab.scan.messages import describe_rule, format_message, join_fixes
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
@@ -125,15 +125,15 @@ def render_codequality(report: Report) -> list[JSON]:
     ]
 
 
-def _select_findings(report: Report) -> list[Diagnosis]:
+def _select_findings(report: Report) -> list[ScanDiagnosis]:
     return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
 
 
-def _make_rule_id(diagnosis: Diagnosis) -> str:
+def _make_rule_id(diagnosis: ScanDiagnosis) -> str:
     return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
 
 
-def _add_fingerprints(diagnoses: Sequence[Diagnosis]) -> Iterator[tuple[Diagnosis, str]]:
+def _add_fingerprints(diagnoses: Sequence[ScanDiagnosis]) -> Iterator[tuple[ScanDiagnosis, str]]:
     """Pair each diagnosis with a unique fingerprint that does not depend on line numbers."""
     counts: Counter[str] = Counter()
     for diagnosis in diagnoses:
@@ -157,7 +157,7 @@ def _relativize(file: str) -> str:
     return path.replace(os.sep, "/")
 
 
-def _locate_finding(diagnosis: Diagnosis) -> JSON:
+def _locate_finding(diagnosis: ScanDiagnosis) -> JSON:
     if diagnosis.file == "cluster":
         return {"logicalLocations": [{"fullyQualifiedName": format_subject(diagnosis), "kind": "resource"}]}
     return _locate(diagnosis.file, diagnosis.line)

@@ -20,15 +20,25 @@ from lab.manifest.fragments import EMBEDDED
 from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
-from lab.manifest.read import PARTIAL_SUFFIXES, SUFFIXES, TERRAFORM, Item, KeyPath, Problem, Text, format_path, read
+from lab.manifest.read import (
+    PARTIAL_SUFFIXES,
+    SUFFIXES,
+    TERRAFORM,
+    Item,
+    KeyPath,
+    Problem,
+    SourceText,
+    format_path,
+    read,
+)
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.walk import Source, Walker
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
 from lab.scan.answer import Report
-from lab.scan.candidates import Trial, Trials, qualify
+from lab.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import Diagnosis, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import ScanDiagnosis, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
@@ -59,7 +69,7 @@ class Scan:
         self._gitlab = RunnerContext()
         self._trials = Trials(self._walker.scopes)
         self._cluster_ranges: dict[str, list[Object]] = {}
-        self._results: list[Diagnosis | Workload] = []
+        self._results: list[ScanDiagnosis | Workload] = []
         """In input order. A workload waits for the LimitRanges that may come later in the input."""
         self._places: set[tuple[str, str | None]] = set()
         """The file and namespace of all pod specs."""
@@ -67,7 +77,7 @@ class Scan:
         self._rendered: list[str] = []
         for source in self._walker.open():
             self.add_text(*source)
-        self._plain: list[Diagnosis] = []
+        self._plain: list[ScanDiagnosis] = []
         """What a scan without rendering finds. Standard input and pipes cannot be read again, but are not replaced."""
         if rendering := self._walker.rendering:
             for unit in rendering.list_charts():
@@ -90,7 +100,7 @@ class Scan:
             self._walker.skip_text(text, file)
             return
         else:
-            texts = [Text(text)]
+            texts = [SourceText(text)]
             if is_toml(file) and not may_configure_runners(text, file):
                 self._walker.skip_text(text, file)
         if named or texts:
@@ -99,7 +109,7 @@ class Scan:
         source = Source(text, file, named)
         if is_part:
             cause = "part of a template: use --templates to scan it unrendered"
-            self._add_problem(Problem(file, 1, cause, Text(text)), source, is_part=True)
+            self._add_problem(Problem(file, 1, cause, SourceText(text)), source, is_part=True)
             return
         has_entries = False
         for part in texts:
@@ -112,7 +122,7 @@ class Scan:
         if not (has_entries or is_terraform or may_configure_runners(text, file)):
             self._walker.skip_scalars(text, file)
 
-    def _split_terraform(self, text: str, file: str) -> list[Text]:
+    def _split_terraform(self, text: str, file: str) -> list[SourceText]:
         """Return the heredocs to scan, and account for the rest of a Terraform file."""
 
         def is_wanted(heredoc: str) -> bool:
@@ -184,7 +194,7 @@ class Scan:
         for diagnosis in self._diagnose_runners():
             self._add(diagnosis)
         self._resolve()
-        self.report.diagnoses = [entry for entry in self._results if isinstance(entry, Diagnosis)]
+        self.report.diagnoses = [entry for entry in self._results if isinstance(entry, ScanDiagnosis)]
         self._keep_plain_findings()
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
@@ -219,7 +229,7 @@ class Scan:
         return True
 
     def _parse(
-        self, text: Text, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
+        self, text: SourceText, file: str, namespace: str | None = None, parent: Item | None = None, path: KeyPath = ()
     ) -> Iterable[Item | Problem]:
         """Return the objects of a text. If it is a runner configuration, record its runners instead."""
         objects = read(text, file, parent, path)
@@ -293,7 +303,7 @@ class Scan:
             elif diagnosis := self._diagnose_placed(entry):
                 self._results.append(diagnosis)
 
-    def _diagnose_placed(self, workload: Workload) -> Diagnosis | None:
+    def _diagnose_placed(self, workload: Workload) -> ScanDiagnosis | None:
         """Diagnose a workload with the LimitRanges that reach it, and then with those that might."""
         placements = self._walker.place(workload.item.file, workload.namespace)
         variants = [replace(workload, context=entry.context, placed_in=entry.namespace) for entry in placements]
@@ -311,12 +321,12 @@ class Scan:
                 return possible
         return diagnosis
 
-    def _diagnose_runners(self) -> list[Diagnosis]:
+    def _diagnose_runners(self) -> list[ScanDiagnosis]:
         """Diagnose the runners with the LimitRanges that reach their jobs, and then with those that might."""
         diagnoses = list(self._gitlab.diagnose(self._find_limit_ranges, self.namespace))
         places = [(runner.file, runner.job_namespace) for runner in self._gitlab.runners]
         trials = {place: self._list_runner_trials(*place) for place in places}
-        decided: dict[int, Diagnosis] = {}
+        decided: dict[int, ScanDiagnosis] = {}
         for row in zip_longest(*trials.values()):
             current = dict(zip(trials, row, strict=True))
             results = self._gitlab.diagnose(partial(self._extend_limit_ranges, current), self.namespace)
@@ -326,12 +336,12 @@ class Scan:
                     decided.setdefault(index, qualify(result, trial))
         return [decided.get(index, diagnosis) for index, diagnosis in enumerate(diagnoses)]
 
-    def _list_runner_trials(self, file: str, namespace: str | None) -> list[Trial]:
+    def _list_runner_trials(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
         placements = self._walker.place(file, namespace)
         return self._trials.select(file, placements[0].namespace) if placements else []
 
     def _extend_limit_ranges(
-        self, trials: Mapping[Place, Trial | None], file: str, namespace: str | None
+        self, trials: Mapping[Place, LimitRangeTrial | None], file: str, namespace: str | None
     ) -> list[Object]:
         trial = trials[file, namespace]
         limit_ranges = self._find_limit_ranges(file, namespace)
@@ -347,7 +357,7 @@ class Scan:
         limit_ranges += self._cluster_ranges.get(str(namespace), ())
         return limit_ranges
 
-    def _diagnose(self, workload: Workload, **options: Any) -> Diagnosis | None:
+    def _diagnose(self, workload: Workload, **options: Any) -> ScanDiagnosis | None:
         item = workload.item
         try:
             diagnosis = diagnose(workload, minor=self.report.minor, cured=self.report.cured, **options)
@@ -379,14 +389,14 @@ class Scan:
             elif entry.source is not None:
                 self._add_template(entry.source, item.file, namespace, format_title(item.value))
 
-    def _add_template(self, text: Text, file: str, namespace: str | None = None, inside: str = "") -> None:
+    def _add_template(self, text: SourceText, file: str, namespace: str | None = None, inside: str = "") -> None:
         for hit in diagnose_template(text, file):
             note = hit.note
             if not inside:
                 note += "; for a definite answer: lab scan --helm CHART -f values.yaml"
             self._add(replace(hit, note=note, namespace=namespace, inside=inside))
 
-    def _add(self, diagnosis: Diagnosis) -> None:
+    def _add(self, diagnosis: ScanDiagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
         self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lab.scan.advice import select_primary
 from lab.scan.answer import format_subject
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, Diagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
 from lab.scan.facts import COMPLETED_BLOCK, EMPTY_BLOCK, POSTED_CLASS, STORED_CLASS
 
 _EMPTY = "an empty pod-level `resources`"
@@ -30,7 +30,7 @@ def describe_rule(reason: str) -> str:
     return _RULES.get(reason, reason)
 
 
-def format_message(diagnosis: Diagnosis) -> str:
+def format_message(diagnosis: ScanDiagnosis) -> str:
     """Return the message for a finding or a warning."""
     if diagnosis.affected is False:
         return f"{format_subject(diagnosis)}: {diagnosis.warning}"
@@ -52,7 +52,7 @@ def join_fixes(fixes: tuple[str, ...]) -> str:
     return "; ".join(select_primary(fixes))
 
 
-def _describe_problem(diagnosis: Diagnosis) -> str:
+def _describe_problem(diagnosis: ScanDiagnosis) -> str:
     classes = _compare_classes(diagnosis)
     if diagnosis.reason == STORED_CLASS:
         return f"the pod runs with {classes}"
@@ -69,7 +69,7 @@ def _describe_problem(diagnosis: Diagnosis) -> str:
     return f"{cause} {verb} {pods} {classes} on Kubernetes 1.34-1.36"
 
 
-def _compare_classes(diagnosis: Diagnosis) -> str:
+def _compare_classes(diagnosis: ScanDiagnosis) -> str:
     if diagnosis.right not in (None, diagnosis.wrong):
         return f"the QoS class {diagnosis.wrong} instead of {diagnosis.right}"
     if diagnosis.reason in (EMPTY_BLOCK, TEMPLATE) or not diagnosis.classes:

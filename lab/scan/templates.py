@@ -8,9 +8,9 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 
-from lab.manifest.read import Text
+from lab.manifest.read import SourceText
 from lab.scan.advice import TEMPLATE_NON_FIXES
-from lab.scan.diagnosis import TEMPLATE, Diagnosis
+from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis
 from lab.scan.effects import BEST_EFFORT_EFFECTS
 
 _ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
@@ -24,7 +24,7 @@ _GUARD = re.compile(r"(with|if)\s+(?!or\b|not (?!\(?empty)|ne\b|eq\b|empty\b|has
 REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
-def diagnose_template(text: Text, file: str) -> Iterator[Diagnosis]:
+def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
     """Yield a diagnosis for each pod-level ``resources`` that may render empty."""
     lines = text.text.split("\n")
     scopes: list[str] = []
@@ -49,14 +49,14 @@ def _read_pod_level_block(lines: list[str], number: int) -> list[str] | None:
     return [value, *_read_block(lines, number, indent)]
 
 
-def _diagnose_block(block: list[str], file: str, line: int | None) -> Diagnosis:
+def _diagnose_block(block: list[str], file: str, line: int | None) -> ScanDiagnosis:
     if _renders_values(block):
         note = "its value may be empty, and the key is then rendered with an empty block"
         fix = _suggest_guard(block)
     else:
         note = "this unrendered text has an empty block"
         fix = REMOVE_BLOCK
-    return Diagnosis(
+    return ScanDiagnosis(
         file=file,
         line=line,
         path="resources",

@@ -75,7 +75,7 @@ class Response:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Admission:
+class QuotaAdmission:
     """The responses for one pod, and whether the pod was stored."""
 
     dry_run: Response
@@ -97,7 +97,7 @@ class Admission:
 class Answers:
     """The admission results by pod name."""
 
-    pods: Mapping[str, Admission]
+    pods: Mapping[str, QuotaAdmission]
 
 
 def parse(raw: Raw) -> Answers:
@@ -115,7 +115,7 @@ def parse(raw: Raw) -> Answers:
     submitted = [_parse_pod_name(file) for file in responses]
     admissions = {}
     for name in dict.fromkeys(submitted + sorted(stored)):
-        admissions[name] = Admission(
+        admissions[name] = QuotaAdmission(
             dry_run=parse_answer(responses.get(f"answer-{name}-dry_run.json")),
             create=parse_answer(responses.get(f"answer-{name}-create.json")),
             stored=name in stored,
@@ -141,7 +141,7 @@ def parse_answer(response: Mapping[str, Any] | None) -> Response:
     return Response(meaning="refused" if is_rejected else None, message=message)
 
 
-POD = Record[Admission](
+POD = Record[QuotaAdmission](
     [Field("answer", lambda pod: pod.answer, lambda pod: pod.source, quantity="answer of the quota")],
     locate=locate_pod,
 )

@@ -46,7 +46,7 @@ def publish_fake_k3s(folder: Path, *versions: str) -> Path:
     return folder
 
 
-def build_cloud_image(cache: Path, folder: Path) -> image.Image:
+def build_cloud_image(cache: Path, folder: Path) -> image.NodeImage:
     """Return the image of local nodes with cloud-init and a persistent journal."""
     recipe = shutil.copytree(image.HERE, folder / "recipe")
     with (recipe / "rootfs/usr/local/sbin/lab-setup").open("a") as setup:
@@ -63,7 +63,7 @@ class BootingCloud(Cloud):
     The file ``ports/ADDRESS`` has the loopback port of a droplet's SSH server, for tests/platforms/sitecustomize.py.
     """
 
-    def __init__(self, folder: Path, disk: image.Image, linux: Path, releases: Releases) -> None:
+    def __init__(self, folder: Path, disk: image.NodeImage, linux: Path, releases: Releases) -> None:
         super().__init__()
         self.folder = folder
         self.disk = disk

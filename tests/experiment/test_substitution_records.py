@@ -2,7 +2,7 @@
 
 import json
 
-from lab.experiment.substitution.edited import Effect
+from lab.experiment.substitution.edited import SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import HANDLER, ROWS, TABLE
 from lab.runner.adhoc import build_experiment
@@ -36,7 +36,7 @@ def test_an_old_record_has_effects_on_any_container():
         "Services and DNS (db): no Service provides these hosts",
     ]
     assert read_effects({"substitutions": lines}) == {
-        "defaults": Effect(names=(), containers=None),
-        "placement": Effect(names=("nodeSelector", "affinity"), containers=None),
-        "hosts": Effect(names=("db",), containers=None),
+        "defaults": SubstitutionEffect(names=(), containers=None),
+        "placement": SubstitutionEffect(names=("nodeSelector", "affinity"), containers=None),
+        "hosts": SubstitutionEffect(names=("db",), containers=None),
     }

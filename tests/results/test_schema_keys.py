@@ -15,7 +15,7 @@ from lab.claims.history import ClaimFile
 from lab.core.model import Environment
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
-from lab.experiment.decode import Table
+from lab.experiment.decode import TomlTable
 from lab.experiment.schema import CasesFile, TemplateCase
 from lab.nodes.contract import NodeOptions
 from lab.results.identity import compare, identify
@@ -137,7 +137,7 @@ def list_keys(table, prefix=""):
 
 
 def find_table(annotation):
-    if isinstance(annotation, type) and issubclass(annotation, Table):
+    if isinstance(annotation, type) and issubclass(annotation, TomlTable):
         return annotation
     return next(filter(None, map(find_table, typing.get_args(annotation))), None)
 

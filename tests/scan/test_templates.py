@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from lab.manifest.read import Text
+from lab.manifest.read import SourceText
 from lab.scan.templates import diagnose_template
 
 HEAD = """\
@@ -91,7 +91,7 @@ SAFE = {
 def test_unsafe_forms_are_possible_findings_at_their_line(name, order):
     text = HEAD + (UNSAFE[name] + CONTAINERS if order == "before" else CONTAINERS + UNSAFE[name])
 
-    [finding] = diagnose_template(Text(text), "t.yaml")
+    [finding] = diagnose_template(SourceText(text), "t.yaml")
     assert finding.affected is None
     assert text.split("\n")[finding.line - 1].startswith("      resources:")
 
@@ -101,13 +101,13 @@ def test_unsafe_forms_are_possible_findings_at_their_line(name, order):
 def test_safe_forms_and_containers_give_no_finding(name, order):
     text = HEAD + (SAFE[name] + CONTAINERS if order == "before" else CONTAINERS + SAFE[name])
 
-    assert list(diagnose_template(Text(text), "t.yaml")) == []
+    assert list(diagnose_template(SourceText(text), "t.yaml")) == []
 
 
 def test_dashes_at_the_same_indentation_are_the_list_of_containers():
     text = HEAD + "      containers:\n      - name: a\n        resources: {}\n      resources: {}\n"
 
-    assert [finding.line for finding in diagnose_template(Text(text), "t")] == [9]
+    assert [finding.line for finding in diagnose_template(SourceText(text), "t")] == [9]
 
 
 def test_containers_of_another_document_or_block_do_not_count():
@@ -115,12 +115,12 @@ def test_containers_of_another_document_or_block_do_not_count():
         "spec:\n  resources: {}\n---\nspec:\n  containers:\n  - name: a\n",
         "a:\n  resources: {}\nb:\n  containers:\n  - name: a\n",
     ):
-        assert list(diagnose_template(Text(text), "t")) == []
+        assert list(diagnose_template(SourceText(text), "t")) == []
 
 
 @pytest.mark.parametrize("name", ["one line", "next line", "piped", "json", "limits"])
 def test_the_advice_can_be_pasted_and_helps(name):
-    [finding] = diagnose_template(Text(HEAD + UNSAFE[name] + CONTAINERS), "t.yaml")
+    [finding] = diagnose_template(SourceText(HEAD + UNSAFE[name] + CONTAINERS), "t.yaml")
     before, after = re.findall(r"\{\{.*?\}\}", finding.fixes[0])
 
-    assert not list(diagnose_template(Text(f"{HEAD}{before}\n{UNSAFE[name]}{after}\n{CONTAINERS}"), "t.yaml"))
+    assert not list(diagnose_template(SourceText(f"{HEAD}{before}\n{UNSAFE[name]}{after}\n{CONTAINERS}"), "t.yaml"))

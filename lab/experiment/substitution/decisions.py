@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.manifest.workloads import get_mapping, list_mappings
 
 
@@ -24,7 +24,7 @@ class Decision:
     remedy: str
     applies: Callable[[EditedPod], bool] = lambda pod: True
 
-    def list_containers(self, pod: EditedPod, effect: Effect) -> list[str]:
+    def list_containers(self, pod: EditedPod, effect: SubstitutionEffect) -> list[str]:
         """Return the containers through which a row with this effect decides the values."""
         reached = [name for name in pod.container_names if effect.reaches(name)]
         return [name for name in reached if self.applies(pod.select_container(name))]

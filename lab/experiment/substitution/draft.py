@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.experiment.cases import Case, list_containers
 from lab.experiment.substitution.decisions import Decision
-from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
 from lab.manifest.workloads import get_mapping, list_mappings
 
@@ -145,13 +145,13 @@ class Substituted:
     """Rows that failed on a malformed field. The dry run of the original is expected to reject it by name."""
 
     @property
-    def effects(self) -> dict[str, Effect]:
+    def effects(self) -> dict[str, SubstitutionEffect]:
         """The effect of every substitution that was made, by its ID."""
         everyone = [str(container.get("name")) for container in list_containers(self.pod["spec"])]
         effects = {}
         for row, names in self.changes.items():
             containers = self.noticed_by.get(row, everyone)
-            effects[row.id] = Effect(names=tuple(names), containers=tuple(containers))
+            effects[row.id] = SubstitutionEffect(names=tuple(names), containers=tuple(containers))
         return effects
 
     def to_edited(self) -> EditedPod:

@@ -18,7 +18,7 @@ _RESERVED_REGISTRY = re.compile(r"([^/]+\.)?(example(\.com|\.net|\.org)?|invalid
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Effect:
+class SubstitutionEffect:
     """What a row did to a pod: the fields, volumes or hosts that it reports, and the containers that notice."""
 
     names: tuple[str, ...]
@@ -39,7 +39,7 @@ class EditedPod:
 
     original: JSON
     substituted: JSON
-    effects: Mapping[str, Effect]
+    effects: Mapping[str, SubstitutionEffect]
     is_recreated: bool = False
     """Whether an earlier pod of this name has run, whose data a persistent volume would have kept."""
 

@@ -7,7 +7,7 @@ from dataclasses import asdict
 
 from lab.core.model import JSON
 from lab.experiment.substitution.draft import Substituted
-from lab.experiment.substitution.edited import Effect
+from lab.experiment.substitution.edited import SubstitutionEffect
 
 _OLD_TITLES = {
     "running state": "running-state",
@@ -44,17 +44,17 @@ def format_record(pod: Substituted) -> JSON:
     return {"substitutions": pod.describe(), "effects": effects}
 
 
-def read_effects(record: JSON) -> dict[str, Effect]:
+def read_effects(record: JSON) -> dict[str, SubstitutionEffect]:
     """Return the effects by ID. Raise LookupError, TypeError or AttributeError if the record is malformed."""
     if "effects" not in record:
         return _convert_old_lines(record["substitutions"])
     effects = {}
     for row_id, effect in record["effects"].items():
-        effects[row_id] = Effect(names=tuple(effect["names"]), containers=tuple(effect["containers"]))
+        effects[row_id] = SubstitutionEffect(names=tuple(effect["names"]), containers=tuple(effect["containers"]))
     return effects
 
 
-def _convert_old_lines(lines: Iterable[str]) -> dict[str, Effect]:
+def _convert_old_lines(lines: Iterable[str]) -> dict[str, SubstitutionEffect]:
     """Read lines such as ``placement (nodeSelector, affinity): removed``, which name no containers."""
     effects = {}
     for line in lines:
@@ -62,5 +62,5 @@ def _convert_old_lines(lines: Iterable[str]) -> dict[str, Effect]:
         title, _, listed = heading.removesuffix(")").partition(" (")
         if title in _OLD_TITLES:
             names = listed.split(", ") if listed else []
-            effects[_OLD_TITLES[title]] = Effect(names=tuple(names), containers=None)
+            effects[_OLD_TITLES[title]] = SubstitutionEffect(names=tuple(names), containers=None)
     return effects

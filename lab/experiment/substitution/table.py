@@ -13,7 +13,7 @@ from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
-from lab.experiment.substitution.edited import IMAGE, Effect
+from lab.experiment.substitution.edited import IMAGE, SubstitutionEffect
 from lab.experiment.substitution.real_rows import API_ACCESS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
 from lab.manifest.workloads import drop_nulls
 
@@ -394,7 +394,7 @@ ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES)}
 _RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row is not API_ACCESS))
 
 
-def list_applied(effects: Mapping[str, Effect]) -> list[tuple[Substitution, Effect]]:
+def list_applied(effects: Mapping[str, SubstitutionEffect]) -> list[tuple[Substitution, SubstitutionEffect]]:
     """Return the rows that had these effects, in the order of the table."""
     return [(row, effects[row_id]) for row_id, row in ROWS.items() if row_id in effects]
 

@@ -25,7 +25,7 @@ POLL_S = 3.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kind:
+class ResourceKind:
     """A resource type. ``entry`` and ``entries`` are the response fields for one resource and for a list."""
 
     path: str
@@ -38,15 +38,17 @@ class Kind:
 
 # An unknown key can also be reported as an invalid name (digitalocean/doctl#257). The lab's names are valid.
 UNKNOWN_KEY = ("invalid key identifiers", "valid hostname characters")
-DROPLET = Kind(path="droplets", entry="droplet", entries="droplets", title="droplet", lag_messages=UNKNOWN_KEY)
-FIREWALL = Kind(path="firewalls", entry="firewall", entries="firewalls", title="firewall", lag_messages=("tag",))
-KEY = Kind(path="account/keys", entry="ssh_key", entries="ssh_keys", title="SSH key")
-TAG = Kind(path="tags", entry="tag", entries="tags", title="tag")
+DROPLET = ResourceKind(path="droplets", entry="droplet", entries="droplets", title="droplet", lag_messages=UNKNOWN_KEY)
+FIREWALL = ResourceKind(
+    path="firewalls", entry="firewall", entries="firewalls", title="firewall", lag_messages=("tag",)
+)
+KEY = ResourceKind(path="account/keys", entry="ssh_key", entries="ssh_keys", title="SSH key")
+TAG = ResourceKind(path="tags", entry="tag", entries="tags", title="tag")
 KINDS = (DROPLET, FIREWALL, KEY, TAG)
 """In deletion order, so that a droplet is never without its firewall."""
 
 
-def _is_caused_by_lag(error: ApiError, kind: Kind) -> bool:
+def _is_caused_by_lag(error: ApiError, kind: ResourceKind) -> bool:
     message = str(error).lower()
     return error.status == UNPROCESSABLE and any(part in message for part in kind.lag_messages)
 
@@ -107,7 +109,7 @@ class Resources:
             if not error.is_client_error:
                 raise
 
-    def create(self, kind: Kind, **settings: Any) -> str | int:
+    def create(self, kind: ResourceKind, **settings: Any) -> str | int:
         """Create a resource and return its ID. Each request is recorded before it is sent."""
 
         def probe() -> tuple[str | int | None, str]:
@@ -161,7 +163,7 @@ class Resources:
         if failures:
             raise CleanupError(f"could not delete all DigitalOcean resources: {'; '.join(failures)}")
 
-    def _build_deletion_probe(self, kind: Kind) -> Callable[[], tuple[bool, str]]:
+    def _build_deletion_probe(self, kind: ResourceKind) -> Callable[[], tuple[bool, str]]:
         """Return a probe that retries deletion until the API confirms it."""
         existed = False
 
@@ -182,7 +184,7 @@ class Resources:
 
         return probe
 
-    def _find_id(self, kind: Kind) -> str | int | None:
+    def _find_id(self, kind: ResourceKind) -> str | int | None:
         """Look up the resource by name and remember its ID."""
         resource_id = None
         for resource in self.client.all(kind.path, kind.entries):

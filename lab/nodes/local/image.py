@@ -30,7 +30,7 @@ ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Image:
+class NodeImage:
     """A folder with the read-only ``disk.raw``, its list of ``packages``, and ``vmlinuz`` and ``initrd`` for QEMU."""
 
     folder: Path
@@ -56,9 +56,9 @@ def build_tools() -> Mapping[str, str]:
     return BUILD_TOOLS if os.geteuid() == 0 else BUILD_TOOLS | ROOTLESS_BUILD_TOOLS
 
 
-def cached(cache: Path) -> Image:
+def cached(cache: Path) -> NodeImage:
     """Return the image's location in the cache. It may not be built yet."""
-    return Image(folder=cache / "images" / _hash_inputs())
+    return NodeImage(folder=cache / "images" / _hash_inputs())
 
 
 def find_archive(folder: Path | None) -> Path | None:
@@ -69,14 +69,14 @@ def find_archive(folder: Path | None) -> Path | None:
     return next(folder.glob(name), None)
 
 
-def export(image: Image, folder: Path) -> None:
+def export(image: NodeImage, folder: Path) -> None:
     """Add an image to an artifacts folder."""
     with artifacts.add(folder, ARCHIVE.format(image.folder.name)) as target:
         argv = ["tar", "--create", "--sparse", "--use-compress-program=gzip -1", f"--file={target.absolute()}"]
         run_tool([*argv, "disk.raw", "packages", "vmlinuz", "initrd"], target.with_name("log"), cwd=image.folder)
 
 
-def ensure(cache: Path, progress: Callable[[str], None], folder: Path | None = None) -> Image:
+def ensure(cache: Path, progress: Callable[[str], None], folder: Path | None = None) -> NodeImage:
     """Return the image. If it is not cached, unpack it from the artifacts ``folder`` or build it."""
     import filelock
 

@@ -6,14 +6,14 @@ import secrets
 import subprocess
 from pathlib import Path
 
-from lab.nodes.local.image import Image
+from lab.nodes.local.image import NodeImage
 
 PROBE_S = 20.0
 _RUN_ID = secrets.token_hex(8)
 """Identifies this process and its forks."""
 
 
-def find_boot_error(disk: Image) -> str:
+def find_boot_error(disk: NodeImage) -> str:
     """Return why no guest boots with KVM, or an empty string.
 
     Success is remembered until the host reboots. A failure is remembered only by the processes of this run, because
@@ -30,7 +30,7 @@ def find_boot_error(disk: Image) -> str:
     return error
 
 
-def _boot_kernel(disk: Image) -> str:
+def _boot_kernel(disk: NodeImage) -> str:
     """Boot only the kernel, and return QEMU's error if no banner appears."""
     argv = [
         "qemu-system-x86_64", "-machine", "q35", "-accel", "kvm", "-cpu", "host", "-m", "512", "-nographic",

@@ -14,7 +14,7 @@ from lab.core.model import NodeError
 from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, pack, wait_until
 from lab.nodes.local import network, processes, system
-from lab.nodes.local.image import Image
+from lab.nodes.local.image import NodeImage
 from lab.nodes.ssh import KeyPair
 
 KERNEL_PARAMETERS = (
@@ -42,7 +42,7 @@ def write_seed(folder: Path, host_key: KeyPair, login: KeyPair, files: Mapping[s
 
 
 def start_qemu(
-    folder: Path, disk: Image, port: int, options: NodeOptions, accel: str = "kvm"
+    folder: Path, disk: NodeImage, port: int, options: NodeOptions, accel: str = "kvm"
 ) -> subprocess.Popen[bytes]:
     """Boot under QEMU, which forwards ``port`` to the node's SSH."""
     overlay = ["qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", str(disk.disk), "disk.qcow2"]
@@ -75,7 +75,7 @@ def start_qemu(
 
 
 def start_user_mode(
-    folder: Path, disk: Image, port: int, options: NodeOptions, linux: Path, vde_plug: Sequence[str] = ("vde_plug",)
+    folder: Path, disk: NodeImage, port: int, options: NodeOptions, linux: Path, vde_plug: Sequence[str] = ("vde_plug",)
 ) -> list[subprocess.Popen[bytes]]:
     """Boot User-Mode Linux, with ``vde_plug`` providing the same network as QEMU."""
     # The kernel command line is stored with results, so it must not contain local paths.

@@ -19,7 +19,7 @@ from lab.nodes import folders, kernel_parameters
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
 from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
-from lab.nodes.local.image import Image
+from lab.nodes.local.image import NodeImage
 from lab.nodes.local.machine import explain_exit, start_qemu, start_user_mode, wait_booted, write_seed
 from lab.nodes.preflight import Check, check_system, require
 from lab.nodes.ssh import KeyPair, SshHost, known_address
@@ -196,7 +196,7 @@ class LocalProvider(folders.FolderProvider):
                     else:
                         _remove(folder)
 
-    def _boot(self, folder: Path, disk: Image, files: Mapping[str, Path]) -> Node:
+    def _boot(self, folder: Path, disk: NodeImage, files: Mapping[str, Path]) -> Node:
         engine = self.engine()
         options = self._options
         host_key = KeyPair.make()
@@ -232,14 +232,14 @@ class LocalProvider(folders.FolderProvider):
             return partial(mappings.explain_hang, machine_pid, self._options.memory_mib)
         return None
 
-    def _start_machine(self, engine: str, folder: Path, disk: Image, port: int) -> list[subprocess.Popen[bytes]]:
+    def _start_machine(self, engine: str, folder: Path, disk: NodeImage, port: int) -> list[subprocess.Popen[bytes]]:
         if engine == KVM:
             return [start_qemu(folder, disk, port, self._options)]
         vde_plug = network.ensure(self._cache, self._artifacts, self._progress)
         linux = self._ensure_kernel()
         return start_user_mode(folder, disk, port, self._options, linux, vde_plug)
 
-    def _build_facts(self, engine: str, disk: Image) -> dict[str, str]:
+    def _build_facts(self, engine: str, disk: NodeImage) -> dict[str, str]:
         facts = {
             "engine": engine,
             "vcpus": str(self._options.vcpus),

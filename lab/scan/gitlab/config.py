@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.manifest.read import Problem, Text, describe_error
+from lab.manifest.read import Problem, SourceText, describe_error
 from lab.manifest.workloads import get_mapping
 from lab.scan.diagnosis import format_title
 from lab.scan.gitlab.releases import Release, find_release
@@ -81,7 +81,7 @@ def is_toml(file: str) -> bool:
 
 
 def read_runners(
-    text: Text, file: str, namespace: str | None = None, objects: Sequence[Any] = ()
+    text: SourceText, file: str, namespace: str | None = None, objects: Sequence[Any] = ()
 ) -> Iterator[Runner | Problem]:
     """Yield the runners of a ``config.toml``. ``objects`` are those that embed it, innermost first."""
     parent = objects[0] if objects else None
@@ -137,7 +137,7 @@ def _lower_keys(value: Any) -> Any:
     return lowered
 
 
-def _find_misspelt_tables(config: Mapping[str, Any], text: Text, file: str) -> Iterator[Problem]:
+def _find_misspelt_tables(config: Mapping[str, Any], text: SourceText, file: str) -> Iterator[Problem]:
     for name, value in config.items():
         tables = value if isinstance(value, list) else [value]
         # Other tools also have tables with "runner" in their name.

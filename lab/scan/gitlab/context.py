@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.manifest.workloads import Object, Workload, get_mapping
-from lab.scan.diagnosis import Diagnosis
+from lab.scan.diagnosis import ScanDiagnosis
 from lab.scan.gitlab.config import Runner, find_variables
 from lab.scan.gitlab.diagnosis import diagnose_runner
 from lab.scan.gitlab.version import find_job_version, find_runner_containers, infer_versions, read_chart_versions
@@ -60,7 +60,7 @@ class RunnerContext:
 
     def diagnose(
         self, find_ranges: Callable[[str, str | None], Sequence[Object]], scope: str | None
-    ) -> Iterator[Diagnosis]:
+    ) -> Iterator[ScanDiagnosis]:
         """Diagnose the runners. ``scope`` is the namespace to which the scan is restricted."""
         sharing = Counter(runner.job_namespace for runner in self.runners)
         for runner in self.runners:

@@ -14,11 +14,11 @@ from lab.rules.qos import Behaviour, classify
 from lab.rules.validation import find_resource_errors
 from lab.scan import advice
 from lab.scan.cure import PATCH_FLAG
-from lab.scan.diagnosis import RUNNER_CONFIG, Diagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis
 from lab.scan.effects import BEST_EFFORT_EFFECTS, list_effects
 from lab.scan.facts import VERSIONS
 from lab.scan.gitlab.config import Runner
-from lab.scan.gitlab.patches import Patch, are_enabled, list_value_sources, read_patches
+from lab.scan.gitlab.patches import PodSpecPatch, are_enabled, list_value_sources, read_patches
 from lab.scan.gitlab.pod import JobPod, build_job_pod
 from lab.scan.gitlab.toml_templates import RENDERED
 from lab.scan.producers import RUNNER, Producer, sends_empty_block
@@ -31,7 +31,7 @@ _FIXED_VERSION = "this version sends no empty block"
 _CHECK_OWN_SETTINGS = "make sure that the runner's own settings and patches leave no empty or partial `resources`"
 
 
-def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: bool, clean_jobs: bool) -> Diagnosis:
+def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: bool, clean_jobs: bool) -> ScanDiagnosis:
     """Diagnose a runner on Kubernetes 1.34 to 1.36.
 
     ``ranges`` are the LimitRanges of its jobs, and ``all_ranges`` means that there are no others. ``clean_jobs`` means
@@ -63,7 +63,7 @@ def diagnose_runner(runner: Runner, ranges: Sequence[Object], *, all_ranges: boo
     return result
 
 
-def _build_base(runner: Runner, patches: Sequence[Patch], active: Sequence[Patch]) -> Diagnosis:
+def _build_base(runner: Runner, patches: Sequence[PodSpecPatch], active: Sequence[PodSpecPatch]) -> ScanDiagnosis:
     """Return the diagnosis of a runner that is possibly affected, which the assessment refines."""
     names = [*_list_keys(runner), *runner.variables]
     sources = [name for name in names if "pod" in name.lower()]
@@ -71,7 +71,7 @@ def _build_base(runner: Runner, patches: Sequence[Patch], active: Sequence[Patch
         fixes: tuple[str, ...] = (_CHECK_OWN_SETTINGS,)
     else:
         fixes = advice.advise_runner(_describe_cure_risk(runner, sources, patches))
-    return Diagnosis(
+    return ScanDiagnosis(
         file=runner.file,
         line=runner.line,
         kind="runner",
@@ -90,7 +90,7 @@ def _build_base(runner: Runner, patches: Sequence[Patch], active: Sequence[Patch
     )
 
 
-def _describe_cure_risk(runner: Runner, sources: list[str], patches: Sequence[Patch]) -> str:
+def _describe_cure_risk(runner: Runner, sources: list[str], patches: Sequence[PodSpecPatch]) -> str:
     """Return the harm that the patch of `lab cure` would do. ``sources`` set pod-level values."""
     risks = []
     if deleted := ", ".join(sources + list_value_sources(patches)):
@@ -103,14 +103,14 @@ def _describe_cure_risk(runner: Runner, sources: list[str], patches: Sequence[Pa
     return " and ".join(risks)
 
 
-def _name_other_patches(patches: Sequence[Patch]) -> str:
+def _name_other_patches(patches: Sequence[PodSpecPatch]) -> str:
     """Name the patches that do not delete the block."""
     return ", ".join(patch.title for patch in patches if not patch.deletes)
 
 
 def _assess(
-    base: Diagnosis, runner: Runner, patches: Sequence[Patch], ranges: Sequence[Object], all_ranges: bool
-) -> Diagnosis:
+    base: ScanDiagnosis, runner: Runner, patches: Sequence[PodSpecPatch], ranges: Sequence[Object], all_ranges: bool
+) -> ScanDiagnosis:
     is_fixed = _is_fixed_version(runner)
     pod = build_job_pod(runner.settings, patches, runner.variables, empty=not is_fixed)
     block = pod.spec.get("resources")
@@ -141,8 +141,8 @@ def _assess(
 
 
 def _assess_pod_values(
-    base: Diagnosis, runner: Runner, patches: Sequence[Patch], ranges: Sequence[Object], pod: JobPod
-) -> Diagnosis:
+    base: ScanDiagnosis, runner: Runner, patches: Sequence[PodSpecPatch], ranges: Sequence[Object], pod: JobPod
+) -> ScanDiagnosis:
     """Assess a runner whose job pod has pod-level values. ``base`` has the classes of that pod."""
     actual = base.classes[_BUG.label]
     right = base.classes[_FIXED.label]
@@ -184,7 +184,7 @@ def _is_version_decisive(runner: Runner) -> bool:
     return len(answers) == 1
 
 
-def _advise_empty_block(runner: Runner, patches: Sequence[Patch], fixes: tuple[str, ...]) -> tuple[str, ...]:
+def _advise_empty_block(runner: Runner, patches: Sequence[PodSpecPatch], fixes: tuple[str, ...]) -> tuple[str, ...]:
     """Adjust the fixes if the runner's own patch adds the empty block."""
     if _is_fixed_version(runner):
         return (advice.RUNNER_OWN_BLOCK,)
@@ -216,7 +216,7 @@ def _describe_rejection(pod: JobPod, ranges: Sequence[Object]) -> str:
     return "" if pod.container_unknowns else printable("; ".join(errors))
 
 
-def _describe_deletion(sources: list[str], patches: Sequence[Patch]) -> str:
+def _describe_deletion(sources: list[str], patches: Sequence[PodSpecPatch]) -> str:
     """Return a warning if a patch deletes pod-level values, otherwise an empty string."""
     deleting = [index for index, patch in enumerate(patches) if patch.deletes]
     if not deleting:

@@ -22,7 +22,7 @@ _CONTAINER_PATH = re.compile(r"/(containers|initContainers)(/[^/]*(/resources.*)
 
 
 @dataclass(frozen=True, slots=True)
-class Patch:
+class PodSpecPatch:
     """One ``[[runners.kubernetes.pod_spec]]`` as a strategic merge patch; ``content`` is None if it is unknown."""
 
     title: str
@@ -36,7 +36,7 @@ class Patch:
         return self.content is not None and self.content.get("resources", {}) is None
 
 
-def read_patches(runner: Mapping[str, Any]) -> list[Patch]:
+def read_patches(runner: Mapping[str, Any]) -> list[PodSpecPatch]:
     """Read the patches of one ``[[runners]]``, active or not."""
     tables = as_list(get_mapping(runner, "kubernetes").get("pod_spec"))
     patches = []
@@ -58,7 +58,7 @@ def are_enabled(runner: Mapping[str, Any]) -> bool:
     return variables.get(PATCH_FLAG) in _TRUE
 
 
-def list_value_sources(patches: Sequence[Patch]) -> list[str]:
+def list_value_sources(patches: Sequence[PodSpecPatch]) -> list[str]:
     """Return the titles of the patches that set pod-level values, or may do so."""
     titles = []
     for patch in patches:
@@ -84,7 +84,7 @@ def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else []
 
 
-def _read_patch(table: Mapping[str, Any], number: int) -> Patch:
+def _read_patch(table: Mapping[str, Any], number: int) -> PodSpecPatch:
     name = printable(str(table.get("name", number)))
     title = f'pod_spec patch "{name}"'
     text = str(table.get("patch", ""))
@@ -97,17 +97,17 @@ def _read_patch(table: Mapping[str, Any], number: int) -> Patch:
     if not isinstance(patch, dict) or "$patch" in patch or "$patch" in get_mapping(patch, "resources"):
         if table.get("patch_path"):
             title += " in patch_path"
-        return Patch(title, None)
+        return PodSpecPatch(title, None)
     block = {"resources": patch["resources"]} if "resources" in patch else {}
     if table.get("patch_type") == "merge" or "$patch" in text:
-        return Patch(title, block, any(key in patch for key in _LISTS))
+        return PodSpecPatch(title, block, any(key in patch for key in _LISTS))
     for key in _LISTS:
         containers = [entry for entry in as_list(patch.get(key)) if isinstance(entry, dict)]
         block[key] = {str(container.get("name")): container for container in containers}
-    return Patch(title, block)
+    return PodSpecPatch(title, block)
 
 
-def _read_json_patch(title: str, operations: Sequence[Mapping[str, Any]]) -> Patch:
+def _read_json_patch(title: str, operations: Sequence[Mapping[str, Any]]) -> PodSpecPatch:
     """Read a JSON patch. Its effect on the block is known only if it leaves it alone or finally removes it."""
     content: Mapping[str, Any] | None = {}
     hides_containers = False
@@ -119,4 +119,4 @@ def _read_json_patch(title: str, operations: Sequence[Mapping[str, Any]]) -> Pat
             content = None
         elif _CONTAINER_PATH.fullmatch(path):
             hides_containers = True
-    return Patch(title, content, hides_containers)
+    return PodSpecPatch(title, content, hides_containers)

@@ -9,7 +9,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
-from lab.scan.gitlab.patches import Patch, as_list, merge
+from lab.scan.gitlab.patches import PodSpecPatch, as_list, merge
 from lab.scan.gitlab.toml_templates import RENDERED
 
 
@@ -23,7 +23,12 @@ class JobPod:
 
 
 def build_job_pod(
-    settings: Mapping[str, Any], patches: Sequence[Patch], variables: Sequence[str], *, empty: bool, services: int = 0
+    settings: Mapping[str, Any],
+    patches: Sequence[PodSpecPatch],
+    variables: Sequence[str],
+    *,
+    empty: bool,
+    services: int = 0,
 ) -> JobPod:
     """Build the pod of a job that adds ``services``. ``empty`` means that the runner sends a block without values."""
     template = ["the template"] if RENDERED in settings else []

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass, field
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
 from lab.experiment.substitution.draft import Substituted
-from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
@@ -188,7 +188,7 @@ class Admission:
     warnings: list[str]
     substitutions: list[str]
     """The sentences of the release that measured the pod."""
-    effects: dict[str, Effect] = field(default_factory=dict)
+    effects: dict[str, SubstitutionEffect] = field(default_factory=dict)
     dropped: list[str] = field(default_factory=list)
     """The fields that the API server did not store. Releases up to 0.5.0 did not record them."""
     edited: EditedPod | None = None

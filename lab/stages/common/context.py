@@ -406,14 +406,14 @@ class StageContext:
             self.kubectl.request_deletion("kube-system", ["critical"])
             self.wait_deleted(["critical"], "kube-system")
 
-    def get_journal_cursor(self) -> journal.Position:
+    def get_journal_cursor(self) -> journal.JournalPosition:
         """Return the position of the newest entry in the node's journal."""
         position = journal.find_end(self.host)
         if position is None:
             raise NodeError("the node's journal has no readable entry")
         return position
 
-    def read_journal(self, cursor: journal.Position, *, unit: str | None) -> str:
+    def read_journal(self, cursor: journal.JournalPosition, *, unit: str | None) -> str:
         """Return the journal of a unit, or of the kernel if ``unit`` is None, after a cursor."""
         return journal.read_after(self.host, cursor, unit)
 

@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
-from lab.stages.cpu.window import Usage, parse_window
+from lab.stages.cpu.window import WindowUsage, parse_window
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -22,7 +22,7 @@ class Window:
     pod: str
     position: int
     number: int | None
-    usage: Usage | None
+    usage: WindowUsage | None
     problems: tuple[str, ...]
 
 
@@ -98,7 +98,7 @@ class ValidWindow:
 
     pod: str
     cores: float
-    usage: Usage
+    usage: WindowUsage
     source: str
 
 

@@ -12,7 +12,7 @@ from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
 from lab.stages.common.contract import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, select_valid
-from lab.stages.cpu.window import Usage
+from lab.stages.cpu.window import WindowUsage
 from lab.stages.qos_class import choose_tone
 
 RELATIVE_NOISE = 0.15
@@ -111,7 +111,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
     }
 
 
-def _format_cores(usages: Sequence[Usage], names: Sequence[str]) -> str:
+def _format_cores(usages: Sequence[WindowUsage], names: Sequence[str]) -> str:
     """Format the range of the cores that these cgroups used together."""
     totals = []
     for usage in usages:

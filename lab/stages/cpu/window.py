@@ -40,7 +40,7 @@ USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Usage:
+class WindowUsage:
     """The measurements of a window. ``cores`` maps cgroups to their usage, or to None if a counter is missing.
 
     ``line`` locates the last sample. ``busy``, ``steal`` and ``running`` are fractions.
@@ -65,7 +65,7 @@ class Usage:
 
 def parse_window(
     text: str, load: str | None, params: Mapping[str, Any], target: str | None = None
-) -> tuple[Usage | None, tuple[str, ...]]:
+) -> tuple[WindowUsage | None, tuple[str, ...]]:
     """Return the usage in a window and the reasons why it is invalid.
 
     ``load`` has the load of this machine and, for a remote node, the limit on work outside the pods that applied.
@@ -88,7 +88,7 @@ def parse_window(
         return None, (f"{type(error).__name__}: {error}",)
 
 
-def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> Usage:
+def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, Any]]) -> WindowUsage:
     samples = filter_by_kind(entries, "sample")
     before = filter_by_kind(entries, "before")[0]
     after = filter_by_kind(entries, "after")[0]
@@ -100,7 +100,7 @@ def _compute_usage(entries: Sequence[Record], snapshots: Sequence[Mapping[str, A
     cores = {}
     for name, start in first["usage_usec"].items():
         cores[name] = _to_cores(start, last["usage_usec"].get(name), seconds)
-    return Usage(
+    return WindowUsage(
         cores=cores,
         line=last["line"],
         seconds=round(seconds, 3),
@@ -164,7 +164,9 @@ def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
     return busy, steal, working_s
 
 
-def find_problems(usage: Usage, params: Mapping[str, Any], max_outside_pods: float | None = None) -> tuple[str, ...]:
+def find_problems(
+    usage: WindowUsage, params: Mapping[str, Any], max_outside_pods: float | None = None
+) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
     cores = {name: used for name, used in usage.cores.items() if used is not None}
     unread = [name for name in USED if name not in cores]

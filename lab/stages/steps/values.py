@@ -59,7 +59,7 @@ class StepContainer:
 
 
 @dataclass(frozen=True, slots=True)
-class Termination:
+class LastTermination:
     """The last termination of a container. Its source is the kubelet's log, or else the status."""
 
     event: Event
@@ -70,9 +70,9 @@ class Termination:
         return self.event.source or self.locate_status()
 
 
-def _find_termination(item: StepContainer) -> Termination | None:
+def _find_termination(item: StepContainer) -> LastTermination | None:
     event = item.pod.ending.terminations.get(item.listed.name)
-    return Termination(event, item.locate) if event else None
+    return LastTermination(event, item.locate) if event else None
 
 
 def _count_oom_kills(item: StepContainer) -> int | None:
@@ -99,7 +99,7 @@ def _compute_run_s(item: StepContainer) -> float | None:
 class GoneContainer:
     """A container of a pod that no longer exists."""
 
-    termination: Termination | None
+    termination: LastTermination | None
     logs: Sequence[Instance]
 
 
@@ -115,7 +115,7 @@ def _select_gone_containers(ending: Ending) -> dict[str, GoneContainer]:
     containers = {}
     for name in (*ending.terminations, *ending.logs):
         event = ending.terminations.get(name)
-        termination = Termination(event) if event else None
+        termination = LastTermination(event) if event else None
         containers[name] = GoneContainer(termination, ending.logs.get(name, ()))
     return containers
 
@@ -212,7 +212,7 @@ def _declare_resources(name: str) -> Field[NodeStatus]:
     return Field(name, lambda node: node.resources.get(name), lambda node: node.locate(name), shape=_describe_resources)
 
 
-TERMINATION = Record[Termination]([Field("exit_code", lambda ended: ended.event.exit_code, Termination.locate)])
+TERMINATION = Record[LastTermination]([Field("exit_code", lambda ended: ended.event.exit_code, LastTermination.locate)])
 SHUTDOWN_TIME = Record[Ending](
     [Field("shutdown_s", lambda ending: ending.shutdown_s, lambda ending: ending.source, unit="s", rule=SHUTDOWN)]
 )

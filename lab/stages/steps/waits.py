@@ -11,7 +11,7 @@ from lab.core.model import UsageError, WaitTimeout
 from lab.experiment import NODE, Experiment
 from lab.kubernetes.status import Status, read_status
 from lab.nodes.host import Deadline
-from lab.nodes.journal import Position
+from lab.nodes.journal import JournalPosition
 from lab.observe.kubelet_log import MARKS, parse_events, select_lines
 from lab.stages.common.context import StageContext, poll
 from lab.stages.steps.settling import SettleWatch
@@ -25,7 +25,7 @@ ENDED = re.compile(r"Tasks in \S*?([0-9a-f]{64})\S* are going to be killed")
 class Baseline:
     """The journal cursor, restart counts and evicted pods before an action, for detecting its effects."""
 
-    cursor: Position
+    cursor: JournalPosition
     restarts: Mapping[str, int]
     evicted: frozenset[str]
 

@@ -27,7 +27,7 @@ POD_TITLE = "(pod)"
 
 
 @dataclass(frozen=True, slots=True)
-class PodContainer:
+class WatchedPodContainer:
     """A container with its pod."""
 
     pod: WatchedPod
@@ -60,23 +60,23 @@ class PodContainer:
         return None if self.pod.invalid else value
 
 
-def _locate(name: str) -> Callable[[PodContainer], str]:
+def _locate(name: str) -> Callable[[WatchedPodContainer], str]:
     return lambda item: item.watched.sources.get(name, "")
 
 
-def _locate_usage(item: PodContainer) -> str:
+def _locate_usage(item: WatchedPodContainer) -> str:
     return item.watched.usage.source
 
 
-def _view_log(item: PodContainer) -> Mapping[str, Any] | None:
+def _view_log(item: WatchedPodContainer) -> Mapping[str, Any] | None:
     return None if item.pod.invalid else item.watched.log_view
 
 
-def _select_containers(pod: WatchedPod) -> dict[str, PodContainer]:
-    return {name: PodContainer(pod, container) for name, container in pod.containers.items()}
+def _select_containers(pod: WatchedPod) -> dict[str, WatchedPodContainer]:
+    return {name: WatchedPodContainer(pod, container) for name, container in pod.containers.items()}
 
 
-def _read_ended(item: PodContainer) -> str | None:
+def _read_ended(item: WatchedPodContainer) -> str | None:
     status = item.watched.status
     return status.last_termination.reason if status else None
 
@@ -121,7 +121,7 @@ def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
     return Extended(combined, _combine(extras)) if extras else combined
 
 
-CONTAINER = Record[PodContainer](
+CONTAINER = Record[WatchedPodContainer](
     [
         Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2),
         Field("restarts", lambda item: item.watched.restarts, _locate("restarts"), table_order=2),

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from lab.manifest.read import Text
+from lab.manifest.read import SourceText
 from lab.manifest.unevaluated import Reason, Unevaluated
 from lab.scan.gitlab.config import read_runners
 from lab.scan.gitlab.context import RunnerContext
@@ -24,7 +24,7 @@ def release(chart="gitlab-runner", values=None, **spec):
 
 def is_evaluated(obj, name="runner"):
     context = RunnerContext()
-    context.runners += read_runners(Text(RUNNER), "input", "ci", [obj])
+    context.runners += read_runners(SourceText(RUNNER), "input", "ci", [obj])
     return context.has_evaluated(Unevaluated(Reason.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
 
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from lab.stages.common.contention import MachineLoad, compute_load
 from lab.stages.cpu import window as cpu_window
-from lab.stages.cpu.window import Usage, find_problems, parse_window
+from lab.stages.cpu.window import WindowUsage, find_problems, parse_window
 from tests.conftest import ROOT
 
 PARAMS = {"window_s": 4, "interval_s": 1, "warmup_s": 1}
@@ -63,14 +63,14 @@ def make_files(samples: int = 5, **changed: Any) -> tuple[str, str]:
     return text, json.dumps({"snapshots": snapshots})
 
 
-def measured(**changed: Any) -> Usage:
+def measured(**changed: Any) -> WindowUsage:
     """Parse a window with some records changed."""
     window, _ = parse_window(*make_files(**changed), PARAMS)
     assert window is not None
     return window
 
 
-def usage(**changed: Any) -> Usage:
+def usage(**changed: Any) -> WindowUsage:
     """Return the measurements of a valid window, with some values changed."""
     return replace(VALID, **changed)
 
