@@ -8,7 +8,7 @@ from dataclasses import replace
 from lab.claims.reads import Read
 from lab.core.model import JSON
 from lab.experiment.schema import to_tuple
-from lab.experiment.substitution.decisions import COMMAND
+from lab.experiment.substitution.decisions import COMMAND_VALUES
 from lab.manifest.workloads import get_mapping
 
 _VALUES_BY_STATE = {
@@ -27,7 +27,7 @@ def trace_read(read: Read, steps: Sequence[JSON], first_container: str | None) -
     The ``output`` of ``exec = { pod = "web", container = "app" }`` belongs to that container. The ``duration_s`` of
     ``delete = "web"`` depends on the ``shutdown_s`` of that pod.
     """
-    if read.value not in (*COMMAND, "step.duration_s"):
+    if read.value not in (*COMMAND_VALUES, "step.duration_s"):
         return [read]
     sources = []
     for step in steps:
@@ -35,7 +35,7 @@ def trace_read(read: Read, steps: Sequence[JSON], first_container: str | None) -
         if read.step not in (None, name):
             continue
         found = list(_trace_command(step, first_container))
-        if read.value not in COMMAND:
+        if read.value not in COMMAND_VALUES:
             found += _trace_waits(step)
         sources += [replace(source, step=name) for source in found]
     return sources

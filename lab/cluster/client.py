@@ -23,7 +23,7 @@ PAGE = 500
 TIMEOUT_S = 120
 """Applies to the process, because --request-timeout disables the in-cluster configuration (kubernetes#93474)."""
 # Owners come before their dependents.
-RESOURCES = (
+API_RESOURCES = (
     ("apis/apps/v1", "deployments", "Deployment"),
     ("apis/apps/v1", "statefulsets", "StatefulSet"),
     ("apis/apps/v1", "daemonsets", "DaemonSet"),
@@ -154,7 +154,7 @@ class ClusterReader:
 
         A workload is skipped if its controller, which has the same template, was listed.
         """
-        for api, resource, kind in RESOURCES:
+        for api, resource, kind in API_RESOURCES:
             try:
                 yield from self._list_resource(api, resource, kind)
             except KubectlError as error:

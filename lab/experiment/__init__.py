@@ -31,14 +31,24 @@ from lab.experiment.loads import build_command
 from lab.experiment.mistakes import list_invalid_quantities
 from lab.experiment.program import Program
 from lab.experiment.render import render_objects, render_pod
-from lab.experiment.schema import NAMESPACE, POD, CasesFile, Load, NodeSettings, Preset, StageSettings, Step, to_tuple
+from lab.experiment.schema import (
+    NAMESPACE,
+    POD_TEMPLATE,
+    CasesFile,
+    Load,
+    NodeSettings,
+    Preset,
+    StageSettings,
+    Step,
+    to_tuple,
+)
 from lab.experiment.services import list_reachable_hosts
 from lab.experiment.substitution.draft import Substituted
 from lab.experiment.substitution.table import NODE, substitute
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
 from lab.manifest.yaml_values import read_values
 
-__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD", "Experiment", "find_folder"]
+__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD_TEMPLATE", "Experiment", "find_folder"]
 
 TEMPLATES = Path(__file__).resolve().parent / "templates"
 
@@ -146,7 +156,7 @@ class Experiment:
             folder=folder,
             results=folder / "results",
             cases=built_in | cases,
-            pods=tuple(name for name, case in cases.items() if case.template == POD),
+            pods=tuple(name for name, case in cases.items() if case.template == POD_TEMPLATE),
             stages=file.stages,
             kubelet=file.kubelet,
             node=file.node,
@@ -316,7 +326,7 @@ class Experiment:
             scoped_kinds += CONFIG_KINDS
         index = {}
         for name, case in self.cases.items():
-            if case.template == POD or name in HELPERS:
+            if case.template == POD_TEMPLATE or name in HELPERS:
                 continue
             objects = case.objects or [yaml.safe_load(self.render(name))]
             for obj in objects:

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import unquote
 
-MAX_DEPTH = 10
+MAX_DECODINGS = 10
 """Every layer doubles the backslashes, so a quotation mark at this depth has more than a thousand."""
 _INVALID = "\N{REPLACEMENT CHARACTER}"
 _LETTERS = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
@@ -83,7 +83,7 @@ def normalize(text: str) -> str:
 def list_readings(text: str) -> Iterator[DecodedText]:
     """Yield the text as it is and after each layer of quoting is undone, each also as a URL and as HTML."""
     layer = DecodedText(text)
-    for _ in range(MAX_DEPTH + 1):
+    for _ in range(MAX_DECODINGS + 1):
         yield layer.rewrite(_IRREGULAR, _regularize)
         as_url = layer.rewrite(_PERCENT, lambda match: unquote(match[0]))
         as_html = layer.rewrite(_ENTITY, lambda match: html.unescape(match[0]))

@@ -25,7 +25,7 @@ The script uses only shell builtins: with a CPU limit of 10m, starting a process
 """
 READ_TWICE = "dd of=/file bs=1M seek={mib} count=0; dd if=/file of=/dev/null bs=1M; dd if=/file of=/dev/null bs=1M; "
 """The file is sparse: it fills the page cache without disk writes."""
-WRITE = (
+WRITE_SCRIPT = (
     "error=$(exec 2>&1; busybox mkdir -p {path} && dd if=/dev/zero bs=64k count={blocks} status=none >>{file}) || "
     '{{ echo "lab-write ${{error:-failed}}" >>/dev/termination-log; exit 1; }}; '
     "echo lab-write done >>/dev/termination-log; "
@@ -52,7 +52,7 @@ def build_command(load: Load) -> list[str]:
         # READ_TWICE sets the size of /file, so the two loads can share it only if they agree.
         name = "file" if load.write_mib == load.file_mib else "written"
         file = posixpath.join(load.write_path, name)
-        script = WRITE.format(path=load.write_path, file=file, blocks=load.write_mib * 16) + script
+        script = WRITE_SCRIPT.format(path=load.write_path, file=file, blocks=load.write_mib * 16) + script
     if load.busy or load.memory_mib or load.file_mib or load.write_mib:
         return ["sh", "-c", script]
     return last.split()

@@ -13,7 +13,7 @@ from lab.experiment.mistakes import find_quantity_error
 from lab.manifest.yaml_values import MAX_DEPTH, load_limited
 from lab.nodes import kernel_parameters
 
-POD = "pod.yaml.j2"
+POD_TEMPLATE = "pod.yaml.j2"
 NAMESPACE = "lab"
 ACTIONS = ("apply", "delete", "resize", "press", "release", "wait", "kubelet", "upgrade", "exec", "patch", "restart")
 
@@ -75,7 +75,7 @@ class TemplateCase(ManifestCase, frozen=True):
     """``[cases.NAME]`` of an object that is rendered from a template."""
 
     name: str = ""
-    template: str = POD
+    template: str = POD_TEMPLATE
     namespace: str = NAMESPACE
     pod_resources: dict[Literal["requests", "limits"], JSON] | None = None
     requests: JSON | None = None

@@ -12,7 +12,7 @@ from lab.core.model import JSON, UsageError
 from lab.experiment.schema import Patch
 from lab.manifest.workloads import drop_nulls, get_mapping
 
-FIELDS = ("data", "stringData")
+SECRET_FIELDS = ("data", "stringData")
 _SECRET = re.compile(r"secrets?(?:\.[\w.]*)?/(.+)", re.IGNORECASE)
 """The ways in which kubectl lets one name a Secret."""
 _Convert = Callable[[str, str, Any], Any]
@@ -50,7 +50,7 @@ def _list_entries(objects: Iterable[JSON]) -> Iterator[tuple[str, str, str, Any]
     secrets = [drop_nulls(obj) for obj in objects if obj.get("kind") == "Secret"]
     for secret in secrets:
         name = str(get_mapping(secret, "metadata").get("name"))
-        for field in FIELDS:
+        for field in SECRET_FIELDS:
             for key, value in get_mapping(secret, field).items():
                 yield name, field, key, value
 
@@ -109,7 +109,7 @@ def _convert_operation(operation: Any, convert: _Convert) -> Any:
 
 def _convert_part(part: Any, path: list[str], convert: _Convert) -> Any:
     """Convert the values in the part of a Secret at ``path``. Null removes a key, and ``$patch`` is a directive."""
-    is_elsewhere = bool(path) and path[0] not in FIELDS
+    is_elsewhere = bool(path) and path[0] not in SECRET_FIELDS
     if is_elsewhere or part is None or "$patch" in path:
         return part
     if isinstance(part, dict) and len(path) < 2:

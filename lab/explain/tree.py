@@ -13,9 +13,9 @@ from lab.rules.expected import CLASS, CONTAINER, SLICE, Branch, Key, PodTree
 if TYPE_CHECKING:
     from lab.observe.node import ObservedPod
 
-VOLUME = "memory volume "
+VOLUME_PREFIX = "memory volume "
 VARIABLE = "$"
-ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME, VARIABLE)
+ALWAYS_SHOWN = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM, VOLUME_PREFIX, VARIABLE)
 """Prefixes of row names. Other cgroup files are shown only if they are set."""
 UNSET = ("0", "max", None)
 
@@ -33,7 +33,7 @@ def build_observed(pod: ObservedPod) -> PodTree:
     volumes = {}
     for name, sizes in pod.inside.volumes.items():
         size_mib = sizes["size_mib"].value
-        volumes[f"{VOLUME}{name}"] = None if size_mib is None else f"{size_mib:g} MiB"
+        volumes[f"{VOLUME_PREFIX}{name}"] = None if size_mib is None else f"{size_mib:g} MiB"
     parent = None
     if pod.slice is not None:
         _, _, suffix = pod.slice.rpartition("kubepods")

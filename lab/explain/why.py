@@ -47,7 +47,7 @@ from lab.rules.reasons import CLASSES, Clause, Reason, explain_class
 from lab.rules.validation import find_resource_errors, find_validation_errors, find_version_errors
 from lab.rules.volumes import find_oversized_volumes
 
-RELEASES = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
+RELEASES_FILE = Path(__file__).parent.parent / "kubernetes" / "releases.toml"
 FINISHED = ("Succeeded", "Failed")
 _UNUSUAL_QUANTITY = 987_001
 """Stands for a placeholder, which must not equal a written quantity by accident."""
@@ -55,7 +55,7 @@ _UNUSUAL_QUANTITY = 987_001
 
 def list_known_minors() -> tuple[int, ...]:
     """Return the minor versions of the pinned releases."""
-    releases = tomllib.loads(RELEASES.read_text(encoding="utf-8"))
+    releases = tomllib.loads(RELEASES_FILE.read_text(encoding="utf-8"))
     return parse_minors(",".join(releases["upstream"]))
 
 

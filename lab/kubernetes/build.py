@@ -26,7 +26,7 @@ Progress = Callable[[str], None]
 TICK_S = 20.0
 CPU_S = 850.0
 """The typical CPU time of a build."""
-PACKAGES = 2750
+PACKAGE_COUNT = 2750
 """The number of packages that `go build -v` prints."""
 
 ADDON_CPU_S = 200.0
@@ -83,7 +83,7 @@ func main() {
 }
 """
 
-COREDNS = """\
+COREDNS_MAIN = """\
 package main
 
 import (
@@ -137,7 +137,7 @@ def build_coredns(version: str, target: Path, cache: Path, progress: Progress) -
         source = _download_module(go, f"{module}@{version}", folder, progress)
         go_mod = (source / "go.mod").read_text()
         _write_module(folder, _wrap_module(go_mod, module, version), source)
-        (folder / "main.go").write_text(COREDNS)
+        (folder / "main.go").write_text(COREDNS_MAIN)
         args = ["-ldflags", "-s -w", "-o", str(target), "."]
         _build_addon(go, args, folder, f"CoreDNS {version}", progress)
 
@@ -180,7 +180,7 @@ def count_packages(stderr: str) -> int:
 
 def estimate_percent(stderr: str) -> int:
     """Estimate the progress of a build of Kubernetes."""
-    return min(99, 100 * count_packages(stderr) // PACKAGES)
+    return min(99, 100 * count_packages(stderr) // PACKAGE_COUNT)
 
 
 def extract_etcd(_version: str, target: Path, cache: Path, progress: Progress) -> None:

@@ -14,7 +14,7 @@ FATAL = re.compile(
     # k3s logs this, and then stops its components, which log errors of their own.
     r"|Shutdown request received"
 )
-ERROR = re.compile(r'^E\d{4} |level=error|"level":"error"')
+ERROR_LINE = re.compile(r'^E\d{4} |level=error|"level":"error"')
 HARMLESS = re.compile(r'msg="(Remotedialer proxy error|Failed to connect to proxy)')
 """A healthy k3s logs these every three seconds: its agent dials the advertised address, and the API is on loopback."""
 KLOG_HEADER = re.compile(r"\A[EF]\d{4} [\d:.]+ +\d+ \S+:\d+\] ")
@@ -28,7 +28,7 @@ NODE_ADVICE = {
     r"address already in use": "Another program took the port. Repeat the run, which chooses other ports.",
     r"cannot allocate memory|out of memory": "Check the free memory.",
 }
-ADVICE = {
+ADVICE_BY_PATTERN = {
     **NODE_ADVICE,
     r"feature.gate|depends on features": "Check --gate and --gate-leg.",
     r"kubelet config": "Check [kubelet] and the steps in cases.toml.",
@@ -60,7 +60,7 @@ def explain_delay(component: str, log: str) -> str:
         if UNIT_TIMED_OUT in line:
             break
         lines.append(line)
-    if error := _find_last_entry(lines, ERROR):
+    if error := _find_last_entry(lines, ERROR_LINE):
         return f"{component} did not become ready. Its last error: {error}"
     return f"{component} did not become ready, and logged no error."
 
@@ -81,7 +81,7 @@ def find_last_error(log: str) -> str:
     for index, line in enumerate(lines):
         if CRASH.match(line):
             return "\n".join(lines[index : index + EXCERPT_LINES])
-    return _find_last_entry(lines, FATAL) or _find_last_entry(lines, ERROR)
+    return _find_last_entry(lines, FATAL) or _find_last_entry(lines, ERROR_LINE)
 
 
 def select_last_start(log: str) -> list[str]:
@@ -120,7 +120,7 @@ def _find_signal(lines: Sequence[str], exit_status: int | None) -> str:
 
 
 def _advise(error: str) -> str:
-    for pattern, advice in ADVICE.items():
+    for pattern, advice in ADVICE_BY_PATTERN.items():
         if re.search(pattern, error, re.IGNORECASE):
             return advice
     return ""

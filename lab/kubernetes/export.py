@@ -8,7 +8,7 @@ from pathlib import Path
 
 from lab.core.model import Cell, UsageError
 from lab.kubernetes import addons, distro
-from lab.kubernetes.releases import COMPONENTS, Releases
+from lab.kubernetes.releases import KUBERNETES_COMPONENTS, Releases
 from lab.nodes import artifacts
 from lab.nodes.host import compute_sha256
 
@@ -27,7 +27,7 @@ def export_binaries(releases: Releases, cells: Sequence[Cell], folder: Path, wit
         if product.binary in binaries.sha256:
             paths = {product.binary: f"{product.binary}-{binaries.version}-linux-amd64"}
         else:
-            paths = {name: f"{binaries.version}/{name}" for name in COMPONENTS}
+            paths = {name: f"{binaries.version}/{name}" for name in KUBERNETES_COMPONENTS}
         for name, path in paths.items():
             if compute_sha256(binaries[name]) != binaries.sha256[name]:
                 raise UsageError(f"{binaries[name]} has changed since it was cached; delete {binaries.folder}")

@@ -17,7 +17,7 @@ from lab.kubernetes import pressure
 from lab.kubernetes.contract import KUBELET_VERBOSITY, PROJECT_FOLDER, SANDBOX_IMAGE, Cluster, Distro, place_scripts
 from lab.kubernetes.gates import format_gate_flags, resolve_gates
 from lab.kubernetes.kubectl import Kubectl, parse_object
-from lab.kubernetes.kubelet_fields import LAST_LISTED, explain_unknown_fields, find_unlisted_fields
+from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, explain_unknown_fields, find_unlisted_fields
 from lab.kubernetes.node_check import NodeCheck, start_units
 from lab.kubernetes.node_facts import split_sections
 from lab.kubernetes.readback import collect_facts, read_back
@@ -28,7 +28,7 @@ from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, Host, put_texts
 from lab.nodes.local import processes
 
-RELEASE = Product(
+K3S_PRODUCT = Product(
     name="k3s",
     address="https://github.com/k3s-io/k3s/releases/download",
     binary="k3s",
@@ -40,7 +40,7 @@ BIN = f"{PROJECT_FOLDER}/bin"
 SCRIPTS = f"{PROJECT_FOLDER}/node-scripts"
 CREDENTIALS = f"{PROJECT_FOLDER}/credentials"
 DATA = "/var/lib/rancher/k3s"
-SOCKET = "/run/k3s/containerd/containerd.sock"
+CONTAINERD_SOCKET = "/run/k3s/containerd/containerd.sock"
 START_S = 600.0
 
 CONFIG: Mapping[str, Any] = {
@@ -78,8 +78,8 @@ class K3s(Distro):
     def _release(self) -> Product:
         arch = self._architecture()
         if arch == "amd64":
-            return RELEASE
-        return replace(RELEASE, arch=arch, binary=f"k3s-{arch}", file=f"k3s-{arch}", hashes=f"sha256sum-{arch}.txt")
+            return K3S_PRODUCT
+        return replace(K3S_PRODUCT, arch=arch, binary=f"k3s-{arch}", file=f"k3s-{arch}", hashes=f"sha256sum-{arch}.txt")
 
     def products(self, cell: Cell) -> list[tuple[Product, str]]:
         """See :class:`lab.kubernetes.contract.Distro`."""
@@ -96,7 +96,7 @@ class K3s(Distro):
     ) -> Cluster:
         """See :class:`lab.kubernetes.contract.Distro`."""
         assert not isolated, "real images are rejected for k3s before a node starts"
-        if cell.minor <= LAST_LISTED:
+        if cell.minor <= LAST_LISTED_MINOR:
             _check_fields(cell, kubelet, {})
         host = node.host
         gates = {component: resolve_gates(cell, component) for component in GATED_COMPONENTS}
@@ -127,7 +127,7 @@ class K3s(Distro):
             control_plane="in the k3s process",
             binaries=self._releases.get(self._release, cell.version),
         )
-        if cell.minor > LAST_LISTED:
+        if cell.minor > LAST_LISTED_MINOR:
             reported = parse_object(raw_output["configz.json"])["kubeletconfig"]
             _check_fields(cell, kubelet, reported)
         return Cluster(
@@ -202,7 +202,7 @@ def _start(node: Node, check: NodeCheck) -> None:
 def _import_lab_images(host: Host) -> None:
     busybox = f"{BIN}/busybox"
     host.run(Command(argv=("sh", f"{SCRIPTS}/k3s_busybox.sh", busybox), timeout_s=START_S))
-    ctr = (f"{BIN}/ctr", "--address", SOCKET)
+    ctr = (f"{BIN}/ctr", "--address", CONTAINERD_SOCKET)
     argv = ("python3", "-B", f"{SCRIPTS}/oci_image.py", busybox, *ctr)
     host.run(Command(argv=argv, timeout_s=120))
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 _ADDED = tomllib.loads((Path(__file__).parent / "kubelet_fields.toml").read_text())
-LAST_LISTED = max(map(int, _ADDED))
+LAST_LISTED_MINOR = max(map(int, _ADDED))
 """The newest minor version whose fields are listed."""
 LENIENT_DECODING = "Using lenient decoding as strict decoding failed"
 """The kubelet logs this for its configuration file (pkg/kubelet/kubeletconfig/util/codec), but not for a drop-in."""

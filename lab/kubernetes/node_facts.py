@@ -19,7 +19,7 @@ UNKNOWN_GATES = "gates-unknown.json"
 KERNEL_LACKS = "kernel-lacks.txt"
 """The raw file that names the features which an outdated kernel lacks. Usually absent."""
 
-KUBELET = r"^Kubernetes (v\S+)$"
+KUBELET_VERSION_PATTERN = r"^Kubernetes (v\S+)$"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,7 +69,7 @@ def parse_node_facts(text: str) -> NodeFacts:
         cgroup_mode="v2" if cgroup_type == "cgroup2fs" else cgroup_type,
         containerd=extract("containerd", r"\bv?(\d+\.\d+\.\d+\S*)"),
         runc=extract("runc", r"^runc version (\d+\.\d+\.\d+[^\s+]*)"),
-        kubelet=extract("kubelet", KUBELET),
+        kubelet=extract("kubelet", KUBELET_VERSION_PATTERN),
         kubelet_sha256=extract("kubelet-sha256", r"^([0-9a-f]{64})\b"),
         text=text,
     )
@@ -77,7 +77,7 @@ def parse_node_facts(text: str) -> NodeFacts:
 
 def parse_kubelet_version(text: str) -> str:
     """Return the kubelet version in the output of ``node_facts.sh``, or raise ParseError."""
-    return _extract(split_sections(text), "kubelet", KUBELET)
+    return _extract(split_sections(text), "kubelet", KUBELET_VERSION_PATTERN)
 
 
 def _extract(bodies: Mapping[str, str], name: str, pattern: str) -> str:

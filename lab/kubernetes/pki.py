@@ -11,7 +11,7 @@ import trustme
 
 from lab.core.model import register_secret
 
-SUBJECTS: Mapping[str, tuple[str, str]] = {
+CERTIFICATE_SUBJECTS: Mapping[str, tuple[str, str]] = {
     "apiserver": ("kube-apiserver", "system:masters"),
     "admin": ("lab-admin", "system:masters"),
     "scheduler": ("system:kube-scheduler", "lab"),
@@ -38,7 +38,7 @@ class Pki:
             "ca.key": _decode(authority.private_key_pem),
         }
         register_secret(texts["ca.key"])
-        for subject, (name, group) in SUBJECTS.items():
+        for subject, (name, group) in CERTIFICATE_SUBJECTS.items():
             pair = authority.issue_cert("localhost", "127.0.0.1", *addresses, common_name=name, organization_name=group)
             texts[f"{subject}.crt"] = _decode(pair.cert_chain_pems[0])
             texts[f"{subject}.key"] = _decode(pair.private_key_pem)

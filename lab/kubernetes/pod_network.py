@@ -51,7 +51,7 @@ table ip lab-routes {{
 
 # The node may connect to pods, as probes do, and pods to the Service of CoreDNS.
 # Rejecting instead of dropping spares a program its connection timeout.
-FIREWALL = f"""\
+FIREWALL_SCRIPT = f"""\
 set -e
 nft -f - <<EOF
 table ip lab {{
@@ -88,7 +88,7 @@ EOF
 
 def install_firewall(host: Host) -> None:
     """Let pods connect only to each other. Raise CommandError if the kernel rejects a rule."""
-    host.run(Command(argv=("sh", "-c", FIREWALL)))
+    host.run(Command(argv=("sh", "-c", FIREWALL_SCRIPT)))
 
 
 def install_routes(host: Host) -> None:

@@ -34,7 +34,7 @@ from lab.nodes.host import compute_sha256
 Progress = Callable[[str], None]
 
 KNOWN = tomllib.loads((Path(__file__).parent / "releases.toml").read_text())
-COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet")
+KUBERNETES_COMPONENTS = ("kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubectl", "kubelet")
 ARCH = "linux-amd64"
 
 
@@ -175,11 +175,11 @@ class Releases:
 
         The hash of the binaries replaces the git suffix, so that every build is a separate cell.
         """
-        missing = [name for name in COMPONENTS if not (folder / name).is_file()]
+        missing = [name for name in KUBERNETES_COMPONENTS if not (folder / name).is_file()]
         if missing:
             targets = " ".join(f"cmd/{name}" for name in missing)
             raise UsageError(f"{folder} lacks {', '.join(missing)}; in the source tree: make WHAT='{targets}'")
-        sha256 = {name: compute_sha256(folder / name) for name in COMPONENTS}
+        sha256 = {name: compute_sha256(folder / name) for name in KUBERNETES_COMPONENTS}
         output = self._ask_version(folder.absolute() / "kubelet")
         checksums = "".join(sha256.values())
         digest = hashlib.sha256(checksums.encode()).hexdigest()[:8]
@@ -188,10 +188,10 @@ class Releases:
             raise UsageError(f"{folder}/kubelet --version printed {output.strip()!r}, not a Kubernetes version")
         version = f"{release[0]}+{digest}"
         entry = self._locate_entry(KUBERNETES, version)
-        if _find_damaged(entry) or not all((entry / name).exists() for name in COMPONENTS):
+        if _find_damaged(entry) or not all((entry / name).exists() for name in KUBERNETES_COMPONENTS):
             shutil.rmtree(entry, ignore_errors=True)
             entry.mkdir(parents=True)
-            for name in COMPONENTS:
+            for name in KUBERNETES_COMPONENTS:
                 (entry / name).symlink_to((folder / name).absolute())
             _write_origin(entry, "own", sha256)
         return version
@@ -323,7 +323,7 @@ class Releases:
             verify(self._artifacts, single)
             shutil.copyfile(single, entry / product.binary)
         else:
-            names = (product.binary,) if product.file else COMPONENTS
+            names = (product.binary,) if product.file else KUBERNETES_COMPONENTS
             for name in names:
                 verify(self._artifacts, folder / name)
                 shutil.copyfile(folder / name, entry / name)
@@ -331,7 +331,7 @@ class Releases:
     def _fetch(self, entry: Path, product: Product, version: str) -> None:
         """Download the official release and verify its published SHA-256."""
         if not product.file:
-            for name in COMPONENTS:
+            for name in KUBERNETES_COMPONENTS:
                 url = product.locate(f"bin/linux/amd64/{name}", version)
                 download_verified(url, f"{url}.sha256", entry / name, self._progress)
             return
@@ -371,7 +371,7 @@ def _explain_unavailable(product: Product, version: str) -> str:
 def _complete_entry(entry: Path, origin: str) -> None:
     """Link the components to a multi-call binary, make all files executable and record their checksums."""
     if (entry / KUBERNETES.binary).exists():
-        for name in COMPONENTS:
+        for name in KUBERNETES_COMPONENTS:
             (entry / name).symlink_to(KUBERNETES.binary)
     paths = sorted(entry.iterdir())
     for path in paths:

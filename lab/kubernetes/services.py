@@ -19,18 +19,18 @@ from lab.kubernetes.pod_network import DNS_ADDRESS, SUBNET
 from lab.nodes.host import Command, Deadline, Host, put_texts, wait_until
 from lab.nodes.local.network import NODE_ADDRESS
 
-COMPONENTS = ("kube-proxy", "coredns")
-UNITS = tuple(f"lab-{component}" for component in COMPONENTS)
-KUBELET: Mapping[str, Any] = {"clusterDNS": [DNS_ADDRESS], "clusterDomain": DOMAIN}
-SETTINGS = "/etc/lab"
-START_S = 180.0
+SERVICE_COMPONENTS = ("kube-proxy", "coredns")
+UNITS = tuple(f"lab-{component}" for component in SERVICE_COMPONENTS)
+KUBELET_DNS: Mapping[str, Any] = {"clusterDNS": [DNS_ADDRESS], "clusterDomain": DOMAIN}
+CONFIG_FOLDER = "/etc/lab"
+SERVICES_START_S = 180.0
 
 COREFILE = f"""\
 {{zones}} {{{{
     bind {NODE_ADDRESS}
     errors
     kubernetes {DOMAIN} in-addr.arpa ip6.arpa {{{{
-        kubeconfig {SETTINGS}/coredns.kubeconfig
+        kubeconfig {CONFIG_FOLDER}/coredns.kubeconfig
         pods insecure
         ttl 30
     }}}}
@@ -68,7 +68,7 @@ endpoints: [{{addresses: [{NODE_ADDRESS}], nodeName: {NODE}}}]
 ports: [{{name: dns, port: 53, protocol: UDP}}, {{name: dns-tcp, port: 53, protocol: TCP}}]
 """
 
-START = f"""\
+START_SCRIPT = f"""\
 set -e
 # Replies between two pods cross only the bridge, and must still be translated. User-Mode Linux has this built in.
 [ -e /proc/sys/net/bridge ] || modprobe br_netfilter
@@ -77,20 +77,20 @@ run() {{
     shift
     systemd-run --quiet --unit="lab-$name" --property=OOMScoreAdjust=-997 "{FOLDER}/$name" "$@"
 }}
-run kube-proxy --kubeconfig={SETTINGS}/kube-proxy.kubeconfig --hostname-override={NODE} --cluster-cidr={SUBNET} \\
+run kube-proxy --kubeconfig={CONFIG_FOLDER}/kube-proxy.kubeconfig --hostname-override={NODE} --cluster-cidr={SUBNET} \\
     --proxy-mode=iptables --conntrack-max-per-core=0
-run coredns -conf {SETTINGS}/Corefile
+run coredns -conf {CONFIG_FOLDER}/Corefile
 """
 
 
 def start(host: Host, kubectl: Kubectl, kubeconfigs: Mapping[str, str], *, isolated: bool) -> None:
     """Start both components without waiting. ``kubeconfigs`` has the credentials of each."""
     kubectl.apply(OBJECTS)
-    texts = {f"{SETTINGS}/Corefile": (render_corefile(isolated=isolated), 0o644)}
-    for component in COMPONENTS:
-        texts[f"{SETTINGS}/{component}.kubeconfig"] = (kubeconfigs[component], 0o600)
+    texts = {f"{CONFIG_FOLDER}/Corefile": (render_corefile(isolated=isolated), 0o644)}
+    for component in SERVICE_COMPONENTS:
+        texts[f"{CONFIG_FOLDER}/{component}.kubeconfig"] = (kubeconfigs[component], 0o600)
     put_texts(host, texts)
-    host.run(Command(argv=("sh", "-c", START)))
+    host.run(Command(argv=("sh", "-c", START_SCRIPT)))
 
 
 def render_corefile(*, isolated: bool) -> str:
@@ -110,9 +110,9 @@ def wait_ready(host: Host, check_processes: Callable[[], None]) -> None:
         return result.exit_status == 0, result.stdout.strip()
 
     try:
-        wait_until("cluster DNS", probe, Deadline.after(START_S), interval_s=0.3)
+        wait_until("cluster DNS", probe, Deadline.after(SERVICES_START_S), interval_s=0.3)
     except WaitTimeout as error:
         causes = []
-        for component, unit in zip(COMPONENTS, UNITS, strict=True):
+        for component, unit in zip(SERVICE_COMPONENTS, UNITS, strict=True):
             causes.append(explain_delay(component, read_log(host, unit)))
         raise WaitTimeout("\n".join([*causes, str(error)])) from error

@@ -11,7 +11,7 @@ from typing import Any
 
 from lab.kubernetes import pod_network
 from lab.kubernetes.contract import KUBELET_VERBOSITY, SANDBOX_IMAGE
-from lab.kubernetes.pki import SUBJECTS
+from lab.kubernetes.pki import CERTIFICATE_SUBJECTS
 from lab.nodes.local import network
 
 CREDENTIALS = "/etc/lab"
@@ -26,7 +26,7 @@ version = 3
     SystemdCgroup = true
 """
 
-KUBELET: Mapping[str, Any] = {
+UPSTREAM_KUBELET: Mapping[str, Any] = {
     # Every authenticated client is authorized, so only the lab's certificates may authenticate, and no tokens.
     "authentication": {
         "anonymous": {"enabled": False},
@@ -42,12 +42,12 @@ KUBELET: Mapping[str, Any] = {
 }
 
 KUBELET_WITH_TOKENS: Mapping[str, Any] = {
-    "authentication": {**KUBELET["authentication"], "webhook": {"enabled": True}},
+    "authentication": {**UPSTREAM_KUBELET["authentication"], "webhook": {"enabled": True}},
     "authorization": {"mode": "Webhook"},
 }
 """Those of a stock kubelet, which asks the API server. A measurement must not depend on that: steps restart it."""
 
-_KUBELET_USER, _ = SUBJECTS["kubelet"]
+_KUBELET_USER, _ = CERTIFICATE_SUBJECTS["kubelet"]
 READER_BINDING = f"""\
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -10,7 +10,7 @@ from typing import Any
 from lab.core.model import JSON
 from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in, list_mappings
 
-POD_NAME = "statefulset.kubernetes.io/pod-name"
+POD_NAME_LABEL = "statefulset.kubernetes.io/pod-name"
 POD_INDEX = "apps.kubernetes.io/pod-index"
 JOB_NAMES = ("batch.kubernetes.io/job-name", "job-name")
 COMPLETION_INDEX = "batch.kubernetes.io/job-completion-index"
@@ -61,7 +61,7 @@ def _get_name(workload: Workload) -> str:
 def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
     ordinal = get_mapping(stateful_set, "ordinals").get("start") or 0
     name = f"{set_name}-{ordinal}"
-    _update(pod["metadata"], "labels", {POD_NAME: name, POD_INDEX: str(ordinal)})
+    _update(pod["metadata"], "labels", {POD_NAME_LABEL: name, POD_INDEX: str(ordinal)})
     spec = pod["spec"]
     spec["hostname"] = name
     spec.pop("subdomain", None)
@@ -73,7 +73,7 @@ def _add_ordinal(pod: JSON, set_name: str, stateful_set: Object) -> None:
         if volume.get("name") in claims:
             volume["persistentVolumeClaim"] = {"claimName": f"{volume.get('name')}-{name}"}
     for reference in _find_name_references(spec):
-        reference["fieldPath"] = f"metadata.labels['{POD_NAME}']"
+        reference["fieldPath"] = f"metadata.labels['{POD_NAME_LABEL}']"
 
 
 def _add_job(pod: JSON, job_name: str, job: Object) -> None:

@@ -18,7 +18,7 @@ CREATES_PODS = re.compile(
     r"|kind\"? *[:=] *[\"']?(?:Pod|Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)\b"
 )
 """Text in any language that matches may create or patch pods."""
-RELEASES = ("HelmRelease", "HelmChart", "HelmChartConfig")
+HELM_RELEASE_KINDS = ("HelmRelease", "HelmChart", "HelmChartConfig")
 
 _ADMISSION = re.compile(
     r"admissionregistration\.k8s\.io/\w+(?:WebhookConfiguration|Policy)|(?:policies\.)?kyverno\.io/\w*Policy"

@@ -262,14 +262,14 @@ class Walker:
             self._skip_object(item, Reason.ADMISSION, self._dry_run)
             return []
         whole = []
-        if kind and kind not in fragments.RELEASES:
+        if kind and kind not in fragments.HELM_RELEASE_KINDS:
             whole = [match for match in matches if not fragments.is_patch(match)]
         unknown = list(find_unknown_fields(obj, kind))
         # `lab why` and `lab try` reject such a workload instead.
         if is_evaluated or not whole:
             for path, message in unknown:
                 self.skip_field(item, item.line(path), message)
-        if kind in fragments.RELEASES:
+        if kind in fragments.HELM_RELEASE_KINDS:
             self._skip_release(item)
         elif not is_context and not unknown:
             has_patches = len(whole) < len(matches)

@@ -14,7 +14,7 @@ from lab.core.model import UsageError
 from lab.nodes.host import compute_sha256
 
 CHECKSUMS = "SHA256SUMS"
-ADVICE = "copy the folder again, or export it again with `lab fetch VERSIONS --to FOLDER`"
+EXPORT_ADVICE = "copy the folder again, or export it again with `lab fetch VERSIONS --to FOLDER`"
 
 
 def read_checksums(folder: Path) -> dict[str, str]:
@@ -31,9 +31,9 @@ def verify(folder: Path, path: Path, *, required: bool = False) -> None:
     expected = read_checksums(folder).get(path.relative_to(folder).as_posix())
     if expected is None:
         if required:
-            raise UsageError(f"{path} has no checksum in {folder / CHECKSUMS}; {ADVICE}")
+            raise UsageError(f"{path} has no checksum in {folder / CHECKSUMS}; {EXPORT_ADVICE}")
     elif compute_sha256(path) != expected.lower():
-        raise UsageError(f"{path} does not match its checksum in {CHECKSUMS}; {ADVICE}")
+        raise UsageError(f"{path} does not match its checksum in {CHECKSUMS}; {EXPORT_ADVICE}")
 
 
 @contextmanager
@@ -59,7 +59,7 @@ def unpack(archive: Path, target: Path) -> None:
         for member in tar:
             # Extraction filters need Python 3.11.4, which Debian 12 lacks.
             if not member.isfile() or not re.fullmatch(r"\w[\w.+-]*", member.name):
-                raise UsageError(f"{archive} has the unexpected entry {member.name!r}; {ADVICE}")
+                raise UsageError(f"{archive} has the unexpected entry {member.name!r}; {EXPORT_ADVICE}")
             partial.mkdir(exist_ok=True)
             tar.makefile(member, partial / member.name)
             (partial / member.name).chmod(member.mode & 0o755)

@@ -21,7 +21,7 @@ from typing import IO, Protocol, TypeVar
 
 from lab.core.model import CommandError, NodeError, WaitTimeout
 
-NOT_FOUND = 127
+COMMAND_NOT_FOUND = 127
 NOT_EXECUTABLE = 126
 """Shell exit statuses for a missing or non-executable command (POSIX, Shell Command Language, 2.8.2)."""
 ERROR_LINES = 20
@@ -141,7 +141,7 @@ class LocalHost:
         except subprocess.TimeoutExpired as error:
             raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}") from error
         except (FileNotFoundError, PermissionError) as error:
-            status = NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_EXECUTABLE
+            status = COMMAND_NOT_FOUND if isinstance(error, FileNotFoundError) else NOT_EXECUTABLE
             out = b""
             err = f"{command.argv[0]}: {error.strerror}\n".encode()
         except OSError as error:

@@ -34,7 +34,7 @@ TCP_TIMEOUT_S = 30
 """The timeout for unacknowledged TCP data on Linux. Elsewhere, the system's or the command's timeout applies."""
 UPLOAD_S = 1800.0
 """Long enough for 75 MB binaries on a slow link. The TCP timeout detects a dead link sooner."""
-RETRY_DELAYS_S = (1.0, 5.0, 15.0)
+SSH_RETRY_DELAYS_S = (1.0, 5.0, 15.0)
 """Delays between retries of a repeatable command after a lost connection."""
 
 
@@ -252,7 +252,7 @@ class SshHost:
     def _run_with_retries(self, command: Command) -> tuple[int, bytes, bytes]:
         if not command.repeatable:
             return self._run_once(command)
-        for delay_s in RETRY_DELAYS_S:
+        for delay_s in SSH_RETRY_DELAYS_S:
             try:
                 return self._run_once(command)
             except TransportError as error:

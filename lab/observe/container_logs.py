@@ -19,7 +19,7 @@ from lab.core.partial_text import (
 from lab.observe.inside import Sourced
 from lab.observe.lines import Record, parse_records
 
-FILE = "logs.jsonl"
+LOGS_FILE = "logs.jsonl"
 TAIL_LINES = 50
 MAX_NAMES = 200
 """The limits of ``pod_watch.py``."""

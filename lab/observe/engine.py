@@ -16,7 +16,7 @@ from lab.manifest.workloads import Object, get_mapping, list_mappings
 from lab.observe.timeline import Event
 from lab.rules.quantities import parse_quantity
 
-UNSUPPORTED = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
+UNSUPPORTED_CALLS = "rseq, perf_event_open and NUMA calls such as get_mempolicy"
 """What the architecture lacks. docs/nodes.md has the full list."""
 SMALL_CPU_LIMIT = Fraction(1, 2)
 """Below this many CPUs, `kubectl exec POD -- true` takes more than a second."""
@@ -83,7 +83,7 @@ class Engine:
         output = "\n".join([reported, *log])
         causes = []
         if _MISSING_CALL.search(output):
-            cause = f"User-Mode Linux lacks {UNSUPPORTED}"
+            cause = f"User-Mode Linux lacks {UNSUPPORTED_CALLS}"
             if self.kernel_lacks:
                 cause += f", and this outdated kernel also lacks {self.kernel_lacks}"
             causes.append(cause)

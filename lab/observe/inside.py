@@ -12,7 +12,7 @@ from lab.observe.lines import Record, add_sources, parse_records
 from lab.observe.pods import Container, ListedPod
 from lab.rules.statuses import OOM_KILLED
 
-FILE = "inside.jsonl"
+INSIDE_FILE = "inside.jsonl"
 WRITE_REPORT = re.compile(r"^lab-write (.+)$", re.MULTILINE)
 
 
@@ -80,7 +80,7 @@ def _list_mappings(owner: Mapping[str, Any], *keys: str) -> list[dict[str, Any]]
     return mappings
 
 
-def parse_inside(text: str | None, file: str = FILE) -> list[Record]:
+def parse_inside(text: str | None, file: str = INSIDE_FILE) -> list[Record]:
     """Parse the output of ``pod_inside.py``, which is None if the script did not run."""
     return [] if text is None else add_sources(parse_records(text, "pod-inside"), file)
 

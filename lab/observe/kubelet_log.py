@@ -8,18 +8,18 @@ from dataclasses import dataclass
 
 from lab.core.model import ParseError
 
-PREFIX = "Eviction manager: "
+EVICTION_PREFIX = "Eviction manager: "
 # Log message: (event kind, required key).
 MESSAGES = {
     "Evicting pod": ("evicting", "pod"),
-    PREFIX + "attempting to reclaim": ("reclaim", "resourceName"),
-    PREFIX + "pods ranked for eviction": ("ranked", "pods"),
-    PREFIX + "pod is evicted successfully": ("evicted", "pod"),
-    PREFIX + "pod failed to evict": ("failed", "pod"),
-    PREFIX + "cannot evict a critical pod": ("critical_refused", "pod"),
-    PREFIX + "pods successfully cleaned up": ("cleaned_up", "pods"),
-    PREFIX + "threshold observed resource": ("observation", "available"),
-    PREFIX.strip(): ("observation", "available"),
+    EVICTION_PREFIX + "attempting to reclaim": ("reclaim", "resourceName"),
+    EVICTION_PREFIX + "pods ranked for eviction": ("ranked", "pods"),
+    EVICTION_PREFIX + "pod is evicted successfully": ("evicted", "pod"),
+    EVICTION_PREFIX + "pod failed to evict": ("failed", "pod"),
+    EVICTION_PREFIX + "cannot evict a critical pod": ("critical_refused", "pod"),
+    EVICTION_PREFIX + "pods successfully cleaned up": ("cleaned_up", "pods"),
+    EVICTION_PREFIX + "threshold observed resource": ("observation", "available"),
+    EVICTION_PREFIX.strip(): ("observation", "available"),
     "SyncLoop DELETE": ("deleted", "pods"),
     "Killing container with a grace period": ("signalled", "containerID"),
     "PreStop hook not completed in grace period": ("hook_overran", "containerID"),

@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.model import Raw
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
-from lab.observe.inside import FILE, Inside, Sourced, observe_inside, parse_inside
+from lab.observe.inside import INSIDE_FILE, Inside, Sourced, observe_inside, parse_inside
 from lab.observe.lines import Record, add_sources, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.rules import cgroups, qos
@@ -152,7 +152,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
         levels=filter_by_kind(records, "level"),
         processes=filter_by_kind(records, "process"),
         extra=_parse_extra_files(raw.get("files.txt", ""), f"{prefix}files.txt"),
-        inside=parse_inside(raw.get(FILE), prefix + FILE),
+        inside=parse_inside(raw.get(INSIDE_FILE), prefix + INSIDE_FILE),
     )
 
     listed = {pod.name: pod for pod in all_pods if pod.is_measured}

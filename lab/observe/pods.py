@@ -17,7 +17,7 @@ from lab.manifest.workloads import get_mapping
 from lab.rules.expected import CONTAINER, INIT, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
-MIRROR = "kubernetes.io/config.hash"
+CONFIG_HASH = "kubernetes.io/config.hash"
 """The annotation of a mirror pod that holds the UID of its static pod."""
 
 
@@ -139,7 +139,7 @@ def _parse_pod(item: JSON, position: int, lines: PodLines) -> ListedPod:
     return ListedPod(
         namespace=metadata["namespace"],
         name=metadata["name"],
-        uid=str(metadata.get("annotations", {}).get(MIRROR, metadata["uid"])),
+        uid=str(metadata.get("annotations", {}).get(CONFIG_HASH, metadata["uid"])),
         spec=spec,
         status=status,
         containers=(

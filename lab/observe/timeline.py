@@ -25,14 +25,14 @@ File = tuple[str, str]
 """The name and the text of raw output."""
 NO_POD = "node"
 UNKNOWN_CONTAINER = "?"
-VICTIM = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
+VICTIM_PATTERN = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
 OOM_KILL_MARK = "oom-kill:"
 _PROCESS = re.compile(r",task=(.*),pid=\d+")
 _PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
 _UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
 _RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
 _KERNEL_TIME = re.compile(r"\d{10}\.\d+")
-REJECTED = "Pod was rejected"
+REJECTED_MESSAGE = "Pod was rejected"
 """The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
 PROBE_KILL_S = 10
 """The longest time between a failed probe and a kill that is attributed to it."""
@@ -303,7 +303,7 @@ class Timeline:
             task = _PROCESS.search(line)
             process = task[1] if task else ""
             event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, process=process, source=f"{file}:{number}")
-            victim = VICTIM.search(line)
+            victim = VICTIM_PATTERN.search(line)
             if victim is None:
                 yield event(pod=NO_POD, uid="")
                 continue
@@ -393,7 +393,7 @@ def _read_status_events(pod: ListedPod) -> Iterator[Candidate]:
         for count, time in zip(counts, times, strict=False):
             kind = Kind.RESTARTED if count else Kind.STARTED
             yield count, event(kind=kind, time_s=time, container=container.name)
-    if status.message.startswith(REJECTED):
+    if status.message.startswith(REJECTED_MESSAGE):
         yield None, _build_rejection(pod, time_s=None)
     elif status.reason == "Evicted":
         # The eviction manager logs no success if the kill takes longer than it waits.
@@ -498,7 +498,7 @@ def _read_probe_failures(items: Sequence[JSON]) -> Iterator[Candidate]:
 
 def _date_rejection(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate]:
     """The status of a rejected pod has no time, but the kubelet's event has the same reason."""
-    if not pod.status.message.startswith(REJECTED):
+    if not pod.status.message.startswith(REJECTED_MESSAGE):
         return
     for item in items:
         if item["reason"] == pod.status.reason:

@@ -29,7 +29,7 @@ from lab.stages.steps import upgrade
 
 RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
 """Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
-SETTINGS = ("stages/", "cases/")
+SETTING_PREFIXES = ("stages/", "cases/")
 """Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
 LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
 LAST_BARE_REVISION = 2
@@ -94,7 +94,7 @@ def compare(attempt: Identity, other: Identity) -> Difference:
 
 def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identity:
     """Return the identity of an attempt that this release would measure."""
-    settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTINGS)}
+    settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
     others = {name: value for name, value in stamp.inputs.items() if name not in settings}
     inputs = {name: value for name, value in others.items() if _is_user_input(name)}
     return Identity(

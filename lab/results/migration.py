@@ -17,7 +17,7 @@ from lab.core.files import write_atomically
 from lab.core.model import ResultsError
 from lab.results.store import SUMS, Attempt, format_json, hash_file
 
-SIDECAR = "claims.json"
+CLAIMS_FILE = "claims.json"
 _LATE = (
     "the claim was not committed before this attempt started",
     "the claim was written in this form after the measurement",
@@ -42,7 +42,7 @@ def find_prior_claims(attempt: Attempt, file: history.ClaimFile) -> PriorClaims:
     if attempt.claim_digests is not None:
         return PriorClaims(attempt.claim_digests)
     current = file.select_digests(attempt.stage, attempt.cell)
-    sidecar = _read_sidecar(attempt.path.with_name(SIDECAR))
+    sidecar = _read_sidecar(attempt.path.with_name(CLAIMS_FILE))
     stored = sidecar.get(_hash_attempt(attempt)) or _read_verdicts(attempt)
     proven: frozenset[str] = frozenset()
     if stored and not stored.assumed:
@@ -87,7 +87,7 @@ def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
     """Write the attempt's entry in the sidecar, unless it needs none or nothing is known."""
     if attempt.claim_digests is not None or prior is _UNDETERMINED:
         return
-    path = attempt.path.with_name(SIDECAR)
+    path = attempt.path.with_name(CLAIMS_FILE)
     entries = _read_sidecar(path)
     attempt_hash = _hash_attempt(attempt)
     if entries.get(attempt_hash) == prior:

@@ -13,7 +13,7 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import Constraint
-from lab.rules.notation import KINDS, POD_LEVEL, Notation
+from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL, Notation
 
 EXAMPLES = {"cpu": Fraction(1, 10), "memory": Fraction(128 << 20)}
 """Quantities to suggest if the pod specifies none."""
@@ -149,7 +149,7 @@ def _suggest_container_changes(
     changes = []
     for position, (name, kind, container) in enumerate(containers):
         declared = originals[position]
-        title = f"{KINDS[kind]} `{name}`"
+        title = f"{CONTAINER_KINDS[kind]} `{name}`"
         if kind == CONTAINER:
             path = ("containers", position, "resources")
         else:

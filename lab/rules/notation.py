@@ -11,7 +11,7 @@ from lab.rules.defaults import HUGE_PAGES, PodResources, Requirements, list_limi
 from lab.rules.expected import CONTAINER, INIT, SIDECAR, iter_containers
 
 POD_LEVEL = "the pod-level block `resources`"
-KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
+CONTAINER_KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
 _BYTE_UNITS = {"Gi": 1 << 30, "G": 10**9, "Mi": 1 << 20, "M": 10**6, "Ki": 1 << 10}
 
 
@@ -55,7 +55,7 @@ def iter_written(spec: Mapping[str, Any]) -> Iterator[Mapping[str, Any]]:
 def iter_titled(spec: Mapping[str, Any], pod: PodResources) -> Iterator[tuple[str, Requirements]]:
     """Yield the title and resources of every container, then those of the pod-level block."""
     for name, kind, resources in iter_containers(spec, pod):
-        yield f"{KINDS[kind]} `{name}`", resources
+        yield f"{CONTAINER_KINDS[kind]} `{name}`", resources
     if pod.block is not None:
         yield POD_LEVEL, pod.block
 

@@ -12,7 +12,7 @@ from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
 from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import read_constraints
-from lab.rules.notation import KINDS, POD_LEVEL, Notation, format_resource
+from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
 from lab.rules.validation import find_resource_errors
 
@@ -135,7 +135,7 @@ def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, no
     else:
         for name, kind, container in containers:
             if gaps := _list_gaps(container, notation):
-                subject = f"{KINDS[kind]} `{name}`"
+                subject = f"{CONTAINER_KINDS[kind]} `{name}`"
                 brief_subject = f"`{name}`" if kind == CONTAINER else subject
                 yield _join_gaps(subject, brief_subject, gaps)
 

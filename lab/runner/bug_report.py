@@ -17,7 +17,7 @@ from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages.common.masked_output import build_masker
 
-CREDENTIALS = re.compile(
+CREDENTIAL_PATTERN = re.compile(
     # A private key, also with a prefix on each line as in a journal, or cut off.
     r"-----BEGIN [A-Z ]*PRIVATE KEY-----(?:.{0,10000}?-----END [A-Z ]*PRIVATE KEY-----|[\w+/=\s\\]*)"
     # A private key in a kubeconfig or a Secret: "-----BEGIN" in Base64.
@@ -69,7 +69,7 @@ class BugReport:
             # Only the document shows where a message that the kubelet has cut begins. An error can take its place.
             with suppress(ValueError):
                 text = masker.mask_json(text, "message")
-        masked = CREDENTIALS.sub("***", masker.mask(mask_secrets(text), may_be_cut=True))
+        masked = CREDENTIAL_PATTERN.sub("***", masker.mask(mask_secrets(text), may_be_cut=True))
         file = self._folder / name
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(masked, encoding="utf-8", errors="replace")

@@ -58,7 +58,7 @@ class Lab:
         return supplies.describe(
             kernel_release=self.provider.describe_own_kernel(),
             kernel_lacks=missing,
-            has_services=self.experiment.uses_services and kernel.KUBE_PROXY not in missing,
+            has_services=self.experiment.uses_services and kernel.KUBE_PROXY_MODULES not in missing,
         )
 
     def fetch_images(self) -> list[Image]:
@@ -79,7 +79,7 @@ class Lab:
 
     def should_fetch_addons(self, plan: Plan) -> bool:
         """Return whether the nodes need them and can run them. A build for an outdated kernel would be wasted."""
-        return self.needs_addons(plan) and kernel.KUBE_PROXY not in self.provider.list_missing_features()
+        return self.needs_addons(plan) and kernel.KUBE_PROXY_MODULES not in self.provider.list_missing_features()
 
     def mask(self, text: str) -> str:
         """Mask the experiment's Secrets in a log or an error, where the output of a real image may appear."""

@@ -161,8 +161,8 @@ def _start_services(node: Node, run: CellRun) -> None:
 
 def _explain_missing_services(node: Node, run: CellRun) -> str:
     """Return why a node cannot run kube-proxy and CoreDNS, or an empty string."""
-    if kernel.KUBE_PROXY in node.kernel_lacks:
-        return f"the exported kernel lacks {kernel.KUBE_PROXY}"
+    if kernel.KUBE_PROXY_MODULES in node.kernel_lacks:
+        return f"the exported kernel lacks {kernel.KUBE_PROXY_MODULES}"
     return run.lab.kubernetes.prepare_addons(run.cell).problem
 
 

@@ -23,9 +23,9 @@ from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
 from lab.rules.quantities import parse_memory_bytes
 
-SYSTEM_MIB = 3072
+NODE_HEADROOM_MIB = 3072
 """Memory that a node needs besides its pods, including the eviction threshold of 2 GiB."""
-LEAST_MIB = 512
+LEAST_NODE_MIB = 512
 MAX_OVERCOMMIT = 32
 """The largest ratio of node to host memory. A node allocates only what it uses, plus 1/64 for page metadata."""
 
@@ -48,7 +48,7 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
     default_cpus = 2 if most_cpus is None else 1
     vcpus = chosen.cpus or max(default_cpus, math.ceil(cpus), least.cpus)
     pods_mib = max(math.ceil(requested_mib * 11 / 10), least.memory_mib)
-    memory_mib = chosen.memory_mib or max(4096, pods_mib + SYSTEM_MIB)
+    memory_mib = chosen.memory_mib or max(4096, pods_mib + NODE_HEADROOM_MIB)
     most_mib = MAX_OVERCOMMIT * _read_host_mib()
 
     if len(workloads) > 1:
@@ -63,9 +63,9 @@ def size_node(workloads: Sequence[Workload], most_cpus: int | None, least: Size 
             errors.append(f"--node-cpus {vcpus}: {limit}")
         else:
             errors.append(f"{subject} {float(cpus):g} CPUs, but {limit}: {advice}")
-    if not LEAST_MIB <= memory_mib <= most_mib:
+    if not LEAST_NODE_MIB <= memory_mib <= most_mib:
         if chosen.memory_mib:
-            limit = f"a node on this machine has from {LEAST_MIB}Mi to {most_mib >> 10}Gi"
+            limit = f"a node on this machine has from {LEAST_NODE_MIB}Mi to {most_mib >> 10}Gi"
             errors.append(f"--node-memory {memory_mib}Mi: {limit}")
         else:
             requested_gib = float(requested_mib / 1024)
@@ -80,7 +80,7 @@ def add_room_to_grow(experiment: Experiment, workloads: Sequence[Workload]) -> E
 
     A leak fills the node, so it gets at most half of this machine's memory.
     """
-    wanted_mib = min(16 * measure_limits(workloads).memory_mib + SYSTEM_MIB, _read_host_mib() // 2)
+    wanted_mib = min(16 * measure_limits(workloads).memory_mib + NODE_HEADROOM_MIB, _read_host_mib() // 2)
     memory_mib = max(wanted_mib, experiment.node.memory_mib or 0)
     return replace(experiment, node=structs.replace(experiment.node, memory_mib=memory_mib))
 

@@ -15,8 +15,8 @@ from lab.nodes.local import image, kernel, network
 from lab.runner.machines import build_args
 from lab.runner.plan import Plan
 
-RUNNER = "ubuntu-latest"
-CONTAINER = "debian:13"
+GITHUB_RUNNER = "ubuntu-latest"
+CONTAINER_IMAGE = "debian:13"
 ARTIFACTS = "/opt/lab-artifacts"
 APT_INSTALL = "apt-get install -y --no-install-recommends"
 REQUIRE_SOURCE = ': "${LAB_SOURCE:?set the repository variable LAB_SOURCE to the pip URL of the lab, git+https://...}"'
@@ -79,9 +79,9 @@ def _build_prepare_job(plan: Plan) -> dict[str, Any]:
     compute_hash = f"hash=$({{ echo {fetch}; {HASH_RECIPES}; }} | sha256sum | cut -c1-16)"
     key = "${{ steps.key.outputs.key }}"
     return {
-        "runs-on": RUNNER,
+        "runs-on": GITHUB_RUNNER,
         # mmdebstrap must mount /proc in the image: systemd does not support installation without it.
-        "container": {"image": CONTAINER, "options": "--privileged"},
+        "container": {"image": CONTAINER_IMAGE, "options": "--privileged"},
         "outputs": {"key": key},
         "steps": [
             *_build_setup_steps(),
@@ -97,8 +97,8 @@ def _build_measure_job(plan: Plan, argument: str) -> dict[str, Any]:
     cells = [shlex.join(build_args(cell, plan, plan.stages)) for cell in plan.cells]
     index = "${{ strategy.job-index }}"
     return {
-        "runs-on": RUNNER,
-        "container": CONTAINER,
+        "runs-on": GITHUB_RUNNER,
+        "container": CONTAINER_IMAGE,
         "needs": "prepare",
         "strategy": {"fail-fast": False, "matrix": {"cell": cells}},
         "steps": [
@@ -124,8 +124,8 @@ def _build_join_job(results: Path, argument: str) -> dict[str, Any]:
     """Return the job that merges the results of all cells."""
     summary = shlex.quote(str(results / "summary.md"))
     return {
-        "runs-on": RUNNER,
-        "container": CONTAINER,
+        "runs-on": GITHUB_RUNNER,
+        "container": CONTAINER_IMAGE,
         "needs": "measure",
         "if": "always() && needs.measure.result != 'skipped'",
         "steps": [

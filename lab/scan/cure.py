@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 POLICY = "remove-empty-pod-resources"
-WARNING = "warn-of-empty-pod-resources"
+WARNING_POLICY = "warn-of-empty-pod-resources"
 PATCH_FLAG = "FF_USE_ADVANCED_POD_SPEC_CONFIGURATION"
 """The GitLab Runner feature flag that enables pod_spec patches."""
 
@@ -13,7 +13,7 @@ def render_policy(minor: int, *, beta: bool = False) -> str:
     if minor == 36 or beta:
         api = "v1beta1" if minor < 36 else "v1"
         return _REMOVE.format(name=POLICY, api=api)
-    return _WARN.format(name=WARNING, minor=minor)
+    return _WARN.format(name=WARNING_POLICY, minor=minor)
 
 
 def render_runner_patch() -> str:

@@ -32,7 +32,7 @@ from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
 
 FAILURES_FILE = "not-running.json"
 
-DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("0", "max")}
+CGROUP_DEFAULTS = {"memory.min": ("0",), "memory.low": ("0",), "memory.high": ("max",), "memory.swap.max": ("0", "max")}
 """The values of the cgroup files that the kubelet sets only with optional features."""
 
 pods = partial(Experiment.select_pods, stage="kernel")
@@ -131,7 +131,7 @@ def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Seq
     """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
     for value in CGROUP.list_values(Cgroup(cgroup), key=owner):
         file = value.quantity.removeprefix(f"{owner} ")
-        is_default = file in DEFAULTS and cgroup.files[file] in (None, *DEFAULTS[file])
+        is_default = file in CGROUP_DEFAULTS and cgroup.files[file] in (None, *CGROUP_DEFAULTS[file])
         file_tone: Tone = tone if file in FILES and file not in independent else ""
         text = format_with_unit(value.value, value.unit)
         yield Entry((value.quantity,), text, tone=file_tone, is_default=is_default)

@@ -18,8 +18,8 @@ from lab.stages.common.context import StageContext, poll
 from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
 from lab.stages.common.declarations import Collection, Field, Record, locate_pod
 
-NAMESPACE = "lab-quota"
-CHANGES: dict[str, Any] = {"namespace": NAMESPACE, "scheduled": False}
+QUOTA_NAMESPACE = "lab-quota"
+POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}
 REJECTION_PARTS = ("exceeded quota: no-besteffort, ", "requested: pods=1, ", "limited: pods=0")
 MODES = ("dry_run", "create")
 
@@ -28,7 +28,7 @@ pods = partial(Experiment.select_pods, stage="quota")
 
 def manifests(experiment: Experiment) -> dict[str, str]:
     """Render the pods, the quota and their namespace."""
-    return experiment.render_stage("quota", *pods(experiment), "quota", "quota-namespace", **CHANGES)
+    return experiment.render_stage("quota", *pods(experiment), "quota", "quota-namespace", **POD_OVERRIDES)
 
 
 def collect(ctx: StageContext) -> None:
@@ -37,27 +37,29 @@ def collect(ctx: StageContext) -> None:
     names = pods(ctx.experiment)
     kubectl.apply(ctx.experiment.render("quota-namespace"))
     kubectl.apply(ctx.experiment.render("quota"))
-    ctx.apply_objects("quota", **CHANGES)
+    ctx.apply_objects("quota", **POD_OVERRIDES)
     _wait_for_quota(ctx)
-    ctx.save("quota.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", NAMESPACE))
+    ctx.save("quota.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE))
     for name in names:
         for mode in MODES:
-            result = ctx.create_pod(name, dry_run=mode == "dry_run", **CHANGES)
+            result = ctx.create_pod(name, dry_run=mode == "dry_run", **POD_OVERRIDES)
             response = {"exit": result.exit_status, "stdout": result.stdout, "stderr": result.stderr}
             ctx.save(f"answer-{name}-{mode}.json", json.dumps(response, sort_keys=True) + "\n")
-    ctx.save("quota-after.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", NAMESPACE))
-    ctx.save("pods-after.json", kubectl.get_text("pods", "-n", NAMESPACE))
+    ctx.save("quota-after.json", kubectl.get_text("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE))
+    ctx.save("pods-after.json", kubectl.get_text("pods", "-n", QUOTA_NAMESPACE))
     if names:
-        kubectl.request_deletion(NAMESPACE, names)
-        ctx.wait_deleted(names, NAMESPACE)
+        kubectl.request_deletion(QUOTA_NAMESPACE, names)
+        ctx.wait_deleted(names, QUOTA_NAMESPACE)
 
 
 def _wait_for_quota(ctx: StageContext) -> None:
     """Wait for the quota's status and the default ServiceAccount, without which every pod is rejected."""
 
     def probe() -> tuple[bool, str]:
-        quota = ctx.kubectl.get("resourcequota", "no-besteffort", "-n", NAMESPACE)
-        account = ctx.kubectl.call("get", "serviceaccount", "default", "-n", NAMESPACE, check=False, repeatable=True)
+        quota = ctx.kubectl.get("resourcequota", "no-besteffort", "-n", QUOTA_NAMESPACE)
+        account = ctx.kubectl.call(
+            "get", "serviceaccount", "default", "-n", QUOTA_NAMESPACE, check=False, repeatable=True
+        )
         if "pods" not in quota.get("status", {}).get("used", {}):
             return False, "the quota controller has not counted the pods"
         error = account.stderr.strip()[-100:]

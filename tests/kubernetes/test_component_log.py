@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.kubernetes.component_log import ADVICE, explain_delay, explain_exit, find_refusal
+from lab.kubernetes.component_log import ADVICE_BY_PATTERN, explain_delay, explain_exit, find_refusal
 
 ROUTINE_ERROR = 'E1226 07:00:01.000000 90 kubelet.go:10] "Image garbage collection failed once"'
 NOISE = 'I1226 07:00:09.000000 90 controller.go:1] "Shutting down controller"'
@@ -82,7 +82,7 @@ def test_a_start_that_timed_out_quotes_the_error_before_systemd_stopped_it():
 def test_a_known_cause_gets_its_advice(cause, advice):
     error, last_line = explain_exit("kubelet", f"Error: {cause}").splitlines()
     assert error.endswith(cause)
-    assert last_line in ADVICE.values()
+    assert last_line in ADVICE_BY_PATTERN.values()
     assert advice in last_line
 
 

@@ -9,7 +9,7 @@ import pytest
 from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, NodeFault, UsageError, WaitTimeout, mask_secrets
 from lab.experiment.program import Program
 from lab.kubernetes import Kubernetes, pod_network, upstream
-from lab.kubernetes.kubelet_fields import LAST_LISTED, LENIENT_DECODING
+from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
 from lab.kubernetes.releases import Releases
 from lab.nodes.contract import Node
 from lab.nodes.local import processes
@@ -118,7 +118,7 @@ def test_an_unknown_field_stops_a_step(install, machine):
 
 
 def test_a_later_k3s_must_report_a_field_that_is_not_listed(install, machine):
-    version = f"v1.{LAST_LISTED + 1}.0"
+    version = f"v1.{LAST_LISTED_MINOR + 1}.0"
     machine.versions = {"apiserver": version, "kubelet": version}
     machine.ignored_settings.add("futur")
     with pytest.raises(NodeError, match="no configuration field futur;"):
@@ -211,7 +211,7 @@ def test_real_images_get_rbac_a_firewall_and_no_privileges(install, machine):
     (apiserver,) = machine.list_running("kube-apiserver")
     assert apiserver.read_flag("authorization-mode") == "Node,RBAC"
     assert apiserver.read_flag("allow-privileged") == "False"
-    assert ("sh", "-c", pod_network.FIREWALL) in [command.argv for command in machine.commands]
+    assert ("sh", "-c", pod_network.FIREWALL_SCRIPT) in [command.argv for command in machine.commands]
 
 
 def test_user_access_gets_rbac(install, machine):

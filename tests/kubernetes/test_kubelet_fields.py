@@ -7,7 +7,7 @@ import pytest
 
 from lab.core.model import Cell, CommandError, NodeError, NodeFault
 from lab.kubernetes.k3s import K3s
-from lab.kubernetes.kubelet_fields import LAST_LISTED, explain_unknown_fields, find_unlisted_fields
+from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, explain_unknown_fields, find_unlisted_fields
 from lab.kubernetes.releases import KNOWN
 from lab.kubernetes.upstream import Installation
 from lab.nodes.host import Completed
@@ -75,7 +75,7 @@ def test_fields_are_looked_up_by_version(settings, minor, unknown):
 
 def test_a_field_of_a_later_version_is_known_if_its_kubelet_reports_it():
     settings = {"future": False, "futur": False}
-    assert find_unlisted_fields(settings, LAST_LISTED + 1, {"future": False}) == ["futur"]
+    assert find_unlisted_fields(settings, LAST_LISTED_MINOR + 1, {"future": False}) == ["futur"]
 
 
 def test_a_field_that_resembles_no_other_gets_no_suggestion():
@@ -86,7 +86,7 @@ def test_a_field_that_resembles_no_other_gets_no_suggestion():
 def test_the_list_has_every_field_that_a_real_kubelet_reported(version):
     minor = Cell(distro="upstream", version=version).minor
     path = min(ROOT.glob(f"results/upstream-v1.{minor}.*/class/*/raw/configz.json"))
-    assert minor <= LAST_LISTED
+    assert minor <= LAST_LISTED_MINOR
     assert find_unlisted_fields(json.loads(path.read_text())["kubeletconfig"], minor) == []
 
 

@@ -54,7 +54,7 @@ def make_host(states, log, containerd_log=""):
 
 
 def test_the_processes_are_checked_at_intervals_unless_forced(monkeypatch):
-    monkeypatch.setattr(node_check, "INTERVAL_S", 1e9)
+    monkeypatch.setattr(node_check, "CHECK_INTERVAL_S", 1e9)
     check = node_check.NodeCheck(make_host(["active", "failed"], "panic: nil"), MagicMock(), ["lab-kubelet"])
     check.check_processes(force=True)
     check.check_processes()

@@ -20,7 +20,7 @@ from lab.core.version import Version
 from lab.kubernetes import Kubernetes, build, k3s
 from lab.kubernetes.download import ChecksumError
 from lab.kubernetes.export import export_binaries
-from lab.kubernetes.releases import COMPONENTS, COREDNS, ETCD, KNOWN, KUBERNETES, Releases, find_version
+from lab.kubernetes.releases import COREDNS, ETCD, KNOWN, KUBERNETES, KUBERNETES_COMPONENTS, Releases, find_version
 from tests.image_helper import pack
 
 
@@ -42,7 +42,7 @@ def off_the_network(monkeypatch):
     # A bound socket that does not listen refuses connections.
     with socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        for product in (KUBERNETES, ETCD, COREDNS, k3s.RELEASE):
+        for product in (KUBERNETES, ETCD, COREDNS, k3s.K3S_PRODUCT):
             monkeypatch.setenv(f"LAB_{product.name.upper()}_MIRROR", f"http://127.0.0.1:{closed.getsockname()[1]}")
         yield
 
@@ -107,9 +107,9 @@ def test_a_download_must_match_the_published_checksum(tmp_path, mirror, monkeypa
     (release / "k3s").write_bytes(b"program")
     (release / "sha256sum-amd64.txt").write_text(f"{'0' * 64}  k3s\n")
     with pytest.raises(NodeError, match="wrong checksum"):
-        releases(tmp_path).get(k3s.RELEASE, "v1.36.5+k3s1")
+        releases(tmp_path).get(k3s.K3S_PRODUCT, "v1.36.5+k3s1")
     (release / "sha256sum-amd64.txt").write_text(f"{hashlib.sha256(b'program').hexdigest()}  k3s\n")
-    assert releases(tmp_path).get(k3s.RELEASE, "v1.36.5+k3s1").origin == "download"
+    assert releases(tmp_path).get(k3s.K3S_PRODUCT, "v1.36.5+k3s1").origin == "download"
 
 
 def test_every_product_is_downloaded_from_its_mirror(tmp_path, mirror, monkeypatch):
@@ -118,7 +118,7 @@ def test_every_product_is_downloaded_from_its_mirror(tmp_path, mirror, monkeypat
     monkeypatch.setenv("LAB_ETCD_MIRROR", f"{address}/")
     programs = folder / "v1.38.1" / "bin" / "linux" / "amd64"
     programs.mkdir(parents=True)
-    for name in COMPONENTS:
+    for name in KUBERNETES_COMPONENTS:
         (programs / name).write_text(name)
         (programs / f"{name}.sha256").write_text(hashlib.sha256(name.encode()).hexdigest())
     assert releases(tmp_path).get(KUBERNETES, "v1.38.1")["kubectl"].read_text() == "kubectl"
@@ -154,7 +154,7 @@ def test_a_build_is_announced_only_if_no_other_source_has_the_binary(tmp_path, m
 def test_a_build_reports_its_progress(tmp_path, monkeypatch):
     monkeypatch.setattr(build, "TICK_S", 0.05)
     messages = []
-    script = f"for i in $(seq {build.PACKAGES // 2}); do echo package >&2; done; until [ -e seen ]; do sleep 0.1; done; echo done"
+    script = f"for i in $(seq {build.PACKAGE_COUNT // 2}); do echo package >&2; done; until [ -e seen ]; do sleep 0.1; done; echo done"
 
     def progress(text):
         messages.append(text)
@@ -179,7 +179,7 @@ def test_an_interrupted_build_is_terminated(tmp_path, monkeypatch):
 
 def make_custom_build(folder):
     folder.mkdir()
-    for name in COMPONENTS:
+    for name in KUBERNETES_COMPONENTS:
         (folder / name).write_text("#!/bin/sh\necho Kubernetes v1.38.0\n")
         (folder / name).chmod(0o755)
     return folder
@@ -230,7 +230,7 @@ def test_each_custom_build_has_a_distinct_version(tmp_path):
     folder.mkdir(parents=True)
     with pytest.raises(UsageError, match="make WHAT='cmd/kube-apiserver "):
         releases(tmp_path).register_build(folder)
-    for name in COMPONENTS:
+    for name in KUBERNETES_COMPONENTS:
         (folder / name).write_text("#!/bin/sh\necho Kubernetes v1.38.0-alpha.0.5+1a2b3c-dirty\n")
         (folder / name).chmod(0o755)
     first = releases(tmp_path).version(str(folder))

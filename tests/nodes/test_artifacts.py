@@ -9,7 +9,7 @@ import pytest
 
 from lab.core.model import Cell, UsageError
 from lab.kubernetes.export import export_binaries
-from lab.kubernetes.releases import COMPONENTS, ETCD, KNOWN, KUBERNETES, Releases
+from lab.kubernetes.releases import ETCD, KNOWN, KUBERNETES, KUBERNETES_COMPONENTS, Releases
 from lab.nodes import artifacts
 from lab.nodes.local import image
 
@@ -60,7 +60,9 @@ def test_an_archive_cannot_write_outside_its_folder(tmp_path):
         artifacts.unpack(tmp_path / "a.tar", tmp_path / "target")
 
 
-@pytest.mark.parametrize("names", [["hyperkube-v1.37.1-linux-amd64"], [f"v1.37.1/{name}" for name in COMPONENTS]])
+@pytest.mark.parametrize(
+    "names", [["hyperkube-v1.37.1-linux-amd64"], [f"v1.37.1/{name}" for name in KUBERNETES_COMPONENTS]]
+)
 def test_built_and_official_binaries_are_exported_and_verified(tmp_path, names, monkeypatch):
     monkeypatch.setattr(Releases, "_fetch", lambda *_: pytest.fail("fell back to a download"))
 

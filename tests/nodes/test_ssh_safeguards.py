@@ -125,7 +125,7 @@ def test_a_command_that_hangs_times_out(sshd, host):
 def test_incomplete_output_is_an_error_and_only_a_repeatable_command_runs_again(
     sshd, host, monkeypatch, repeatable, runs
 ):
-    monkeypatch.setattr(ssh, "RETRY_DELAYS_S", (0,))
+    monkeypatch.setattr(ssh, "SSH_RETRY_DELAYS_S", (0,))
     sshd.answers["cat"] = Answer("the first half", fault="drop")
     with pytest.raises(TransportError, match="connection lost"):
         host.run(Command(argv=("cat",), repeatable=repeatable))

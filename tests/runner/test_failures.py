@@ -102,7 +102,7 @@ def test_a_node_is_announced_even_if_its_hand_over_fails(lab, notes):
     [
         ("always", "", (), ""),
         ("always", "coredns v1 could not be built", (), "coredns v1 could not be built"),
-        ("always", "", ("IPv6", kernel.KUBE_PROXY), "the exported kernel lacks"),
+        ("always", "", ("IPv6", kernel.KUBE_PROXY_MODULES), "the exported kernel lacks"),
         ("failed", "", (), "after the failure"),
     ],
 )

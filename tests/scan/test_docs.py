@@ -23,7 +23,7 @@ def blocks():
 
 def test_the_role_allows_what_is_listed_and_no_more():
     [role] = [block for block in blocks() if block.get("kind") == "ClusterRole"]
-    listed = {resource for _, resource, _ in live.RESOURCES} | {"limitranges"}
+    listed = {resource for _, resource, _ in live.API_RESOURCES} | {"limitranges"}
 
     assert {name for rule in role["rules"] if rule["verbs"] == ["list"] for name in rule["resources"]} == listed
     assert {verb for rule in role["rules"] for verb in rule["verbs"]} == {"list", "get"}

@@ -36,12 +36,12 @@ def _name(owner: str, *names: str) -> frozenset[str]:
 
 RESTARTS = _name("pod", "restarts") | _name("container", "restarts")
 EXIT = _name("container", "ended", "reason", "exit_code", "run_s", "previous_log")
-SHUTDOWN = _name("pod", "shutdown_s")
+SHUTDOWN_VALUES = _name("pod", "shutdown_s")
 PHASE = _name("pod", "phase", "reason", "message")
 READINESS = _name("pod", "ready") | _name("container", "ready") | _name("step", "became_ready")
 STARTED = _name("container", "started")
-LOGS = _name("container", "log", "log_tail", "previous_log")
-COMMAND = _name("step", "exit_code", "output", "error_output")
+LOG_VALUES = _name("container", "log", "log_tail", "previous_log")
+COMMAND_VALUES = _name("step", "exit_code", "output", "error_output")
 """The result of an ``exec`` step."""
 USAGE = _name("pod", "peak_mib") | _name("container", "peak_mib", "throttled_periods")
 OOM_KILLS = _name("step", "killed", "killed_containers") | _name("container", "oom_kills") | _name("stage", "oom_kills")
@@ -49,7 +49,7 @@ EVICTIONS = _name("step", "evicted", "ranked") | _name("stage", "orders", "ranki
 SCHEDULING = PHASE | _name("step", "preempted", "rejected")
 QUOTA = _name("pod", "answer")
 WRITE = _name("container", "write")
-OUTCOME = RESTARTS | EXIT | PHASE | READINESS | STARTED | LOGS
+OUTCOME = RESTARTS | EXIT | PHASE | READINESS | STARTED | LOG_VALUES
 """What depends on whether a program works."""
 
 USE_REAL_IMAGES = "set real_images = true in [node]"
@@ -69,7 +69,7 @@ def _affect_programs(
         return _runs_own_program(pod) and applies(pod)
 
     return (
-        Decision(values=COMMAND, action=action, remedy=remedy, applies=applies),
+        Decision(values=COMMAND_VALUES, action=action, remedy=remedy, applies=applies),
         Decision(values=OUTCOME, action=action, remedy=remedy, applies=applies_to_own_program),
     )
 
@@ -164,10 +164,10 @@ RUNTIME = (
     ),
     *_decide_runtime("runs {pods} on runc", _has_own_runtime),
 )
-HANDLER = _decide_runtime("runs {pods} on runc", lambda pod: pod.effects["runtime-handler"].names != ("runc",))
+HANDLER_DECISION = _decide_runtime("runs {pods} on runc", lambda pod: pod.effects["runtime-handler"].names != ("runc",))
 PROGRAM = (
     Decision(
-        values=OUTCOME | SHUTDOWN | COMMAND | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
+        values=OUTCOME | SHUTDOWN_VALUES | COMMAND_VALUES | USAGE | OOM_KILLS | _name("step", "evicted", "ranked"),
         action="replaces the program of {pods}",
         remedy=USE_REAL_IMAGES,
         applies=lambda pod: pod.has_program and not pod.has_load,
@@ -180,21 +180,24 @@ PROGRAM = (
         applies=lambda pod: pod.has_program and not pod.has_load,
     ),
     Decision(
-        values=COMMAND,
+        values=COMMAND_VALUES,
         action="replaces the image of {pods}",
         remedy=USE_REAL_IMAGES,
         applies=lambda pod: pod.has_real_image and pod.has_load,
     ),
 )
-DEFAULTS = (
+DEFAULT_DECISIONS = (
     Decision(
-        values=SHUTDOWN,
+        values=SHUTDOWN_VALUES,
         action="gives {pods} a grace period of 0",
         remedy="set terminationGracePeriodSeconds in the manifest",
         applies=_has_lost_grace_period,
     ),
     Decision(
-        values=COMMAND, action="gives {pods} the node's hostname", remedy=USE_REAL_IMAGES, applies=_has_lost_hostname
+        values=COMMAND_VALUES,
+        action="gives {pods} the node's hostname",
+        remedy=USE_REAL_IMAGES,
+        applies=_has_lost_hostname,
     ),
 )
 RESTART_POLICY = (
@@ -209,21 +212,21 @@ PROBES_AND_HOOKS = (
     _remove_from_containers("liveness probe", ("livenessProbe",), OUTCOME),
     _remove_from_containers("readiness probe", ("readinessProbe",), READINESS),
     # A sidecar that has not started holds up the other containers, also at shutdown.
-    _remove_from_containers("startup probe", ("startupProbe",), OUTCOME | SHUTDOWN),
+    _remove_from_containers("startup probe", ("startupProbe",), OUTCOME | SHUTDOWN_VALUES),
     # The kubelet does not stop a pod while its postStart hook runs.
-    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND | SHUTDOWN),
-    _remove_from_containers("preStop hook", ("lifecycle", "preStop"), SHUTDOWN | EXIT),
+    _remove_from_containers("postStart hook", ("lifecycle", "postStart"), OUTCOME | COMMAND_VALUES | SHUTDOWN_VALUES),
+    _remove_from_containers("preStop hook", ("lifecycle", "preStop"), SHUTDOWN_VALUES | EXIT),
 )
 VARIABLES = (
     Decision(
-        values=COMMAND,
+        values=COMMAND_VALUES,
         action="removes variables of {pods}",
         remedy=f"add their ConfigMaps and Secrets to manifests/, or for PATH {USE_REAL_IMAGES}",
     ),
 )
-VOLUMES = (
+VOLUME_DECISIONS = (
     Decision(
-        values=COMMAND,
+        values=COMMAND_VALUES,
         action="removes volumes or mounts of {pods}",
         remedy="use an emptyDir, or add their ConfigMaps and Secrets to manifests/",
     ),
@@ -233,16 +236,18 @@ NETWORK = (
         values=SCHEDULING, action="removes the host ports of {pods}", remedy=USE_REAL_IMAGES, applies=_has_host_port
     ),
     Decision(
-        values=COMMAND,
+        values=COMMAND_VALUES,
         action="removes hostUsers or hostnameOverride from {pods}",
         remedy=USE_REAL_IMAGES,
         applies=lambda pod: pod.effects["network"].names != ("ports",),
     ),
 )
-USER = (Decision(values=COMMAND | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),)
+USER = (
+    Decision(values=COMMAND_VALUES | WRITE, action="runs {pods} as user 65534", remedy="set runAsUser in the manifest"),
+)
 PAGE_CACHE = (
     Decision(
-        values=COMMAND | WRITE,
+        values=COMMAND_VALUES | WRITE,
         action="runs {pods} as root with a writable root filesystem",
         remedy="remove file_mib from the load",
     ),
@@ -267,12 +272,12 @@ DEVICE_QUOTA = (
 TOKEN = _affect_programs(
     "gives {pods} no API token", "set automountServiceAccountToken in the manifest", _has_own_account
 )
-API_ACCESS = _affect_programs(
+NO_API_ACCESS = _affect_programs(
     "keeps {pods} from the API server", "apply the manifest with kubectl after `lab try --keep`"
 )
 _REPLACE_NEW_VOLUMES = "replaces the new volumes of {pods} with an emptyDir"
 NEW_VOLUMES = (
-    Decision(values=COMMAND | _name("step", "evicted"), action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER),
+    Decision(values=COMMAND_VALUES | _name("step", "evicted"), action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER),
     Decision(values=OUTCOME, action=_REPLACE_NEW_VOLUMES, remedy=USE_YOUR_CLUSTER, applies=_limits_ephemeral_storage),
     Decision(
         values=OUTCOME,
@@ -289,7 +294,7 @@ NEW_VOLUMES = (
 )
 STORAGE = (
     Decision(
-        values=OUTCOME | COMMAND | _name("step", "evicted"),
+        values=OUTCOME | COMMAND_VALUES | _name("step", "evicted"),
         action="replaces the persistent volumes of {pods} with an emptyDir",
         remedy=USE_YOUR_CLUSTER,
     ),

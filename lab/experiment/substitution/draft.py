@@ -14,7 +14,7 @@ from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
 from lab.manifest.workloads import get_mapping, list_mappings
 
-BUILT_IN = (
+BUILT_IN_OBJECTS = (
     ("ServiceAccount", "default"),
     ("ConfigMap", "kube-root-ca.crt"),
     ("PriorityClass", "system-cluster-critical"),
@@ -47,7 +47,7 @@ class Draft:
 
     def exists(self, kind: str, name: str) -> bool:
         """Return whether the cluster will have this object."""
-        return (kind, name) in BUILT_IN or (kind, name) in self.objects
+        return (kind, name) in BUILT_IN_OBJECTS or (kind, name) in self.objects
 
     def has_quota(self, resource: str) -> bool:
         """Return whether a ResourceQuota limits the requests for a resource."""

@@ -135,7 +135,7 @@ API_ACCESS = Substitution(
     id="api-access",
     name="API server",
     reason="the pod has a token, but pods with real images cannot connect to the API server",
-    decides=decisions.API_ACCESS,
+    decides=decisions.NO_API_ACCESS,
     edit=_list_api_account,
     real_images=True,
 )

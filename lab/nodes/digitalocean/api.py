@@ -21,7 +21,7 @@ ENDPOINT_VARIABLES = ("LAB_DIGITALOCEAN_API", "DIGITALOCEAN_END_POINT")
 """Environment variables that override the API endpoint, in order of precedence."""
 DEFAULT_ENDPOINT = "https://api.digitalocean.com/v2/"
 CALL_S = 20.0
-CREATE_S = 60.0
+CREATE_REQUEST_S = 60.0
 """Request timeouts. Creation gets longer, because after a timeout the resource has to be searched for by name."""
 NOT_FOUND = 404
 UNPROCESSABLE = 422
@@ -95,7 +95,9 @@ class _Manager(digitalocean.Manager):  # type: ignore[misc]
     def _BaseAPI__perform_request(self, url: str, method: str, params: JSON) -> requests.Response:
         if method == POST:
             # The library would bypass its session, and log the body, which contains the droplet's private host key.
-            response: requests.Response = self._session.post(self.end_point + url, json=params, timeout=CREATE_S)
+            response: requests.Response = self._session.post(
+                self.end_point + url, json=params, timeout=CREATE_REQUEST_S
+            )
         else:
             response = cast(requests.Response, super()._BaseAPI__perform_request(url, method, params))
         if not response.ok:

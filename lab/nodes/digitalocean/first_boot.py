@@ -7,8 +7,8 @@ from lab.nodes.contract import CLOUD_INIT_LOG
 from lab.nodes.host import Command, Host
 from lab.nodes.ssh import KeyPair
 
-BOOT_S = 600.0
-FINISHED = (0, 2)
+FIRST_BOOT_S = 600.0
+FINISHED_EXIT_CODES = (0, 2)
 """The exit statuses of `cloud-init status` for a usable machine. 2 means recoverable errors."""
 BACKGROUND_UNITS = ("*.timer", "cron.service", "snapd.socket", "snapd.service")
 """Stopped after the first boot. User data cannot mask snapd safely: cloud-init may wait for it."""
@@ -40,8 +40,8 @@ def user_data(host_key: KeyPair) -> str:
 def finish_boot(host: Host) -> None:
     """Wait for cloud-init and stop the image's background work. Raise NodeError if cloud-init failed."""
     argv = ("cloud-init", "status", "--wait", "--long")
-    status = host.run(Command(argv=argv, timeout_s=BOOT_S, repeatable=True, check=False))
-    if status.exit_status not in FINISHED:
+    status = host.run(Command(argv=argv, timeout_s=FIRST_BOOT_S, repeatable=True, check=False))
+    if status.exit_status not in FINISHED_EXIT_CODES:
         output = host.run(Command(argv=("cat", CLOUD_INIT_LOG), repeatable=True, check=False))
         raise NodeError(explain_failure(status.stdout + status.stderr, output.stdout))
     # Another image may lack some of the units. systemctl then fails, but stops the others.

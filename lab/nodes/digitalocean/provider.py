@@ -46,7 +46,7 @@ if TYPE_CHECKING:
 TOKENS = ("DIGITALOCEAN_TOKEN", "DIGITALOCEAN_ACCESS_TOKEN")
 PREFLIGHT_S = 5.0
 """The request timeout before any resource exists. It is short to fail fast if the API is unreachable."""
-RESOURCES = "resources.json"
+RESOURCES_FILE = "resources.json"
 CREATE_S = 300.0
 SSH_S = 300.0
 POLL_S = 3.0
@@ -137,11 +137,11 @@ class DropletProvider(folders.FolderProvider):
     def _check_read_scopes(self) -> None:
         """Raise UsageError unless the token can list all kinds of resources, which cleanup relies on."""
         from lab.nodes.digitalocean.api import ApiError
-        from lab.nodes.digitalocean.resources import KINDS
+        from lab.nodes.digitalocean.resources import RESOURCE_KINDS
 
         client = self._build_preflight_client()
         missing = []
-        for kind in KINDS:
+        for kind in RESOURCE_KINDS:
             try:
                 client.all(kind.path, kind.entries)
             except ApiError as error:
@@ -202,7 +202,7 @@ class DropletProvider(folders.FolderProvider):
     def _load_resources(self, cloud_name: CloudName) -> Resources:
         from lab.nodes.digitalocean.resources import Resources
 
-        return Resources(self._build_client(), cloud_name, self._folders / cloud_name.node_id / RESOURCES)
+        return Resources(self._build_client(), cloud_name, self._folders / cloud_name.node_id / RESOURCES_FILE)
 
     def _create(self, folder: Path, cloud_name: CloudName) -> Node:
         """Create key, tag, firewall and droplet in that order, so that the droplet is never exposed."""
@@ -292,7 +292,7 @@ class DropletProvider(folders.FolderProvider):
         from lab.nodes.digitalocean.resources import DROPLET, FIREWALL, KEY, TAG
 
         client = self._build_client()
-        recorded = [json.loads(file.read_text()) for file in self._folders.glob(f"*/{RESOURCES}")]
+        recorded = [json.loads(file.read_text()) for file in self._folders.glob(f"*/{RESOURCES_FILE}")]
         yield from recorded
         # Keys come last, because the API allows only ten lists of them a minute.
         for kind in (TAG, DROPLET, FIREWALL, KEY):
@@ -317,7 +317,7 @@ class DropletProvider(folders.FolderProvider):
         """Report whether the droplet was deleted without the lab, which leaves its firewall, key and tag."""
         if not _read_token():
             return False
-        recorded = json.loads((folder / RESOURCES).read_text())
+        recorded = json.loads((folder / RESOURCES_FILE).read_text())
         cloud_name = names.parse(recorded["name"])
         return cloud_name is not None and self._load_resources(cloud_name).is_droplet_deleted()
 

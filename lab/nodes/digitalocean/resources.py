@@ -17,7 +17,7 @@ from lab.nodes.names import CloudName
 
 LAG_S = 120.0
 """How long a new resource may be invisible: the API is eventually consistent."""
-RETRY_S = 60.0
+API_RETRY_S = 60.0
 """How long a request is repeated while the API does not know a new resource that it refers to."""
 DELETE_S = 300.0
 """The deletion timeout. A droplet that is still being created ignores DELETE."""
@@ -44,7 +44,7 @@ FIREWALL = ResourceKind(
 )
 KEY = ResourceKind(path="account/keys", entry="ssh_key", entries="ssh_keys", title="SSH key")
 TAG = ResourceKind(path="tags", entry="tag", entries="tags", title="tag")
-KINDS = (DROPLET, FIREWALL, KEY, TAG)
+RESOURCE_KINDS = (DROPLET, FIREWALL, KEY, TAG)
 """In deletion order, so that a droplet is never without its firewall."""
 
 
@@ -87,7 +87,7 @@ class Resources:
             stored = json.loads(file.read_text())["asked"]
             self.requested = {path: Request(*fields) for path, fields in stored.items()}
         else:
-            self.requested = {kind.path: Request() for kind in KINDS}
+            self.requested = {kind.path: Request() for kind in RESOURCE_KINDS}
 
     def begin(self) -> None:
         """Record that no resource has been requested yet."""
@@ -128,7 +128,7 @@ class Resources:
             return self._get_id(resource), ""
 
         description = f"DigitalOcean to recognize the new resources that the {kind.title} uses"
-        resource_id = wait_until(description, probe, Deadline.after(RETRY_S), interval_s=POLL_S)
+        resource_id = wait_until(description, probe, Deadline.after(API_RETRY_S), interval_s=POLL_S)
         self.requested[kind.path] = Request(resource_id, time.time())
         self._save()
         return resource_id
@@ -148,7 +148,7 @@ class Resources:
     def remove(self) -> None:
         """Delete all resources, starting with the droplet. Raise CleanupError if any remain."""
         failures = []
-        for kind in KINDS:
+        for kind in RESOURCE_KINDS:
             if kind.path not in self.requested:
                 continue
             try:

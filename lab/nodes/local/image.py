@@ -21,10 +21,10 @@ PACKAGES = (
     "e2fsprogs", "ethtool", "initramfs-tools", "iproute2", "iptables", "kmod", "linux-image-cloud-amd64", "mount",
     "nftables", "openssh-server", "procps", "python3", "runc", "socat", "systemd-sysv", "util-linux", "zstd",
 )  # fmt: skip
-ARCHIVE = "image-{}-linux-amd64.tar.gz"
+IMAGE_ARCHIVE = "image-{}-linux-amd64.tar.gz"
 STRIP_CREDENTIALS = 'sed -i "s|://[^ ]*@|://|" "$1/etc/apt/sources.list"'
 """Removes the user and password of the Debian mirror, because the image can be exported."""
-BUILD_CPU_S = 60.0
+IMAGE_BUILD_CPU_S = 60.0
 BUILD_TOOLS = {"mmdebstrap": "mmdebstrap", "mke2fs": "e2fsprogs", **APT_TOOLS}
 ROOTLESS_BUILD_TOOLS = {"fakeroot": "fakeroot", "newuidmap": "uidmap"}
 
@@ -65,13 +65,13 @@ def find_archive(folder: Path | None) -> Path | None:
     """Return the exported image of the current recipe in an artifacts folder, if any."""
     if folder is None:
         return None
-    name = ARCHIVE.format(_hash_inputs())
+    name = IMAGE_ARCHIVE.format(_hash_inputs())
     return next(folder.glob(name), None)
 
 
 def export(image: NodeImage, folder: Path) -> None:
     """Add an image to an artifacts folder."""
-    with artifacts.add(folder, ARCHIVE.format(image.folder.name)) as target:
+    with artifacts.add(folder, IMAGE_ARCHIVE.format(image.folder.name)) as target:
         argv = ["tar", "--create", "--sparse", "--use-compress-program=gzip -1", f"--file={target.absolute()}"]
         run_tool([*argv, "disk.raw", "packages", "vmlinuz", "initrd"], target.with_name("log"), cwd=image.folder)
 

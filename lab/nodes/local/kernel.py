@@ -37,17 +37,17 @@ TOOLS = {
 }
 RECIPE = ("kernel.sh", "kernel-cc.sh", "node.config", "kernel.patch")
 BUILT_FILES = 1042
-BUILD_CPU_S = 430.0
+KERNEL_BUILD_CPU_S = 430.0
 """The number of compiled files and the CPU time of a build, for progress estimates."""
 PROGRESS_S = 30.0
-KUBE_PROXY = "the netfilter modules of kube-proxy"
+KUBE_PROXY_MODULES = "the netfilter modules of kube-proxy"
 """One of the features in ``node.config``."""
 
 
 def describe_build_time() -> str:
     """Describe the expected build time on an idle machine."""
     cpus = os.cpu_count() or 1
-    minutes = round(BUILD_CPU_S / cpus / 60)
+    minutes = round(KERNEL_BUILD_CPU_S / cpus / 60)
     return f"once, in about {max(1, minutes)} min"
 
 

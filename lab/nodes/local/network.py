@@ -17,7 +17,7 @@ NODE_ADDRESS = "10.0.2.15"
 """Addresses in a node's private network, on both engines. The first maps to this machine's loopback."""
 PLUGINS = [f"/usr/lib/x86_64-linux-gnu/vdeplug/libvdeplug_{name}.so" for name in ("seqpacket", "slirp")]
 TOOLS = dict.fromkeys(["vde_plug", *PLUGINS], "vdeplug libvdeplug-slirp")
-ARCHIVE = "vdeplug-linux-amd64.tar.gz"
+VDEPLUG_ARCHIVE = "vdeplug-linux-amd64.tar.gz"
 LOADER = "ld-linux-x86-64.so.2"
 
 
@@ -25,7 +25,7 @@ def find_archive(folder: Path | None) -> Path | None:
     """Return the exported archive in an artifacts folder, if any."""
     if folder is None:
         return None
-    archive = folder / ARCHIVE
+    archive = folder / VDEPLUG_ARCHIVE
     return archive if archive.exists() else None
 
 
@@ -48,7 +48,7 @@ def ensure(cache: Path, folder: Path | None, progress: Callable[[str], None] = p
 
 def export(source: Path | None, folder: Path) -> None:
     """Add ``vde_plug`` to an artifacts folder, from the artifacts folder ``source`` or from this machine."""
-    with artifacts.add(folder, ARCHIVE) as target:
+    with artifacts.add(folder, VDEPLUG_ARCHIVE) as target:
         if archive := find_archive(source):
             artifacts.verify(archive.parent, archive, required=True)
             shutil.copyfile(archive, target)

@@ -78,7 +78,7 @@ class LocalProvider(folders.FolderProvider):
     def _has_outdated_image_archive(self) -> bool:
         if not self._lacks_image() or self._artifacts is None:
             return False
-        return any(self._artifacts.glob(image.ARCHIVE.format("*")))
+        return any(self._artifacts.glob(image.IMAGE_ARCHIVE.format("*")))
 
     def require_ready(self) -> None:
         """See :class:`lab.nodes.contract.Provider`. Also print the warnings."""
@@ -121,9 +121,9 @@ class LocalProvider(folders.FolderProvider):
         """See :class:`lab.nodes.contract.Provider`."""
         builds = []
         if self._lacks_image():
-            builds.append(("the node's image from Debian packages", image.BUILD_CPU_S))
+            builds.append(("the node's image from Debian packages", image.IMAGE_BUILD_CPU_S))
         if self._uses_user_mode() and self._lacks_kernel():
-            builds.append(("Linux from Debian's source package", kernel.BUILD_CPU_S))
+            builds.append(("Linux from Debian's source package", kernel.KERNEL_BUILD_CPU_S))
         return builds
 
     def prepare(self) -> None:

@@ -19,9 +19,9 @@ from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_homes
 
-PREFIX = "admission-"
+ADMISSION_PREFIX = "admission-"
 STATIC_PREFIX = "static-pod-"
-WARNING = "Warning: "
+WARNING_PREFIX = "Warning: "
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
 _SUBJECT = re.compile(
@@ -110,7 +110,7 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
         items.append({**pod, "metadata": metadata, "spec": spec})
     manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": items})
     result = require_response(kubectl.create(manifest, check=False))
-    errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING)]
+    errors = [line for line in result.stderr.splitlines() if not line.startswith(WARNING_PREFIX)]
     rejection = format_rejection(errors[0]) if result.exit_status else ""
     return {"admitted": len(result.stdout.split()), "rejection": rejection}
 
@@ -168,7 +168,7 @@ def _extract_resources(pod: JSON) -> JSON:
 
 def format_rejection(text: str) -> str:
     """Return the reason in kubectl's error output, on one line."""
-    lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING)]
+    lines = [line.strip() for line in text.splitlines() if not line.startswith(WARNING_PREFIX)]
     message = " ".join(line for line in lines if line)
     reason = _SUBJECT.sub("", message)
     # kubectl lists several reasons as bullets.
@@ -177,7 +177,7 @@ def format_rejection(text: str) -> str:
 
 def list_warnings(text: str) -> list[str]:
     """Return the API server's warnings in kubectl's error output."""
-    return [line.removeprefix(WARNING) for line in text.splitlines() if line.startswith(WARNING)]
+    return [line.removeprefix(WARNING_PREFIX) for line in text.splitlines() if line.startswith(WARNING_PREFIX)]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -228,7 +228,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     rollouts: dict[str, str] = {}
     for home in read_homes(raw).values():
         rollouts |= home.rollouts
-    files = sorted(name for name in raw if name.startswith(PREFIX))
+    files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])

@@ -38,7 +38,7 @@ REJECTED = "rejected: "
 REJECTED_OBJECTS = "rejected-objects.txt"
 """The raw file with a line for each optional object that could not be created. Usually absent."""
 
-MEASURE = """\
+MEASURE_SCRIPT = """\
 out=$1 limit=$2
 shift 2
 mkdir -p "${out%/*}"
@@ -114,7 +114,7 @@ class StageContext:
         """Run a node script in isolation and save its output. Return the output and an error message, if any."""
         output = f"{PROJECT_FOLDER}/out/{save_as}"
         script = f"{PROJECT_FOLDER}/node-scripts/{name}"
-        argv = ("sh", "-c", MEASURE, "sh", output, str(int(timeout_s)), script, *args)
+        argv = ("sh", "-c", MEASURE_SCRIPT, "sh", output, str(int(timeout_s)), script, *args)
         result = self.host.run(Command(argv=argv, timeout_s=timeout_s + 60, check=False))
         self.save(save_as, result.stdout)
         if result.exit_status == 0:
@@ -161,7 +161,7 @@ class StageContext:
         homes = quota_trial.find_empty_homes(self.kubectl, [self.experiment.cases[name] for name in cases])
         yield
         for home in homes:
-            file = self._name_next_file(quota_records.PREFIX)
+            file = self._name_next_file(quota_records.QUOTAS_PREFIX)
             self.save(file, quota_trial.try_home(self.kubectl, self.experiment, home))
 
     def submit_pods(self, cases: Sequence[str], **changes: Any) -> dict[str, str]:
@@ -248,7 +248,7 @@ class StageContext:
             return None
         if self.experiment.uses_services and not self.cluster.has_services:
             pod = replace(pod, changes={**pod.changes, NO_SERVICES: []})
-        file = self._name_next_file(admission.PREFIX)
+        file = self._name_next_file(admission.ADMISSION_PREFIX)
         case = self.experiment.cases[name]
         response = admission.check(self.kubectl, pod, case, lambda text: self.save(file, text))
         for warning in admission.list_warnings(response.stderr):

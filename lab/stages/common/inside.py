@@ -42,7 +42,7 @@ def save(ctx: StageContext, pod_list: str, prefix: str = "") -> None:
     """Save the values of the pods in a raw pod list."""
     pods = [pod for pod in parse_pod_list(pod_list) if pod.is_measured and inside.has_values(pod.spec)]
     if pods:
-        ctx.save(prefix + inside.FILE, _read(ctx, pods))
+        ctx.save(prefix + inside.INSIDE_FILE, _read(ctx, pods))
 
 
 def wait_for_writes(ctx: StageContext, deadline_s: float) -> None:

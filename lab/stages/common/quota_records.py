@@ -10,7 +10,7 @@ from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.rules.rollout import compute_bounds
 
-PREFIX = "quotas-"
+QUOTAS_PREFIX = "quotas-"
 EXCEEDED = "exceeded quota"
 STUCK = "a rollout is stuck"
 _POD_RESOURCES = ("pods", "count/pods", "cpu", "memory", "ephemeral-storage")
@@ -59,7 +59,7 @@ class Home:
 def read_homes(raw: Raw) -> dict[str, Home]:
     """Return the last record of every namespace. Unreadable records are skipped: no outcome needs them."""
     homes = {}
-    files = sorted(name for name in raw if name.startswith(PREFIX))
+    files = sorted(name for name in raw if name.startswith(QUOTAS_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
             record = json.loads(raw[name])

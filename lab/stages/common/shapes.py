@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from lab.experiment import HELPERS, POD, Experiment
+from lab.experiment import HELPERS, POD_TEMPLATE, Experiment
 from lab.experiment.schema import to_tuple
 from lab.stages import by_name
 from lab.stages.common.declarations import Keys, Shape
@@ -24,7 +24,7 @@ def _list_keys(stage: str, experiment: Experiment) -> Keys:
     pods = []
     containers: list[str] = []
     for name, case in experiment.cases.items():
-        if name not in HELPERS and case.template == POD:
+        if name not in HELPERS and case.template == POD_TEMPLATE:
             pods.append(experiment.name_pod(name))
             containers += case.containers
     files = to_tuple(experiment.get_settings(stage).files)

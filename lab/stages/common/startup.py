@@ -19,7 +19,7 @@ CONFIRM_S = 3.0
 SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMount")
 """Reasons that are normal while a node, a driver or a namespace is new."""
-HUGE_PAGES = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
+HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
 NO_SYSCTL = "the lab node's kernel lacks the sysctl"
 NODE_FAULTS = (
     "ErrImage",
@@ -128,7 +128,7 @@ def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
 def _explain_unschedulable(message: str) -> str:
     reason = shorten_scheduler_message(message)
     if "Insufficient hugepages" in reason:
-        reason += HUGE_PAGES
+        reason += HUGE_PAGES_HINT
     return f"cannot be scheduled: {reason}"
 
 

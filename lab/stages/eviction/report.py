@@ -14,7 +14,7 @@ from lab.stages.common.contract import UNKNOWN, Entry, Labels, Measurement, Tabl
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 
-NOISE_MIB = 6
+USAGE_NOISE_MIB = 6
 """Versions whose working sets differ by at most this are shown as one range."""
 
 
@@ -55,7 +55,7 @@ def _describe_pod(row: tuple[str], pod: RankedPod | None) -> list[Entry]:
     if pod is None:
         titles = ("QoS class", "Memory request", "Memory usage", "Usage against request")
         return [Entry(row, UNKNOWN, title) for title in titles]
-    usage = Measurement(value=pod.usage_bytes / MIB, tolerance=NOISE_MIB, template="{:.0f}", unit="MiB")
+    usage = Measurement(value=pod.usage_bytes / MIB, tolerance=USAGE_NOISE_MIB, template="{:.0f}", unit="MiB")
     direction = "above" if pod.above_request_bytes > 0 else "below"
     distance_mib = abs(pod.above_request_bytes) / MIB
     distance = dataclasses.replace(usage, value=distance_mib, unit=f"MiB {direction}")

@@ -40,7 +40,7 @@ FAST_STATISTICS = ("--housekeeping-interval=3s",)
 The eviction manager keeps its own interval, and reads the node's memory on demand."""
 OVERHEAD_MIB = 1
 """The memory that a pod uses beyond its allocation: the shell, sleep and page tables."""
-SYSTEM_MIB = 300
+SYSTEM_USAGE_MIB = 300
 """The memory that a local node uses itself: a measured 230 MiB, plus memory that the kernel reserves."""
 
 
@@ -74,7 +74,7 @@ def _check_limits(experiment: Experiment, name: str, spec: JSON) -> None:
 
 def _check_node_size(setup: Setup, pods_mib: int) -> None:
     threshold_mib = parse_memory_bytes(EVICTION_THRESHOLD) // MIB
-    needed_mib = threshold_mib + pods_mib + SYSTEM_MIB
+    needed_mib = threshold_mib + pods_mib + SYSTEM_USAGE_MIB
     if setup.node and setup.node.memory_mib < needed_mib:
         raise UsageError(
             f"the pods use {pods_mib} MiB, and the kubelet evicts below {threshold_mib} MiB available: "

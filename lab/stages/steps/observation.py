@@ -20,7 +20,7 @@ from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_na
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 
-PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.FILE, container_logs.FILE)
+PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -181,7 +181,7 @@ def parse(raw: Raw) -> StepResults:
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
         files = lasting | step_files
         steps[str(step["name"])] = _parse_step(step, number, step_files, files, timeline)
-    has_real_images = any(name.endswith(container_logs.FILE) for name in raw)
+    has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode
     return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
@@ -250,8 +250,8 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     events = timeline.add(evidence)
     reader = TextReader.from_raw(files)
     logs = {}
-    if container_logs.FILE in files:
-        logs = container_logs.parse_logs(*locate(container_logs.FILE), reader)
+    if container_logs.LOGS_FILE in files:
+        logs = container_logs.parse_logs(*locate(container_logs.LOGS_FILE), reader)
     endings = _find_endings(listed, timeline, logs)
     pods = {}
     for name, pod in listed.items():

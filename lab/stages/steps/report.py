@@ -27,7 +27,7 @@ WITH_MESSAGE = (
     Kind.RESIZE_PENDING,
     Kind.RESIZE_FAILED,
 )
-MAX_OUTPUT_CHARS = 300
+MAX_SHOWN_CHARS = 300
 
 
 class _ChangeFilter:
@@ -212,6 +212,6 @@ def _describe_output(title: str, text: str, *, is_cut: bool) -> str:
     """Return the note about a stream of a command; empty if it printed nothing."""
     if is_cut:
         return f"the {title} is too long to be stored, so claims can read only its start"
-    if len(text) > MAX_OUTPUT_CHARS:
-        return f"{title}: {text[:MAX_OUTPUT_CHARS]}…"
+    if len(text) > MAX_SHOWN_CHARS:
+        return f"{title}: {text[:MAX_SHOWN_CHARS]}…"
     return f"{title}: {text}" if text else ""

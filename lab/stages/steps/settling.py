@@ -25,7 +25,7 @@ ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
 PROBE_FAILURE = re.compile(r"^container \S+ is not ready: \w+ probe failed")
 NO_STATISTICS = re.compile(r"missing (pod|container).* memory usage|unable to read memory usage")
 """The kubelet cannot lower a memory limit until it has statistics of a new pod."""
-NOT_READY = "node.kubernetes.io/not-ready"
+NOT_READY_TAINT = "node.kubernetes.io/not-ready"
 
 
 class PodsStuck(NodeError):
@@ -93,7 +93,7 @@ class SettleWatch:
     def _is_node_starting(self) -> bool:
         node = self._ctx.kubectl.get("node", NODE)
         taints = node["spec"].get("taints", ())
-        return any(taint["key"] == NOT_READY for taint in taints)
+        return any(taint["key"] == NOT_READY_TAINT for taint in taints)
 
 
 def _select_transient_states(pods: Mapping[str, JSON]) -> dict[str, str]:

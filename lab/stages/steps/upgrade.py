@@ -17,7 +17,7 @@ from lab.stages import Observation
 from lab.stages.common.contract import Labels
 from lab.stages.steps.observation import PodSnapshot, StepResult, StepResults
 
-COMPONENTS = {"apiserver": "API server", "kubelet": "kubelet"}
+COMPONENT_TITLES = {"apiserver": "API server", "kubelet": "kubelet"}
 
 
 def add_upgrade_steps(experiment: Experiment, path: Sequence[str]) -> Experiment:
@@ -140,4 +140,4 @@ def _describe_binaries(steps: Collection[StepResult]) -> str:
 
 
 def _format_title(upgrade: Mapping[str, str]) -> str:
-    return ", ".join(f"{COMPONENTS[component]} {version}" for component, version in upgrade.items())
+    return ", ".join(f"{COMPONENT_TITLES[component]} {version}" for component, version in upgrade.items())

@@ -13,13 +13,13 @@ from lab.stages.kernel import format_with_unit
 from lab.stages.steps.observation import StepResults
 from lab.stages.steps.values import RECORD
 
-SETTINGS = frozenset({*map(name_file, FILES), "oom_score_adj"})
+KERNEL_SETTINGS = frozenset({*map(name_file, FILES), "oom_score_adj"})
 IN_OTHER_TABLES = frozenset({
     "answer", "cgroup_class", "status_class", "phase", "reason", "ready", "resize", "restarts",
     "evicted", "killed", "killed_containers", "preempted", "rejected", "output", "error_output",
 })  # fmt: skip
 IN_STATE_TABLE = frozenset(f"pod {file}" for file in (WEIGHT, CPU_MAX, MEMORY_MAX))
-NODE = "(node)"
+NODE_LABEL = "(node)"
 
 
 def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) -> list[Entry]:
@@ -27,7 +27,7 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
     names = claimed - IN_OTHER_TABLES
 
     def is_candidate(field: Field[object]) -> bool:
-        return bool(field.table_order) or field.name in SETTINGS | names
+        return bool(field.table_order) or field.name in KERNEL_SETTINGS | names
 
     series: dict[tuple[str, str], list[tuple[str, Value]]] = {}
     step_names = list(results.steps)
@@ -43,7 +43,7 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
         for step, value in points:
             text = format_with_unit(value.value, value.unit)
             is_news = text != previous and (value.value is not None or bool(value.table_order))
-            row = (step, labels.get(pod, pod) or NODE, quantity)
+            row = (step, labels.get(pod, pod) or NODE_LABEL, quantity)
             entries.append(Entry(row, text, is_default=not (matters and is_news)))
             previous = text
     entries.sort(key=lambda entry: step_names.index(entry.row[0]))

@@ -9,7 +9,7 @@ from typing import Any
 from lab.core.partial_text import Gap, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
-from lab.observe.timeline import REJECTED, UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.observe.timeline import REJECTED_MESSAGE, UNKNOWN_CONTAINER, Event, Kind, parse_time
 from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
@@ -167,7 +167,7 @@ def _view_rejected(state: Snapshot) -> list[str] | Gap:
     for pod in state.pods.values():
         gap = find_gap(pod.message)
         start = get_visible_start(pod.message)
-        may_be_rejected = start != REJECTED and REJECTED.startswith(start)
+        may_be_rejected = start != REJECTED_MESSAGE and REJECTED_MESSAGE.startswith(start)
         if gap and may_be_rejected:
             return replace(gap, remedy="read the pod's reason instead")
     return list(_list_pods(state, Kind.REJECTED))

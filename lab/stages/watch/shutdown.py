@@ -18,7 +18,7 @@ from lab.stages.common.masked_output import mask_output
 from lab.stages.watch.collect import read_pod_events, save_logs
 from lab.stages.watch.history import History
 
-FILE = "shutdown.json"
+SHUTDOWN_FILE = "shutdown.json"
 """The grace period of each deleted pod, and how long the lab waited. It is the last file of a shutdown."""
 LONGEST_WAIT_S = 40.0
 REPORT_S = 8.0
@@ -53,7 +53,7 @@ def collect(ctx: StageContext) -> None:
     ctx.save("history-shutdown.json", history.format())
     ctx.save("events-shutdown.json", read_pod_events(ctx))
     save_logs(ctx, cursor, "shutdown")
-    ctx.save(FILE, json.dumps({"grace_s": grace_s, "wait_s": wait_s}) + "\n")
+    ctx.save(SHUTDOWN_FILE, json.dumps({"grace_s": grace_s, "wait_s": wait_s}) + "\n")
 
 
 def _request_deletion(ctx: StageContext, pods: Mapping[str, JSON], grace_s: Mapping[str, int]) -> None:
@@ -108,9 +108,9 @@ class Shutdown:
 
 def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod]) -> dict[str, Shutdown]:
     """Add the shutdown to the timeline of the watch, and return it by pod."""
-    if FILE not in raw:
+    if SHUTDOWN_FILE not in raw:
         return {}
-    record = json.loads(raw[FILE])
+    record = json.loads(raw[SHUTDOWN_FILE])
     evidence = Evidence.from_window(raw, "shutdown")
     events = timeline.add(evidence)
     remaining = parse_pod_list(raw["pods-shutdown.json"])

@@ -186,7 +186,7 @@ def test_a_droplet_without_its_firewall_is_not_used(tmp_path, cloud, monkeypatch
 
 
 def test_a_key_that_stays_unknown_does_not_blame_the_account_or_stop_the_run(tmp_path, cloud, monkeypatch):
-    monkeypatch.setattr(resources, "RETRY_S", 0)
+    monkeypatch.setattr(resources, "API_RETRY_S", 0)
     cloud.lag = 0
     provider = make(tmp_path, size="g-2vcpu-8gb")
     with pytest.raises(WaitTimeout, match=r"101 are invalid key identifiers .*creation\.$"), open_node(provider):
@@ -511,7 +511,7 @@ def test_netrc_does_not_replace_the_token(tmp_path, cloud, monkeypatch):
 
 
 def test_requests_time_out(monkeypatch):
-    monkeypatch.setattr(digitalocean_api, "CREATE_S", 0.02)
+    monkeypatch.setattr(digitalocean_api, "CREATE_REQUEST_S", 0.02)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         monkeypatch.setenv("LAB_DIGITALOCEAN_API", f"http://127.0.0.1:{listener.getsockname()[1]}/v2/")
         client = digitalocean_api.Client(TOKEN, timeout_s=0.01, retries=0)

@@ -76,7 +76,7 @@ def exported(tmp_path):
     loader = tarfile.TarInfo(network.LOADER)
     loader.size = len(PROGRAM)
     loader.mode = 0o6777
-    with artifacts.add(folder, network.ARCHIVE) as path, tarfile.open(path, "w:gz") as tar:
+    with artifacts.add(folder, network.VDEPLUG_ARCHIVE) as path, tarfile.open(path, "w:gz") as tar:
         tar.addfile(loader, io.BytesIO(PROGRAM))
     return folder
 
@@ -205,7 +205,7 @@ def test_a_damaged_vde_plug_is_replaced_without_special_permissions(tmp_path, ex
 
 
 def test_a_damaged_vde_plug_is_not_exported(tmp_path, exported):
-    (exported / network.ARCHIVE).write_text("damaged")
+    (exported / network.VDEPLUG_ARCHIVE).write_text("damaged")
     with pytest.raises(UsageError, match="does not match"):
         network.export(exported, tmp_path / "copy")
 

@@ -29,11 +29,11 @@ def fedora(tmp_path, monkeypatch):
 def test_without_apt_an_exported_folder_of_this_version_is_needed_and_sufficient(fedora, tmp_path):
     with pytest.raises(UsageError, match=r"no APT.*LAB_ARTIFACTS"):
         fedora.require_ready()
-    for name in (network.ARCHIVE, "uml-v7-linux-amd64.xz", image.ARCHIVE.format("old")):
+    for name in (network.VDEPLUG_ARCHIVE, "uml-v7-linux-amd64.xz", image.IMAGE_ARCHIVE.format("old")):
         (tmp_path / name).touch()
     with pytest.raises(UsageError, match="another version of the lab"):
         fedora.require_ready()
-    (tmp_path / image.ARCHIVE.format(image.cached(tmp_path).folder.name)).touch()
+    (tmp_path / image.IMAGE_ARCHIVE.format(image.cached(tmp_path).folder.name)).touch()
     fedora.require_ready()
     assert (fedora.engine(), fedora.builds()) == ("user-mode", [])
 
@@ -92,7 +92,7 @@ def laptop(fedora, tmp_path, monkeypatch):
     """A provider on a machine with QEMU, 8 GiB of available memory and a built image of the tested packages."""
     for name in local.TOOLS[local.KVM]:
         write_program(tmp_path / name, "echo Linux version 7")
-    for name in (network.ARCHIVE, "uml-v7-linux-amd64.xz"):
+    for name in (network.VDEPLUG_ARCHIVE, "uml-v7-linux-amd64.xz"):
         (tmp_path / name).touch()
     disk = image.cached(tmp_path / "cache")
     disk.folder.mkdir(parents=True)

@@ -11,7 +11,7 @@ from lab.core.model import Cell, Environment
 from lab.experiment import Experiment
 from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
-from lab.kubernetes.pki import SUBJECTS, Pki
+from lab.kubernetes.pki import CERTIFICATE_SUBJECTS, Pki
 from lab.nodes.contract import Node
 from tests.conftest import ROOT
 from tests.stages.requests.host import RecordingHost
@@ -104,7 +104,7 @@ def _build_api(url: str, folder: Path) -> MagicMock:
 
 def _make_keys(*addresses: str) -> Pki:
     names = ["ca.crt", "sa.key"]
-    for subject in SUBJECTS:
+    for subject in CERTIFICATE_SUBJECTS:
         names += [f"{subject}.crt", f"{subject}.key"]
     return Pki({name: f"the content of {name}" for name in names})
 

@@ -8,7 +8,7 @@ from unittest.mock import MagicMock
 import pytest
 
 from lab.core.model import NodeError, WaitTimeout
-from lab.stages.steps.settling import NOT_READY, PodsStuck, get_transient_state
+from lab.stages.steps.settling import NOT_READY_TAINT, PodsStuck, get_transient_state
 from lab.stages.steps.waits import wait_for
 
 NEW = {"limits": {"memory": "300M"}}
@@ -115,7 +115,7 @@ def test_a_limitation_of_the_node_is_not_a_result(ctx, message):
 
 def test_an_unschedulable_pod_settles_only_on_a_ready_node(ctx):
     settle(ctx, pod(conditions=UNSCHEDULABLE))
-    ctx.kubectl.get.return_value = {"spec": {"taints": [{"key": NOT_READY}]}}
+    ctx.kubectl.get.return_value = {"spec": {"taints": [{"key": NOT_READY_TAINT}]}}
     with pytest.raises(WaitTimeout):
         settle(ctx, pod(conditions=UNSCHEDULABLE))
 

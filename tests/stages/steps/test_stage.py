@@ -10,7 +10,7 @@ import pytest
 
 from lab.core.model import Cell, UsageError, WaitTimeout
 from lab.experiment import Experiment
-from lab.observe.timeline import VICTIM, Kind
+from lab.observe.timeline import VICTIM_PATTERN, Kind
 from lab.results.store import Store
 from lab.stages.common.contract import Setup
 from lab.stages.steps import stage as steps
@@ -92,7 +92,7 @@ def test_oom_kills_are_attributed_to_containers(raw):
 def test_an_oom_kill_before_the_last_restart_is_attributed_by_restart_count(raw):
     """The pod list has only a container's last two IDs."""
     step = next(number for number in range(1, 9) if "oom-kill:" in raw[f"{number}-kernel.log"])
-    victims = VICTIM.findall(raw[f"{step}-kernel.log"])
+    victims = VICTIM_PATTERN.findall(raw[f"{step}-kernel.log"])
     raw[f"{step}-kernel.log"] = raw[f"{step}-kernel.log"].replace(victims[0][1], "f" * 64)
 
     def killed(**restarts):
