@@ -3,6 +3,40 @@
 Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
 what the lab supplied to the node (:mod:`lab.results.supplies`), or only in the lab's release: its node scripts, its
 constants, how it renders a pod, or what a step does.
+
+For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
+
+>>> inputs = {"manifest/web": "63cb", "script/pod_cgroups.py": "f339", "stages/class.pods": ["web"]}
+>>> attempt = identify_plan(Stamp(inputs=inputs), {"vcpus": "2"})
+>>> def compare_with(changes, vcpus="2"):
+...     return compare(attempt, identify_plan(Stamp(inputs=inputs | changes), {"vcpus": vcpus}))
+
+The user edits the pod. That is another experiment, and the summary refuses to mix the two:
+
+>>> compare_with({"manifest/web": "a8e2"})
+Difference(inputs=('manifest/web',), environment=(), supplied=(), release=())
+
+The user takes a larger node, or a release of the lab changes a node script. Each gets a table of its own:
+
+>>> compare_with({}, vcpus="4")
+Difference(inputs=(), environment=('vcpus',), supplied=(), release=())
+>>> compare_with({"script/pod_cgroups.py": "1c13"})
+Difference(inputs=(), environment=(), supplied=(), release=('script/pod_cgroups.py',))
+
+A *setting*, such as the list of a stage's pods, is also an input of the user:
+
+>>> compare_with({"stages/class.pods": ["web", "db"]}).inputs
+('stages/class.pods',)
+
+Releases before 0.3.0 did not stamp settings. So that their attempts stay valid, a setting counts only if both sides
+know it:
+
+>>> old = identify_plan(Stamp(inputs={"manifest/web": "63cb", "script/pod_cgroups.py": "f339"}), {"vcpus": "2"})
+>>> compare(old, attempt)
+Difference(inputs=(), environment=(), supplied=(), release=())
+
+A manifest's digest also changes if a release renders the same file differently. :func:`identify` recognizes that the
+file is unchanged, so :func:`compare` lists the manifest under ``release`` and not under ``inputs``.
 """
 
 from __future__ import annotations
@@ -42,8 +76,8 @@ INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 class Identity:
     """What a stored or planned attempt measures. ``inputs`` are the user's, as this release would stamp them.
 
-    ``settings`` are apart from ``inputs`` and ``stamp``, because releases before 0.3.0 did not stamp them: one that is
-    not known matches any value. ``stamp`` includes the ``missed_changes``.
+    ``settings`` are kept apart from ``inputs`` and ``stamp``, because an old attempt may not know them; see the
+    example at the top of this module. ``stamp`` includes the ``missed_changes``.
 
     ``is_legacy`` means that its pods were rendered for format 1 or 2; ``is_edited``, that their files changed since.
     """

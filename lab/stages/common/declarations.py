@@ -2,6 +2,32 @@
 
 A :class:`Record` lists the values of one kind of object, such as a pod. The view that claims read, the names that
 `lab plan` accepts, and the rows of tables, `lab export` and `lab diff` with their links all derive from it.
+
+For example, a stage has parsed its raw output into these pods. The cgroup of ``db`` could not be read:
+
+>>> pods = {"web": {"peak": 180, "line": 12}, "db": {"peak": None, "line": None}}
+
+A :class:`Field` declares one value: its name in claims, how to read it from a pod, and the raw line that it came from.
+A :class:`Collection` repeats the pod's record for every pod, and ``locate_pod`` puts the pod's name into its rows:
+
+>>> peak = Field("peak_mib", lambda pod: pod["peak"], lambda pod: f"cgroups.jsonl:{pod['line']}", unit="MiB")
+>>> pod_record = Record([peak], locate=locate_pod)
+>>> record = Record([Collection("pods", pod_record, lambda pods: pods, kind="pod")])
+
+Claims read the *view*, as in ``pods['web'].peak_mib < 200``:
+
+>>> record.build_view(pods)
+{'pods': {'web': {'peak_mib': 180}, 'db': {'peak_mib': None}}}
+
+Tables, `lab export` and `lab diff` get one row for each value. A missing value stays None and has no source:
+
+>>> [(row.pod, row.quantity, row.value, row.unit, row.source) for row in record.list_values(pods)]
+[('web', 'peak_mib', 180, 'MiB', 'cgroups.jsonl:12'), ('db', 'peak_mib', None, 'MiB', '')]
+
+Before anything is measured, `lab plan` checks the names in a claim against the *shape*:
+
+>>> record.describe({"pod": ["web", "db"]})
+{'pods': Each(item={'peak_mib': None}, kind='pod', names=['web', 'db'])}
 """
 
 from __future__ import annotations

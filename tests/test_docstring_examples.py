@@ -1,0 +1,15 @@
+"""The worked examples in docstrings print what they show."""
+
+import doctest
+
+import pytest
+
+from lab.results import identity
+from lab.stages.common import declarations
+
+
+@pytest.mark.parametrize("module", [identity, declarations], ids=lambda module: module.__name__)
+def test_the_examples_are_true(module):
+    failed, attempted = doctest.testmod(module)
+    assert attempted
+    assert not failed
