@@ -61,12 +61,16 @@ class Extend(Protocol):
 class Cluster:
     """A running single-node cluster.
 
+    The three checks have no default: without them, a fault of the node would pass for behaviour of Kubernetes.
+
     Attributes:
         kubelet_unit: The systemd unit that has the kubelet's log.
         credentials_folder: The folder on the node with ca.crt, reader.crt and reader.key.
         texts: Raw output describing the components, stored with every attempt.
         swap: Restarts "apiserver" (the control plane except etcd) or "kubelet" while pods keep running. Also takes
             a version, a feature gate or "", and kubelet configuration overrides. Returns the updated cluster.
+        check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
+        has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
         plane_cpu_s: Returns the CPU seconds used by each local control plane component.
         restart_kubelet: Restarts the kubelet with extra flags, if it is a separate process.
         restore_kubelet: Removes those flags.
@@ -74,8 +78,6 @@ class Cluster:
         read_again: Returns the cluster as it is after ``extend``, once pods can be created.
         has_services: Whether kube-proxy and CoreDNS run.
         read_clock_s: Returns the node's monotonic clock.
-        has_stopped_process: Whether a signal has stopped the machine or the control plane of a local node.
-        check_node, check_processes: See :class:`lab.kubernetes.node_check.NodeCheck`. Every poll can call the second.
         stopped_units: The units that a step has left stopped, which these checks accept. ``swap`` starts them again.
     """
 
@@ -87,6 +89,9 @@ class Cluster:
     environment: Environment
     texts: Mapping[str, str]
     swap: Callable[[str, str, Mapping[str, Any]], Cluster]
+    check_node: Callable[..., None]
+    check_processes: Callable[..., None]
+    has_stopped_process: Callable[[], bool]
     plane_cpu_s: Callable[[], Mapping[str, float]] = dict
     restart_kubelet: Callable[[Sequence[str]], None] = lambda flags: None
     restore_kubelet: Callable[[], None] = lambda: None
@@ -94,9 +99,6 @@ class Cluster:
     read_again: Callable[[], Cluster] | None = None
     has_services: bool = False
     read_clock_s: Callable[[], float | None] = lambda: None
-    has_stopped_process: Callable[[], bool] = lambda: False
-    check_node: Callable[..., None] = lambda experiment, is_fresh=False: None
-    check_processes: Callable[..., None] = lambda force=False: None
     stopped_units: set[str] = field(default_factory=set)
 
     @property

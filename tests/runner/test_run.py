@@ -138,6 +138,7 @@ class Kubernetes:
         return Cluster(
             node=node, cell=cell, kubectl=Kubectl(host=LocalHost(), argv=(), kubeconfig=""), kubelet_unit="", credentials_folder="",
             environment=Environment(must_agree={"provider": "local", "engine": "none"}), texts=texts, swap=None,
+            check_node=lambda experiment, is_fresh=False: None, check_processes=lambda force=False: None, has_stopped_process=lambda: False,
         )  # fmt: skip
 
     def collect_logs(self, node, cluster):
