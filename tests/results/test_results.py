@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -70,6 +71,42 @@ def test_no_attempt_needs_git(experiment, attempts, tmp_path):
         prior = find_prior_claims(attempt, outside)
         assert not prior.assumed, attempt.place
         assert prior == find_prior_claims(attempt, here), attempt.place
+
+
+@pytest.fixture(scope="module")
+def bundled() -> list[Attempt]:
+    """The attempts in results/ that Git tracks. A run in the same clone adds others."""
+    tracked = list_tracked("results/*/stamp.json")
+    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.path / "stamp.json" in tracked]
+    assert attempts
+    return attempts
+
+
+def list_tracked(pattern: str) -> set[Path]:
+    if not (ROOT / ".git").exists():
+        pytest.skip("needs a Git checkout")
+    names = subprocess.check_output(["git", "ls-files", "-z", pattern], cwd=ROOT, text=True, timeout=60)
+    return {ROOT / name for name in names.split("\0") if name}
+
+
+def test_no_bundled_attempt_is_superseded(bundled):
+    newest = {(attempt.cell, attempt.stage): attempt for attempt in bundled}
+    superseded = [attempt.place for attempt in bundled if attempt is not newest[attempt.cell, attempt.stage]]
+    assert not superseded, f"remove from results/, as 'Make a release' in CONTRIBUTING.md says: {' '.join(superseded)}"
+
+
+def test_the_bundled_run_records_are_those_of_the_bundled_attempts(bundled):
+    recorded = {path.parent.name for path in list_tracked("results/_runs/*")}
+    assert recorded == {attempt.run_id for attempt in bundled}
+
+
+def test_every_bundled_attempt_itself_proves_that_its_claims_are_older(bundled):
+    claims = history.read(ROOT / "CLAIM.md")
+    released = history.read_released(claims.path)
+    for attempt in bundled:
+        digests = claims.select_digests(attempt.stage, attempt.cell)
+        assert digests <= attempt.claim_digests, attempt.place
+        assert all(released[digest].timestamp() < attempt.started_unix for digest in digests), attempt.place
 
 
 STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/*/steps"))]
