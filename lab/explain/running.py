@@ -10,7 +10,7 @@ from lab.rules.qos import Behaviour, classify_defaulted, select_behaviour
 from lab.rules.validation import find_resource_errors
 
 STATUSES = {"containers": "containerStatuses", "initContainers": "initContainerStatuses"}
-REJECTED = "rejected"
+REJECTED_STATE = "rejected"
 _RESIZE_CONDITIONS = ("PodResizePending", "PodResizeInProgress")
 
 
@@ -54,7 +54,7 @@ def classify_recreated(workload: Workload, minors: Sequence[int]) -> dict[str, l
     for behaviour, group in by_behaviour.items():
         pod = apply_defaults(spec, behaviour.defaults, limit_ranges)
         is_rejected = limit_ranges and any(find_resource_errors(spec, pod, limit_ranges))
-        qos = REJECTED if is_rejected else classify_defaulted(pod, behaviour)
+        qos = REJECTED_STATE if is_rejected else classify_defaulted(pod, behaviour)
         if qos != workload.status["qosClass"]:
             classes.setdefault(qos, []).extend(group)
     return classes

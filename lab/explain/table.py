@@ -13,7 +13,7 @@ from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
 from lab.explain.incidents import SERIOUS, IncidentKind
 from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, Record, rank_by_incidents
-from lab.explain.running import REJECTED
+from lab.explain.running import REJECTED_STATE
 
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "PROBLEM", "CLASS", "REASON", "LOCATION")
@@ -199,7 +199,7 @@ def _summarize(result: Explanation) -> Summary:
         return Summary(ERROR, result.error)
     classes: dict[str, list[int]] = {}
     for answer in result.answers:
-        qos = REJECTED if answer.refused else answer.reason.qos
+        qos = REJECTED_STATE if answer.refused else answer.reason.qos
         classes.setdefault(qos, []).extend(answer.minors)
     reason = _abbreviate_reason(result)
     notes = [f"with defaults from {name}" for name in result.defaults]

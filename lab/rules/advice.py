@@ -13,7 +13,7 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
 from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import Constraint
-from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL, Notation
+from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation
 
 EXAMPLES = {"cpu": Fraction(1, 10), "memory": Fraction(128 << 20)}
 """Quantities to suggest if the pod specifies none."""
@@ -95,7 +95,7 @@ def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Chan
     totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
     return Change(
         path=("resources",),
-        title=POD_LEVEL,
+        title=POD_LEVEL_BLOCK,
         requests=totals,
         limits=totals,
         is_example=bool(unlimited),
@@ -116,13 +116,15 @@ def suggest_changes(
     """Yield sets of changes that may raise the class, smallest first. The caller verifies them."""
     original = read_pod(spec)
     examples = _cap(EXAMPLES, constraints)
-    removal = Change(path=("resources",), title=POD_LEVEL)
+    removal = Change(path=("resources",), title=POD_LEVEL_BLOCK)
     if block is not None and pod.filled_block is None:
         yield [removal]
     elif block is not None:
         declared = original.block or Requirements(requests={}, limits={})
         floor = _compute_pod_level_floor(pod)
-        yield [_suggest_guaranteed(("resources",), POD_LEVEL, declared, block, floor, examples, is_pod_level=True)]
+        yield [
+            _suggest_guaranteed(("resources",), POD_LEVEL_BLOCK, declared, block, floor, examples, is_pod_level=True)
+        ]
         return
     changes = _suggest_container_changes(spec, pod, original, qos, examples)
     yield changes

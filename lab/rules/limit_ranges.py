@@ -14,7 +14,7 @@ from lab.rules.defaults import (
     list_limit_range_items,
     parse_resource_list,
 )
-from lab.rules.notation import POD_LEVEL, Notation, format_resource, get_name, iter_titled
+from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, get_name, iter_titled
 
 
 class Constraint(NamedTuple):
@@ -45,7 +45,7 @@ def find_violations(
     """Yield the constraints that a defaulted pod violates. Overhead does not count."""
     if not constraints:
         return
-    containers = [(title, resources) for title, resources in iter_titled(spec, pod) if title != POD_LEVEL]
+    containers = [(title, resources) for title, resources in iter_titled(spec, pod) if title != POD_LEVEL_BLOCK]
     totals = Requirements(requests=_sum(pod, "requests"), limits=_sum(pod, "limits"))
     subjects = {"Container": containers, "Pod": [("the pod", totals)]}
     for constraint in constraints:

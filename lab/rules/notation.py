@@ -10,7 +10,7 @@ from typing import Any
 from lab.rules.defaults import HUGE_PAGES, PodResources, Requirements, list_limit_range_items, parse_resource_list
 from lab.rules.expected import CONTAINER, INIT, SIDECAR, iter_containers
 
-POD_LEVEL = "the pod-level block `resources`"
+POD_LEVEL_BLOCK = "the pod-level block `resources`"
 CONTAINER_KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
 _BYTE_UNITS = {"Gi": 1 << 30, "G": 10**9, "Mi": 1 << 20, "M": 10**6, "Ki": 1 << 10}
 
@@ -57,7 +57,7 @@ def iter_titled(spec: Mapping[str, Any], pod: PodResources) -> Iterator[tuple[st
     for name, kind, resources in iter_containers(spec, pod):
         yield f"{CONTAINER_KINDS[kind]} `{name}`", resources
     if pod.block is not None:
-        yield POD_LEVEL, pod.block
+        yield POD_LEVEL_BLOCK, pod.block
 
 
 def is_in_bytes(name: str) -> bool:

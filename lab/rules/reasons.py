@@ -12,7 +12,7 @@ from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
 from lab.rules.expected import CONTAINER, iter_containers
 from lab.rules.limit_ranges import read_constraints
-from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL, Notation, format_resource
+from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
 from lab.rules.validation import find_resource_errors
 
@@ -142,13 +142,13 @@ def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, no
 
 def _explain_pod_level(block: Requirements, declared: Requirements | None, qos: str, notation: Notation) -> Clause:
     if qos == BEST_EFFORT:
-        return Clause(f"{POD_LEVEL} determines the class and sets no CPU or memory above 0")
+        return Clause(f"{POD_LEVEL_BLOCK} determines the class and sets no CPU or memory above 0")
     if qos == GUARANTEED:
-        text = f"{POD_LEVEL} has CPU and memory limits and equal requests"
-        return Clause(text, f"{POD_LEVEL} has limits and equal requests")
+        text = f"{POD_LEVEL_BLOCK} has CPU and memory limits and equal requests"
+        return Clause(text, f"{POD_LEVEL_BLOCK} has limits and equal requests")
     requests = {} if declared is None else declared.requests
     defaulted = [name for name in COMPUTE if name not in requests]
-    return _join_gaps(POD_LEVEL, POD_LEVEL, _list_gaps(block, notation, defaulted))
+    return _join_gaps(POD_LEVEL_BLOCK, POD_LEVEL_BLOCK, _list_gaps(block, notation, defaulted))
 
 
 def _join_gaps(subject: str, brief_subject: str, gaps: Sequence[Clause]) -> Clause:

@@ -12,7 +12,7 @@ from typing import Any
 from lab.core.model import ParseError
 from lab.rules.defaults import COMPUTE, HUGE_PAGES, PodResources, Requirements, aggregate, is_pod_level_resource
 from lab.rules.limit_ranges import find_violations, read_constraints
-from lab.rules.notation import POD_LEVEL, Notation, format_resource, iter_titled, iter_written
+from lab.rules.notation import POD_LEVEL_BLOCK, Notation, format_resource, iter_titled, iter_written
 from lab.rules.quantities import parse_quantity
 
 _LABEL = re.compile(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?")
@@ -215,17 +215,17 @@ def _check_pod_level(
 ) -> Iterator[str]:
     """Follow ``validatePodResources`` and ``validatePodResourceConsistency``."""
     if is_windows(spec):
-        yield f"a Windows pod may not have {POD_LEVEL}"
+        yield f"a Windows pod may not have {POD_LEVEL_BLOCK}"
     names = {**block.requests, **block.limits}
     unsupported = [name for name in names if not is_pod_level_resource(name)]
     if unsupported:
-        yield f"{POD_LEVEL} may not have {', '.join(unsupported)}"
+        yield f"{POD_LEVEL_BLOCK} may not have {', '.join(unsupported)}"
     if spec["resources"].get("claims") is not None:
-        yield f"{POD_LEVEL} may not have claims"
+        yield f"{POD_LEVEL_BLOCK} may not have claims"
     for name, total in aggregate(pod, "requests").items():
         if name in block.requests and total > block.requests[name]:
             request = f"{format_resource(name)} request of {notation.format(name, block.requests[name])}"
-            yield f"{POD_LEVEL}: the {request} is below the {notation.format(name, total)} of the containers"
+            yield f"{POD_LEVEL_BLOCK}: the {request} is below the {notation.format(name, total)} of the containers"
     for entry, resources in zip(spec["containers"], pod.containers, strict=True):
         for name, limit in resources.limits.items():
             if name in block.limits and limit > block.limits[name]:

@@ -142,7 +142,7 @@ def _decide_runtime(action: str, applies: Callable[[EditedPod], bool] = lambda p
 
 
 NOTHING: tuple[Decision, ...] = ()
-ACCOUNT = _affect_programs(
+DEFAULT_ACCOUNT = _affect_programs(
     "gives {pods} the token of the default ServiceAccount",
     "add the ServiceAccount to manifests/",
     lambda pod: pod.substituted.get("automountServiceAccountToken") is not False,

@@ -237,7 +237,7 @@ BEFORE_DRY_RUN = (
         id="service-account",
         name="ServiceAccount",
         reason="the pod uses the default one",
-        decides=decisions.ACCOUNT,
+        decides=decisions.DEFAULT_ACCOUNT,
         edits=_fields("spec", "serviceAccountName serviceAccount"),
         edit=_edit_account,
     ),
