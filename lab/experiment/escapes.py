@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 from urllib.parse import unquote
 
-MAX_DEPTH = 10
+MAX_DECODINGS = 10
 """Every layer doubles the backslashes, so a quotation mark at this depth has more than a thousand."""
 _INVALID = "\N{REPLACEMENT CHARACTER}"
 _LETTERS = {"a": "\a", "b": "\b", "f": "\f", "n": "\n", "r": "\r", "t": "\t", "v": "\v"}
@@ -36,11 +36,11 @@ class _Edit(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class DecodedText:
     """A text that results from ``edits`` of its ``source``. The text as it was written has no source."""
 
     text: str
-    source: Reading | None = None
+    source: DecodedText | None = None
     edits: list[_Edit] = field(default_factory=list)
 
     def locate(self, start: int, end: int) -> tuple[int, int]:
@@ -60,7 +60,7 @@ class Reading:
             position += edit.source_end - edit.end
         return position, position + 1
 
-    def rewrite(self, pattern: re.Pattern[str], convert: Callable[[re.Match[str]], str]) -> Reading:
+    def rewrite(self, pattern: re.Pattern[str], convert: Callable[[re.Match[str]], str]) -> DecodedText:
         """Return the reading in which every match is converted; this one if there is no match."""
         edits: list[_Edit] = []
 
@@ -72,7 +72,7 @@ class Reading:
             return converted
 
         text = pattern.sub(replace, self.text)
-        return Reading(text, self, edits) if edits else self
+        return DecodedText(text, self, edits) if edits else self
 
 
 def normalize(text: str) -> str:
@@ -80,10 +80,10 @@ def normalize(text: str) -> str:
     return _IRREGULAR.sub(_regularize, text)
 
 
-def list_readings(text: str) -> Iterator[Reading]:
+def list_readings(text: str) -> Iterator[DecodedText]:
     """Yield the text as it is and after each layer of quoting is undone, each also as a URL and as HTML."""
-    layer = Reading(text)
-    for _ in range(MAX_DEPTH + 1):
+    layer = DecodedText(text)
+    for _ in range(MAX_DECODINGS + 1):
         yield layer.rewrite(_IRREGULAR, _regularize)
         as_url = layer.rewrite(_PERCENT, lambda match: unquote(match[0]))
         as_html = layer.rewrite(_ENTITY, lambda match: html.unescape(match[0]))

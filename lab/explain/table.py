@@ -11,9 +11,9 @@ from lab.core.formatting import group_pairs, wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
-from lab.explain.incidents import SERIOUS, Kind
+from lab.explain.incidents import SERIOUS, IncidentKind
 from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, Record, rank_by_incidents
-from lab.explain.running import REJECTED
+from lab.explain.running import REJECTED_STATE
 
 ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "PROBLEM", "CLASS", "REASON", "LOCATION")
@@ -53,7 +53,7 @@ def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[Workl
 
 def format_problems(rows: Sequence[WorkloadRow]) -> str:
     """Count the pods by their most serious incident. Return an empty string if there is none."""
-    worst: dict[object, Kind] = {}
+    worst: dict[object, IncidentKind] = {}
     for record, _ in rows:
         for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
             worst.setdefault((record.file, record.namespace, incident.pod), incident.kind)
@@ -199,7 +199,7 @@ def _summarize(result: Explanation) -> Summary:
         return Summary(ERROR, result.error)
     classes: dict[str, list[int]] = {}
     for answer in result.answers:
-        qos = REJECTED if answer.refused else answer.reason.qos
+        qos = REJECTED_STATE if answer.refused else answer.reason.qos
         classes.setdefault(qos, []).extend(answer.minors)
     reason = _abbreviate_reason(result)
     notes = [f"with defaults from {name}" for name in result.defaults]

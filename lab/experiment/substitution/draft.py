@@ -10,11 +10,11 @@ from typing import Any
 from lab.core.model import JSON
 from lab.experiment.cases import Case, list_containers
 from lab.experiment.substitution.decisions import Decision
-from lab.experiment.substitution.edited import EditedPod, Effect
+from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.needs import REFERENCES, get_referenced_name
 from lab.manifest.workloads import get_mapping, list_mappings
 
-BUILT_IN = (
+BUILT_IN_OBJECTS = (
     ("ServiceAccount", "default"),
     ("ConfigMap", "kube-root-ca.crt"),
     ("PriorityClass", "system-cluster-critical"),
@@ -47,7 +47,7 @@ class Draft:
 
     def exists(self, kind: str, name: str) -> bool:
         """Return whether the cluster will have this object."""
-        return (kind, name) in BUILT_IN or (kind, name) in self.objects
+        return (kind, name) in BUILT_IN_OBJECTS or (kind, name) in self.objects
 
     def has_quota(self, resource: str) -> bool:
         """Return whether a ResourceQuota limits the requests for a resource."""
@@ -145,13 +145,13 @@ class Substituted:
     """Rows that failed on a malformed field. The dry run of the original is expected to reject it by name."""
 
     @property
-    def effects(self) -> dict[str, Effect]:
+    def effects(self) -> dict[str, SubstitutionEffect]:
         """The effect of every substitution that was made, by its ID."""
         everyone = [str(container.get("name")) for container in list_containers(self.pod["spec"])]
         effects = {}
         for row, names in self.changes.items():
             containers = self.noticed_by.get(row, everyone)
-            effects[row.id] = Effect(names=tuple(names), containers=tuple(containers))
+            effects[row.id] = SubstitutionEffect(names=tuple(names), containers=tuple(containers))
         return effects
 
     def to_edited(self) -> EditedPod:

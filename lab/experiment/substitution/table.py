@@ -13,7 +13,7 @@ from lab.experiment.loads import build_command, build_init_command
 from lab.experiment.schema import Load
 from lab.experiment.substitution import decisions
 from lab.experiment.substitution.draft import Draft, Substituted, Substitution, apply_rows
-from lab.experiment.substitution.edited import IMAGE, Effect
+from lab.experiment.substitution.edited import IMAGE, SubstitutionEffect
 from lab.experiment.substitution.real_rows import API_ACCESS, NO_SERVICES, REAL_ROWS, RETIRED_ROWS
 from lab.manifest.workloads import drop_nulls
 
@@ -237,7 +237,7 @@ BEFORE_DRY_RUN = (
         id="service-account",
         name="ServiceAccount",
         reason="the pod uses the default one",
-        decides=decisions.ACCOUNT,
+        decides=decisions.DEFAULT_ACCOUNT,
         edits=_fields("spec", "serviceAccountName serviceAccount"),
         edit=_edit_account,
     ),
@@ -277,7 +277,7 @@ AFTER_DRY_RUN = (
         id="defaults",
         name="defaults",
         reason="no API token, service links or grace period unless set; hostNetwork unless the pod keeps its network",
-        decides=decisions.DEFAULTS,
+        decides=decisions.DEFAULT_DECISIONS,
         edits=_fields("spec", " ".join(["hostNetwork", *DEFAULTS])),
         edit=_edit_defaults,
         routine=True,
@@ -316,7 +316,7 @@ AFTER_DRY_RUN = (
         id="volumes",
         name="volumes",
         reason="those that need storage, host files or unavailable objects, or that hide /bin, are removed",
-        decides=decisions.VOLUMES,
+        decides=decisions.VOLUME_DECISIONS,
         removes=("container.volumeDevices",),
         edits=("spec.volumes", "container.volumeMounts"),
         edit=_edit_volumes,
@@ -388,13 +388,13 @@ HANDLER = Substitution(
     id="runtime-handler",
     name="runtime handler",
     reason="the pod runs on runc, with the overhead of its RuntimeClass",
-    decides=decisions.HANDLER,
+    decides=decisions.HANDLER_DECISION,
 )
 ROWS = {row.id: row for row in (*RETIRED_ROWS, *TABLE, HANDLER, NO_SERVICES)}
 _RETIRED_AFTER_DRY_RUN = (*RETIRED_ROWS, *(row for row in AFTER_DRY_RUN if row is not API_ACCESS))
 
 
-def list_applied(effects: Mapping[str, Effect]) -> list[tuple[Substitution, Effect]]:
+def list_applied(effects: Mapping[str, SubstitutionEffect]) -> list[tuple[Substitution, SubstitutionEffect]]:
     """Return the rows that had these effects, in the order of the table."""
     return [(row, effects[row_id]) for row_id, row in ROWS.items() if row_id in effects]
 
