@@ -19,7 +19,7 @@ from lab.core.model import EXIT_OK, Cell, NodeError, Outcome, UsageError
 if TYPE_CHECKING:
     from lab.claims.language import Claim
     from lab.results.reading import Reading
-    from lab.runner.bisect import Change
+    from lab.runner.bisect import VerdictChange
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
 
@@ -207,13 +207,13 @@ class _Judge:
         check_cost(total, self._max_cost, f"stopped before {cell.label}")
 
 
-def _serialize_change(change: Change | None) -> dict[str, object] | None:
+def _serialize_change(change: VerdictChange | None) -> dict[str, object] | None:
     if change is None:
         return None
     return {"before": change.before, "after": change.after, "between": change.between}
 
 
-def _show_change(claim: Claim, change: Change) -> None:
+def _show_change(claim: Claim, change: VerdictChange) -> None:
     from lab.runner.bisect import build_links
 
     before, after = change.outcomes

@@ -20,7 +20,7 @@ from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 if TYPE_CHECKING:
     from lab.scan.answer import Report
 
-STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
+LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
 KubeconfigOption = Annotated[str | None, typer.Option("--kubeconfig", help="Path to the kubeconfig file.")]
 VersionOption = Annotated[str | None, typer.Option("--cluster-version", help="Your Kubernetes version, such as 1.36.")]
@@ -119,7 +119,7 @@ def _print_lines(report: Report, *, details: bool) -> None:
     terminal = Console(highlight=False, soft_wrap=True)
     width = terminal.width if terminal.is_terminal else PIPED_COLUMNS
     for line, style in render_lines(report, width, details=details):
-        terminal.print(Text(line, STYLES[style]))
+        terminal.print(Text(line, LINE_STYLES[style]))
 
 
 def _print_document(report: Report, output: Format) -> None:

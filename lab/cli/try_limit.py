@@ -16,7 +16,7 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.engine import LIST_CONTROLLERS
 from lab.results.reading import Reading
-from lab.rules.expected import CONTAINER
+from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
 from lab.stages.limits.answers import describe_found, explain_no_limit
 from lab.stages.limits.bounds import find_violation
@@ -159,7 +159,7 @@ def _show_yaml(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]
         if name == POD_LEVEL:
             spec["resources"] = resources
         else:
-            key = "containers" if containers[name].kind == CONTAINER else "initContainers"
+            key = "containers" if containers[name].kind == REGULAR_CONTAINER else "initContainers"
             spec.setdefault(key, []).append({"name": name, "resources": resources})
     old_class = search.rounds[0].pods[pod].qos
     new_class = search.rounds[-1].pods[pod].qos

@@ -30,7 +30,7 @@ from lab.core.texts import printable
 from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
@@ -160,7 +160,7 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
         workloads = _skip_hooks(workloads)
     skipped = list(walker.unevaluated)
     if flags.live:
-        skipped = [entry for entry in skipped if entry.reason is not Reason.ADMISSION]
+        skipped = [entry for entry in skipped if entry.reason is not UnevaluatedReason.ADMISSION]
     return workloads, skipped
 
 

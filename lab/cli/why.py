@@ -21,11 +21,11 @@ from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
 from lab.explain import table
 from lab.explain.diagnosis import diagnose
 from lab.explain.explanation import DEFAULT_NODE_MEMORY
-from lab.explain.inventory import Case, Explainer, Record, is_named, merge_replicas, rank_by_incidents
-from lab.explain.selection import Selection, select_from_cluster, select_from_files
+from lab.explain.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
+from lab.explain.selection import PodSelection, select_from_cluster, select_from_files
 from lab.explain.why import assume_node, list_known_minors, parse_minors
 from lab.manifest.load import NO_PODS
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.rules.formulas import format_legend
 
 if TYPE_CHECKING:
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""
-OF_PODS = (Reason.ADMISSION, Reason.SCOPE)
+OF_PODS = (UnevaluatedReason.ADMISSION, UnevaluatedReason.SCOPE)
 
 
 def why(
@@ -119,7 +119,7 @@ def _select_live_name(paths: Sequence[str], name: str | None) -> str | None:
     return paths[0] if paths else name
 
 
-def _explain_empty(selection: Selection, filters: Mapping[str, str | None], *, live: bool) -> str:
+def _explain_empty(selection: PodSelection, filters: Mapping[str, str | None], *, live: bool) -> str:
     """Say why no pod was selected."""
     wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
     if wanted:
@@ -138,7 +138,7 @@ def _concerns(entry: Unevaluated, name: str | None) -> bool:
 
 
 def _show_text(
-    selection: Selection,
+    selection: PodSelection,
     explainer: Explainer,
     report: LiveReport | None,
     name: str | None,
@@ -167,7 +167,12 @@ def _show_text(
 
 
 def _show_trees(
-    selection: Selection, records: Sequence[Record], explainer: Explainer, report: LiveReport | None, *, details: bool
+    selection: PodSelection,
+    records: Sequence[PodRecord],
+    explainer: Explainer,
+    report: LiveReport | None,
+    *,
+    details: bool,
 ) -> bool:
     """Print each full answer as soon as it is computed, problems first. Return whether a pod is unreadable."""
     has_errors = False
@@ -191,7 +196,7 @@ def _show_trees(
     return has_errors
 
 
-def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) -> bool:
+def _show_table(records: Sequence[PodRecord], explainer: Explainer, *, live: bool) -> bool:
     """Print the table and its totals. Return whether a pod is unreadable."""
     rows = table.summarize_all(records, explainer)
     if problems := table.format_problems(rows):
@@ -206,7 +211,7 @@ def _show_table(records: Sequence[Record], explainer: Explainer, *, live: bool) 
     return any(summary.qos == table.ERROR for _, summary in rows)
 
 
-def _show_json(selection: Selection, explainer: Explainer, report: LiveReport | None, name: str | None) -> bool:
+def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport | None, name: str | None) -> bool:
     """Print one pod per line. Return whether a pod is unreadable."""
     documents: dict[Case, str] = {}
     sizes = set()
@@ -220,7 +225,7 @@ def _show_json(selection: Selection, explainer: Explainer, report: LiveReport | 
         else:
             sizes.add(result.node_memory)
 
-    def encode_pod(record: Record) -> str:
+    def encode_pod(record: PodRecord) -> str:
         own = record.as_json()
         diagnoses = diagnose(record, explainer) if record.incidents else []
         own["problems"] = [diagnosis.as_json() for diagnosis in diagnoses]

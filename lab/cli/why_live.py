@@ -8,8 +8,8 @@ from lab.cli import console
 from lab.cluster.client import ClusterReader
 from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
-from lab.explain.live import Candidate, Comparison, LiveReport, add_node_evidence, inspect_pod
-from lab.explain.selection import Selection
+from lab.explain.live import Candidate, CgroupComparison, LiveReport, add_node_evidence, inspect_pod
+from lab.explain.selection import PodSelection
 from lab.explain.tree import format_value
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
@@ -17,7 +17,7 @@ from lab.rules.cgroups import LINEAR
 SHOWN_CANDIDATES = 10
 
 
-def inspect_named_pod(selection: Selection, pod: Workload, kubectl_flags: Sequence[str]) -> LiveReport:
+def inspect_named_pod(selection: PodSelection, pod: Workload, kubectl_flags: Sequence[str]) -> LiveReport:
     """Read the node of a stored pod, and add what it reports to the pod's incidents."""
     report = inspect_pod(pod.owner, ClusterReader(None, None, flags=kubectl_flags))
     selection.update_incidents(lambda incidents: add_node_evidence(incidents, report, pod.name))
@@ -64,7 +64,7 @@ def _describe_absent_kills(report: LiveReport, workload: Workload) -> str:
     )
 
 
-def _format_rows(entry: Comparison) -> Iterator[list[str]]:
+def _format_rows(entry: CgroupComparison) -> Iterator[list[str]]:
     yield [f"container {entry.container}" if entry.container else "pod"]
     for file, computed in entry.computed.items():
         actual = entry.actual[file]

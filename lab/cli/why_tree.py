@@ -16,17 +16,17 @@ from lab.cli import console
 from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import Diagnosis
-from lab.explain.explanation import Answer, Explanation, format_versions
+from lab.explain.explanation import Explanation, VersionAnswer, format_versions
 from lab.explain.incidents import SERIOUS
-from lab.explain.inventory import Record
+from lab.explain.inventory import PodRecord
 from lab.explain.tree import build_rows, format_value
 from lab.explain.why import format_memory
 from lab.manifest.fragments import find_doubt
 from lab.manifest.scope import cite
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload
-from lab.rules.advice import Change, describe_limits
+from lab.rules.advice import ResourceChange, describe_limits
 from lab.rules.cgroups import BURSTABLE, CPU_MAX, MEMORY_MAX, OOM, WEIGHT
-from lab.rules.expected import CONTAINER, Key, PodTree
+from lab.rules.expected import REGULAR_CONTAINER, Key, PodTree
 from lab.rules.mistakes import find_blank_quantities
 from lab.rules.reasons import Reason
 
@@ -35,7 +35,7 @@ SHOWN_PARTS = 3
 
 
 def show_explanation(
-    record: Record, result: Explanation, diagnoses: Sequence[Diagnosis], *, details: bool, has_actual: bool = False
+    record: PodRecord, result: Explanation, diagnoses: Sequence[Diagnosis], *, details: bool, has_actual: bool = False
 ) -> None:
     """Print the full answer for a workload. With ``has_actual``, the values from its node follow."""
     _show_heading(record)
@@ -58,7 +58,7 @@ def show_explanation(
     _show_cgroups(result, details=details, has_actual=has_actual, has_problems=bool(diagnoses))
 
 
-def _show_heading(record: Record) -> None:
+def _show_heading(record: PodRecord) -> None:
     title = record.title
     if record.is_owned and record.replicas != 1:
         title = f"{record.workload}, {record.replicas} pods"
@@ -69,7 +69,7 @@ def _show_heading(record: Record) -> None:
     console.show_line(printable(place))
 
 
-def _show_classes(record: Record, result: Explanation, *, details: bool) -> None:
+def _show_classes(record: PodRecord, result: Explanation, *, details: bool) -> None:
     """Print the class with its reason and advice, once for adjacent versions that agree on them."""
     if record.doubt:
         prefix = "This template alone: "
@@ -78,7 +78,7 @@ def _show_classes(record: Record, result: Explanation, *, details: bool) -> None
     else:
         prefix = ""
 
-    def summarize(answer: Answer) -> object:
+    def summarize(answer: VersionAnswer) -> object:
         if answer.refused:
             return answer.refused
         return answer.reason if details else replace(answer.reason, budget=None)
@@ -99,7 +99,7 @@ def _show_classes(record: Record, result: Explanation, *, details: bool) -> None
             _show_advice(answer.reason, details=details)
 
 
-def _format_group_versions(answers: Sequence[Answer]) -> str:
+def _format_group_versions(answers: Sequence[VersionAnswer]) -> str:
     minors: list[int] = []
     for answer in answers:
         minors += answer.minors
@@ -152,7 +152,7 @@ def _show_settings(tree: PodTree) -> None:
     files = (WEIGHT, CPU_MAX, MEMORY_MAX, OOM)
     levels = [("pod", tree.files)]
     for branch in tree.branches:
-        suffix = "" if branch.kind == CONTAINER else f" ({branch.kind})"
+        suffix = "" if branch.kind == REGULAR_CONTAINER else f" ({branch.kind})"
         levels.append((f"  {printable(branch.name)}{suffix}", branch.files))
     rows = []
     for title, values in levels:
@@ -183,7 +183,7 @@ def _format_advice(reason: Reason, *, details: bool) -> Iterator[str]:
         yield f"    {_format_resources(reason.budget)}"
 
 
-def _format_resources(change: Change) -> str:
+def _format_resources(change: ResourceChange) -> str:
     entries = []
     for kind, value in change.whole.items():
         if isinstance(value, dict):
@@ -207,7 +207,7 @@ def _format_scalar(quantity: object) -> str:
     return json.dumps(text) if re.fullmatch(r"\+?0\d+", text) else text
 
 
-def _join_formulas(answers: Sequence[Answer], key: Key) -> str:
+def _join_formulas(answers: Sequence[VersionAnswer], key: Key) -> str:
     texts = []
     for answer in answers:
         text = printable(answer.formulas.get(key, ""))

@@ -8,7 +8,7 @@ from typing import Any
 from lab.core.formatting import count
 from lab.core.model import ParseError
 from lab.explain.incidents import Incident, IncidentKind
-from lab.explain.inventory import Explainer, Record
+from lab.explain.inventory import Explainer, PodRecord
 from lab.explain.memory_limits import Limit, find_memory_limits
 from lab.explain.why import format_memory
 from lab.manifest.workloads import Object, list_mappings
@@ -65,7 +65,7 @@ class Diagnosis:
         }
 
 
-def diagnose(record: Record, explainer: Explainer) -> list[Diagnosis]:
+def diagnose(record: PodRecord, explainer: Explainer) -> list[Diagnosis]:
     """Return a diagnosis for each container and kind of incident, most serious first."""
     groups: dict[object, list[Incident]] = {}
     for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
@@ -74,7 +74,7 @@ def diagnose(record: Record, explainer: Explainer) -> list[Diagnosis]:
     return [_diagnose_group(record, group, explainer) for group in groups.values()]
 
 
-def format_mark(record: Record) -> str:
+def format_mark(record: PodRecord) -> str:
     """Name a record's most serious incident in a few words, as in ``OOM-killed (1 of 3)``."""
     worst = min(record.incidents, key=lambda incident: incident.kind.rank)
     label = LABELS[worst.kind]
@@ -84,7 +84,7 @@ def format_mark(record: Record) -> str:
     return f"{label} ({len(pods)} of {record.replicas})"
 
 
-def _diagnose_group(record: Record, group: Sequence[Incident], explainer: Explainer) -> Diagnosis:
+def _diagnose_group(record: PodRecord, group: Sequence[Incident], explainer: Explainer) -> Diagnosis:
     incident = max(group, key=lambda member: member.time or "")
     workload = record.build_workload()
     role = _find_role(workload.spec, incident.container)
@@ -115,7 +115,7 @@ def _find_role(spec: Object, container: str | None) -> str:
     return "container" if container in names else _EPHEMERAL
 
 
-def _format_pods(record: Record, latest: Incident, affected: int) -> str:
+def _format_pods(record: PodRecord, latest: Incident, affected: int) -> str:
     """Say which of several replicas had an incident."""
     if record.replicas == 1:
         return ""

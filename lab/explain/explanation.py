@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 from lab.manifest.read import format_path
-from lab.rules.advice import Change, describe_limits
+from lab.rules.advice import ResourceChange, describe_limits
 from lab.rules.expected import Key, PodTree
 from lab.rules.reasons import Reason
 
@@ -16,7 +16,7 @@ _NO_TREE = PodTree(qos=None, parent=None, files={}, branches=())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Answer:
+class VersionAnswer:
     """The result for versions that agree. ``refused`` lists the reasons why their API servers reject the pod."""
 
     minors: tuple[int, ...]
@@ -56,7 +56,7 @@ class Answer:
 class Explanation:
     """A pod's answers on a node with ``node_memory`` bytes, or the ``error`` that makes the pod unreadable."""
 
-    answers: Sequence[Answer] = ()
+    answers: Sequence[VersionAnswer] = ()
     warnings: Sequence[str] = ()
     node_memory: int = DEFAULT_NODE_MEMORY
     error: str = ""
@@ -96,13 +96,13 @@ def remove_advice(result: Explanation) -> Explanation:
     return replace(result, answers=[drop_advice(answer) for answer in result.answers])
 
 
-def drop_advice(answer: Answer) -> Answer:
+def drop_advice(answer: VersionAnswer) -> VersionAnswer:
     """Return one answer without the changes that raise the class."""
     reason = replace(answer.reason, changes=(), budget=None)
     return replace(answer, reason=reason)
 
 
-def _serialize_change(change: Change) -> dict[str, Any]:
+def _serialize_change(change: ResourceChange) -> dict[str, Any]:
     return {
         "path": format_path(("spec", *change.path)),
         "resources": dict(change.whole) or None,

@@ -31,7 +31,7 @@ RELEASE_PREFIX = "release-name-"
 Case = tuple[str, tuple[int, ...], tuple[str, ...], bool]
 
 
-class Record(NamedTuple):
+class PodRecord(NamedTuple):
     """A pod or template. ``workload`` is the title of a pod's controller, or else its own."""
 
     title: str
@@ -91,7 +91,7 @@ class Explainer(NamedTuple):
     minors: Sequence[int]
     node_memory: int | None
 
-    def explain(self, record: Record, *, brief: bool = False) -> Explanation:
+    def explain(self, record: PodRecord, *, brief: bool = False) -> Explanation:
         """Compute the explanation of a record."""
         workload = record.build_workload()
         errors = workload.owner["errors"]
@@ -117,7 +117,7 @@ def is_named(title: str, name: str) -> bool:
     return has_name and plural.startswith(_SHORT_NAMES.get(kind, kind))
 
 
-def make_record(workload: Workload) -> Record:
+def make_record(workload: Workload) -> PodRecord:
     """Return a record that holds no reference to the parsed object."""
     item = workload.item
     title = workload.title
@@ -137,7 +137,7 @@ def make_record(workload: Workload) -> Record:
         "spec": _reduce_spec(workload.spec),
         "status": _reduce_status(status, workload.spec),
     }
-    return Record(
+    return PodRecord(
         title=title,
         workload=sys.intern(controller or title),
         namespace=workload.namespace,
@@ -152,21 +152,21 @@ def make_record(workload: Workload) -> Record:
     )
 
 
-def merge_replicas(records: Iterable[Record]) -> list[Record]:
+def merge_replicas(records: Iterable[PodRecord]) -> list[PodRecord]:
     """Merge the pods of a controller that have equal resources into the first of them."""
-    groups: dict[object, list[Record]] = {}
+    groups: dict[object, list[PodRecord]] = {}
     for index, record in enumerate(records):
         key = (record.file, record.namespace, record.workload, record.case) if record.is_owned else index
         groups.setdefault(key, []).append(record)
     return list(map(_merge_group, groups.values()))
 
 
-def rank_by_incidents(record: Record) -> int:
+def rank_by_incidents(record: PodRecord) -> int:
     """Return a sort key that puts the records with the most serious incidents first."""
     return min((incident.kind.rank for incident in record.incidents), default=sys.maxsize)
 
 
-def _merge_group(group: Sequence[Record]) -> Record:
+def _merge_group(group: Sequence[PodRecord]) -> PodRecord:
     if len(group) == 1:
         return group[0]
     incidents: list[Incident] = []

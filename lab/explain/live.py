@@ -62,7 +62,7 @@ class MissingPart:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Comparison:
+class CgroupComparison:
     """The cgroup of a running container, or of the pod if ``container`` is None."""
 
     container: str | None
@@ -83,7 +83,7 @@ class LiveReport:
     """When the node ran out of memory. Read only for a pod with an OOM kill."""
     start_failure: StartFailure | None = None
     """Read only for a pending pod whose status does not say why it waits."""
-    cgroups: list[Comparison] = field(default_factory=list)
+    cgroups: list[CgroupComparison] = field(default_factory=list)
     weight_formula: str | None = None
     is_critical: bool
     eviction_position: int | None = None
@@ -172,7 +172,7 @@ def _add_cgroups(report: LiveReport, pod: Object, reader: ClusterReader, usage: 
 
 def _select_formula(
     pod: Object, minor: int, cgroups: Mapping[str, CadvisorCgroup], usage: Mapping[str, int]
-) -> tuple[str | None, list[Comparison]]:
+) -> tuple[str | None, list[CgroupComparison]]:
     """Return the name of the formula that gives more of the actual weights, None for a tie, and its comparisons."""
     quadratic = list(_compare(pod, minor, LOG_QUADRATIC, cgroups, usage))
     linear = list(_compare(pod, minor, LINEAR, cgroups, usage))
@@ -185,7 +185,7 @@ def _select_formula(
     return None, quadratic
 
 
-def _count_equal_weights(rows: Iterable[Comparison]) -> int:
+def _count_equal_weights(rows: Iterable[CgroupComparison]) -> int:
     return sum(row.actual[WEIGHT] == row.computed[WEIGHT] for row in rows)
 
 
@@ -227,7 +227,7 @@ def add_node_evidence(incidents: Sequence[Incident], report: LiveReport, pod: st
     return result
 
 
-def _read_throttling(entry: Comparison, pod: str) -> Incident | None:
+def _read_throttling(entry: CgroupComparison, pod: str) -> Incident | None:
     throttling = entry.throttling
     if throttling is None or throttling.periods < MIN_PERIODS:
         return None
@@ -263,7 +263,7 @@ def find_last_oom_kill(pod: Object) -> OomKill | None:
 
 def _compare(
     pod: Object, minor: int, formula: WeightFormula, cgroups: Mapping[str, CadvisorCgroup], usage: Mapping[str, int]
-) -> Iterator[Comparison]:
+) -> Iterator[CgroupComparison]:
     # The node's memory affects only oom_score_adj, which the kubelet does not report.
     rules = NodeRules(kubelet_minor=minor, formula=formula, memory_bytes=1, pod_level=minor >= 34)
     spec = build_allocated_spec(pod)
@@ -278,7 +278,7 @@ def _compare(
     for name, identifier, files in levels:
         computed = {file: value for file, value in files.items() if file != OOM}
         cgroup = find_cgroup(cgroups, identifier) or CadvisorCgroup(dict.fromkeys(computed), None)
-        yield Comparison(
+        yield CgroupComparison(
             container=name or None,
             computed=computed,
             actual=cgroup.files,

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.version import parse_minor
 from lab.explain.incidents import Incident, is_eviction_or_oom_kill
-from lab.explain.inventory import Record, is_named, make_record
+from lab.explain.inventory import PodRecord, is_named, make_record
 from lab.explain.why import FINISHED
 from lab.manifest.load import list_version_warnings
 from lab.manifest.read import Item, Problem, format_argument
@@ -23,17 +23,17 @@ MAX_TRIED = 3
 
 
 @dataclass
-class Selection:
+class PodSelection:
     """The selected pods. A cluster provides its version, and ``pod`` and its node's memory if one pod is named."""
 
     walker: Walker = field(default_factory=Walker)
-    records: list[Record] = field(default_factory=list)
+    records: list[PodRecord] = field(default_factory=list)
     minors: tuple[int, ...] = ()
     pod: Workload | None = None
     node_memory: int | None = None
     kubectl_flags: Sequence[str] = ()
 
-    def is_named_pod(self, record: Record) -> bool:
+    def is_named_pod(self, record: PodRecord) -> bool:
         """Return whether a record is that of ``pod``."""
         if self.pod is None:
             return False
@@ -50,7 +50,7 @@ class Selection:
 
 def select_from_files(
     paths: Sequence[str], namespace: str | None, name: str | None, *, render: bool = False, minors: tuple[int, ...] = ()
-) -> Selection:
+) -> PodSelection:
     """Read manifests. Workloads without a namespace are placed in ``namespace``."""
     walker = Walker(paths, "why", namespace, render=render, minors=minors)
     records = [make_record(workload) for workload in walker.stream()]
@@ -64,10 +64,10 @@ def select_from_files(
     if namespace:
         args += ["-n", namespace]
     walker.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
-    return Selection(walker, records)
+    return PodSelection(walker, records)
 
 
-def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
+def _place(walker: Walker, records: Iterable[PodRecord]) -> list[PodRecord]:
     """Return a record for each placement, with the objects that the rules apply."""
     placed = []
     for record in records:
@@ -84,7 +84,7 @@ def _place(walker: Walker, records: Iterable[Record]) -> list[Record]:
     return placed
 
 
-def _mark_workloads(records: list[Record]) -> list[Record]:
+def _mark_workloads(records: list[PodRecord]) -> list[PodRecord]:
     """Mark the pods that have a problem, and their replicas and templates, which have the same limits."""
     affected = set()
     for record in records:
@@ -102,7 +102,7 @@ def _mark_workloads(records: list[Record]) -> list[Record]:
     return marked
 
 
-def _list_controllers(pod: Record) -> Iterator[str]:
+def _list_controllers(pod: PodRecord) -> Iterator[str]:
     """Yield the title of a pod's workload, and those that its generated name implies."""
     yield pod.workload
     kind, _, name = pod.workload.partition(" ")
@@ -115,8 +115,8 @@ def _list_controllers(pod: Record) -> Iterator[str]:
 
 
 def _add_try_commands(
-    records: Iterable[Record], workloads_per_file: Mapping[str, int], kubectl_flags: Sequence[str]
-) -> list[Record]:
+    records: Iterable[PodRecord], workloads_per_file: Mapping[str, int], kubectl_flags: Sequence[str]
+) -> list[PodRecord]:
     """Give each incident the `lab try` command for its pod."""
     result = []
     for record in records:
@@ -129,7 +129,7 @@ def _add_try_commands(
     return result
 
 
-def _format_try_command(record: Record, workloads_in_file: int, kubectl_flags: Sequence[str]) -> str:
+def _format_try_command(record: PodRecord, workloads_in_file: int, kubectl_flags: Sequence[str]) -> str:
     if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
         path = f"./{record.file}" if record.file.startswith("-") else record.file
         return f"lab try {shlex.quote(path)}"
@@ -140,9 +140,11 @@ def _format_try_command(record: Record, workloads_in_file: int, kubectl_flags: S
     return f"{shlex.join(args)} | lab try -"
 
 
-def select_from_cluster(cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool) -> Selection:
+def select_from_cluster(
+    cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool
+) -> PodSelection:
     """Read the pods of a cluster. ``name`` is that of a pod or of a controller."""
-    selection = Selection(kubectl_flags=cluster.flags)
+    selection = PodSelection(kubectl_flags=cluster.flags)
     walker = selection.walker
     named = []
     try:

@@ -12,7 +12,7 @@ from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
 from lab.explain.incidents import SERIOUS, IncidentKind
-from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, Record, rank_by_incidents
+from lab.explain.inventory import RELEASE_PREFIX, Case, Explainer, PodRecord, rank_by_incidents
 from lab.explain.running import REJECTED_STATE
 
 ERROR = "error"
@@ -29,10 +29,10 @@ class Summary(NamedTuple):
     notes: Sequence[str] = ()
 
 
-WorkloadRow = tuple[Record, Summary]
+WorkloadRow = tuple[PodRecord, Summary]
 
 
-def summarize_all(records: Sequence[Record], explainer: Explainer) -> list[WorkloadRow]:
+def summarize_all(records: Sequence[PodRecord], explainer: Explainer) -> list[WorkloadRow]:
     """Return a row for each record, those with incidents first, then by namespace."""
     summaries: dict[Case, Summary] = {}
     rows = []
@@ -64,7 +64,7 @@ def format_problems(rows: Sequence[WorkloadRow]) -> str:
     return f"Pods with problems: {len(worst)} ({', '.join(parts)})"
 
 
-def _describe_incidents(record: Record, explainer: Explainer) -> Iterator[str]:
+def _describe_incidents(record: PodRecord, explainer: Explainer) -> Iterator[str]:
     """Yield a line for each serious incident. The others are only marked."""
     for diagnosis in diagnose(record, explainer):
         if diagnosis.incident.kind not in SERIOUS:

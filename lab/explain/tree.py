@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from lab.core.formatting import MIB, count, format_mib
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, OOM, WEIGHT, Files, parse_cpus
-from lab.rules.expected import CLASS, CONTAINER, SLICE, Branch, Key, PodTree
+from lab.rules.expected import CLASS, REGULAR_CONTAINER, SLICE, Branch, Key, PodTree
 
 if TYPE_CHECKING:
     from lab.observe.node import ObservedPod
@@ -65,7 +65,7 @@ def build_rows(trees: Sequence[PodTree]) -> Iterator[TreeLine]:
         is_last = branch is branches[-1]
         fork = "└─" if is_last else "├─"
         trunk = "  " if is_last else "│ "
-        suffix = "" if branch.kind == CONTAINER else f" ({branch.kind})"
+        suffix = "" if branch.kind == REGULAR_CONTAINER else f" ({branch.kind})"
         yield TreeLine(f"      {fork} {branch.name}{suffix}")
         levels: list[Files] = []
         for tree in trees:

@@ -13,7 +13,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.core.version import parse_minor
-from lab.explain.explanation import DEFAULT_NODE_MEMORY, Answer, Explanation, drop_advice, format_versions
+from lab.explain.explanation import DEFAULT_NODE_MEMORY, Explanation, VersionAnswer, drop_advice, format_versions
 from lab.explain.running import apply_status, classify_recreated, read_resize_state
 from lab.manifest.quantities import (
     fill_placeholders,
@@ -138,7 +138,7 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
     kept = Clause("a pod keeps the class that it was created with")
     reason = computed or Reason(qos=qos, clauses=(kept,), higher="")
     if brief:
-        answers = [Answer(minors=tuple(minors), reason=reason)]
+        answers = [VersionAnswer(minors=tuple(minors), reason=reason)]
     else:
         answers = _explain_kubelets(spec, pod, reason, minors, memory)
 
@@ -172,7 +172,7 @@ def _would_get_defaults(spec: Object, pod: PodResources, limit_ranges: Sequence[
 
 def _explain_kubelets(
     spec: Object, pod: PodResources, reason: Reason, minors: Sequence[int], memory_bytes: int
-) -> list[Answer]:
+) -> list[VersionAnswer]:
     """Compute the cgroup settings of a stored pod for each version of the kubelet."""
     compute = partial(_build_answer, spec, pod, reason)
     if not _is_same_on_all_kubelets(pod):
@@ -187,7 +187,7 @@ def _is_same_on_all_kubelets(pod: PodResources) -> bool:
     return pod.block is None and not pod.sidecars
 
 
-def _hide_quantities(answer: Answer, workload: Workload) -> Answer:
+def _hide_quantities(answer: VersionAnswer, workload: Workload) -> VersionAnswer:
     """Keep the class, and remove whatever was computed from the quantities that stand for placeholders."""
     clauses = tuple(clause.drop_quantities() for clause in answer.reason.clauses)
     reason = replace(answer.reason, clauses=clauses)
@@ -212,10 +212,10 @@ def format_memory(size: int) -> str:
 
 def explain_versions(
     workload: Workload, minors: Sequence[int], memory_bytes: int, *, brief: bool = False
-) -> list[Answer]:
+) -> list[VersionAnswer]:
     """Explain a pod on each version, merging adjacent equal answers. Raise ParseError for an invalid quantity."""
 
-    def compute(minor: int, node: NodeRules) -> Answer:
+    def compute(minor: int, node: NodeRules) -> VersionAnswer:
         # Up to 1.36 the API server stores a submitted class: see lab.rules.qos.
         posted = workload.status.get("qosClass") if minor <= 36 else None
         return explain(workload, minor, select_behaviour(minor, {}), None if brief else node, posted)
@@ -224,8 +224,8 @@ def explain_versions(
 
 
 def _merge_versions(
-    minors: Sequence[int], memory_bytes: int, spec: Object, compute: Callable[[int, NodeRules], Answer]
-) -> list[Answer]:
+    minors: Sequence[int], memory_bytes: int, spec: Object, compute: Callable[[int, NodeRules], VersionAnswer]
+) -> list[VersionAnswer]:
     def select_rules(minor: int) -> tuple[Behaviour, bool, list[str]]:
         """Return everything that depends on the version, so that equal versions are computed once."""
         errors = list(find_version_errors(spec, minor))
@@ -240,8 +240,8 @@ def _merge_versions(
     return _merge_answers(answers)
 
 
-def _merge_answers(candidates: Iterable[Answer]) -> list[Answer]:
-    answers: list[Answer] = []
+def _merge_answers(candidates: Iterable[VersionAnswer]) -> list[VersionAnswer]:
+    answers: list[VersionAnswer] = []
     for answer in candidates:
         if answers and _agree(answers[-1], answer):
             answers[-1] = replace(answer, minors=answers[-1].minors + answer.minors)
@@ -250,7 +250,7 @@ def _merge_answers(candidates: Iterable[Answer]) -> list[Answer]:
     return answers
 
 
-def _agree(first: Answer, second: Answer) -> bool:
+def _agree(first: VersionAnswer, second: VersionAnswer) -> bool:
     if first.refused or second.refused:
         return first.refused == second.refused
     return first.reason == second.reason and first.tree == second.tree
@@ -258,7 +258,7 @@ def _agree(first: Answer, second: Answer) -> bool:
 
 def explain(
     workload: Workload, minor: int, behaviour: Behaviour, node: NodeRules | None, posted: str | None = None
-) -> Answer:
+) -> VersionAnswer:
     """Explain a new pod on one version, briefly if there is no node. A ``posted`` class overrides the computed one."""
     limit_ranges = workload.get_context("LimitRange")
     runtime_classes = workload.get_context("RuntimeClass")
@@ -275,15 +275,15 @@ def explain(
         *find_resource_errors(spec, pod, limit_ranges),
     )
     if node is None:
-        return Answer(minors=(minor,), reason=reason, refused=refused)
+        return VersionAnswer(minors=(minor,), reason=reason, refused=refused)
     answer = _build_answer(spec, pod, reason, minor, node)
     return replace(answer, refused=refused)
 
 
-def _build_answer(spec: Object, pod: PodResources, reason: Reason, minor: int, node: NodeRules) -> Answer:
+def _build_answer(spec: Object, pod: PodResources, reason: Reason, minor: int, node: NodeRules) -> VersionAnswer:
     values = compute_expected(spec, pod, reason.qos, node)
     derive = cache(partial(_derive_formulas, spec, pod, reason.qos, node))
-    return Answer(minors=(minor,), reason=reason, tree=values, derive=derive)
+    return VersionAnswer(minors=(minor,), reason=reason, tree=values, derive=derive)
 
 
 def _derive_formulas(spec: Object, pod: PodResources, qos: str, node: NodeRules) -> dict[Key, str]:

@@ -18,7 +18,7 @@ FEW = 3
 """More entries than this get one line, if one command covers them all."""
 
 
-class Reason(Enum):
+class UnevaluatedReason(Enum):
     """The noun under which entries are counted, and why they were not evaluated."""
 
     CHART = "Helm chart", "Helm charts must be rendered"
@@ -43,7 +43,7 @@ class Reason(Enum):
 class Unevaluated:
     """A directory, file or object, and the command that gives the answer for it, if there is one."""
 
-    reason: Reason
+    reason: UnevaluatedReason
     command: str
     file: str
     line: int | None = None
@@ -76,7 +76,7 @@ class Unevaluated:
 
 def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> Iterator[tuple[str, bool]]:
     """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
-    groups: dict[Reason, list[Unevaluated]] = {reason: [] for reason in Reason}
+    groups: dict[UnevaluatedReason, list[Unevaluated]] = {reason: [] for reason in UnevaluatedReason}
     for entry in entries:
         groups[entry.reason].append(entry)
     for reason, members in groups.items():
@@ -114,7 +114,7 @@ def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[st
 def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = ()) -> str:
     """Return a sentence that counts the entries and the files with errors; empty if there are none."""
     nouns = Counter(entry.reason.noun for entry in entries)
-    parts = [count(nouns[reason.noun], reason.noun) for reason in Reason if nouns[reason.noun]]
+    parts = [count(nouns[reason.noun], reason.noun) for reason in UnevaluatedReason if nouns[reason.noun]]
     if files := {problem.file for problem in problems if not problem.harmless}:
         parts.append(f"{count(len(files), 'input')} with errors")
     return f"Not evaluated: {', '.join(parts)}." if parts else ""

@@ -33,7 +33,7 @@ from lab.manifest.read import (
     read,
 )
 from lab.manifest.scope import Located, Placement, Scopes
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 
@@ -100,12 +100,12 @@ class Walker:
             if not self._is_replaced(path, is_named=named):
                 yield from self._open_file(path, named=named)
             elif self._rendering and self._rendering.is_disabled(path):
-                self._add(Unevaluated(Reason.DISABLED, "", format_file_name(os.path.normpath(path))))
+                self._add(Unevaluated(UnevaluatedReason.DISABLED, "", format_file_name(os.path.normpath(path))))
         for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
                 name = format_file_name(os.path.normpath(folder))
                 command = f"{self._lab} {_quote(name)}{self._render_flag}"
-                self._add(Unevaluated(Reason.UNNAMED, command, name))
+                self._add(Unevaluated(UnevaluatedReason.UNNAMED, command, name))
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
         # A Kustomization of Flux may come after the releases that it deploys.
@@ -122,7 +122,7 @@ class Walker:
         file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
         is_expected = named or file.lower().endswith(SUFFIXES)
         if not is_expected and file.lower().endswith(_ARCHIVES):
-            self._skip_file(file, Reason.ARCHIVE, self._live)
+            self._skip_file(file, UnevaluatedReason.ARCHIVE, self._live)
             return
         if is_expected and not named and is_special_file(path):
             self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
@@ -138,7 +138,7 @@ class Walker:
             self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
             return
         if os.path.basename(file) == charts.CHART_FILE:
-            self._skip_file(file, Reason.CHART, self._live)
+            self._skip_file(file, UnevaluatedReason.CHART, self._live)
         yield Source(text, file, named)
 
     def _open_rendered(self) -> Iterator[Source]:
@@ -175,11 +175,11 @@ class Walker:
         if fragments.is_documentation(file) or not fragments.CREATES_PODS.search(text):
             return
         if file.endswith(".jsonnet"):
-            self._skip_file(file, Reason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
+            self._skip_file(file, UnevaluatedReason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
         elif not file.lower().endswith(SUFFIXES) and _is_plain_manifest(text):
-            self._skip_file(file, Reason.UNNAMED, f"{self._lab} {_quote(file)}")
+            self._skip_file(file, UnevaluatedReason.UNNAMED, f"{self._lab} {_quote(file)}")
         else:
-            self._skip_file(file, Reason.UNRENDERED, self._live)
+            self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
 
     def skip_scalars(self, text: str, file: str) -> None:
         """Record YAML without any mapping. Much code is valid as one long scalar."""
@@ -187,7 +187,7 @@ class Walker:
 
     def skip_template(self, file: str) -> None:
         """Record a file that is a template."""
-        self._skip_file(file, Reason.UNRENDERED, self._live)
+        self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
 
     def add_error(self, problem: Problem, source: Source) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
@@ -258,7 +258,7 @@ class Walker:
             # An API server has validated it, and a cluster has many.
             return list(matches)
         if not matches and fragments.affects_admission(obj, kind):
-            self._skip_object(item, Reason.ADMISSION, self._dry_run)
+            self._skip_object(item, UnevaluatedReason.ADMISSION, self._dry_run)
             return []
         whole = []
         if kind and kind not in fragments.HELM_RELEASE_KINDS:
@@ -294,7 +294,9 @@ class Walker:
         query = releases.format_query(item.value, deployed_to)
         command = self._pipe(query) if query else self._live
         title = _format_title(item)
-        return Unevaluated(Reason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live)
+        return Unevaluated(
+            UnevaluatedReason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live
+        )
 
     def _mentions_pods(self, item: Item) -> bool:
         is_in_input = functools.partial(self._is_in_input, item.file)
@@ -306,7 +308,7 @@ class Walker:
         if may_be_values and self.find_chart(os.path.dirname(item.file)):
             self.skip_template(item.file)
         elif not is_evaluated:
-            reason = Reason.UNRENDERED if is_built_in(item.value) else Reason.CUSTOM
+            reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
             self._skip_object(item, reason, self._live)
 
     def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
@@ -333,12 +335,12 @@ class Walker:
         for obj in self.scopes.objects:
             if id(obj) in self._reached:
                 if obj["kind"] in unapplied:
-                    self._skip_located(obj, Reason.ADMISSION, command + self._render_flag)
+                    self._skip_located(obj, UnevaluatedReason.ADMISSION, command + self._render_flag)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
                 inclusions = self._kustomizations.find_inclusions(obj.file)
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
                 if self._has_pod_without_namespace or not has_namespace:
-                    self._skip_located(obj, Reason.SCOPE, self._live)
+                    self._skip_located(obj, UnevaluatedReason.SCOPE, self._live)
 
     def skip_field(self, item: Item, line: int | None, message: str) -> None:
         """Record an unknown field."""
@@ -350,17 +352,17 @@ class Walker:
             source = _quote(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
         title = f"{_format_title(item)}: {message}"
-        self._add(Unevaluated(Reason.FIELD, command, item.file, line, title, get_namespace(item.value)))
+        self._add(Unevaluated(UnevaluatedReason.FIELD, command, item.file, line, title, get_namespace(item.value)))
 
-    def _skip_located(self, obj: Located, reason: Reason, command: str) -> None:
+    def _skip_located(self, obj: Located, reason: UnevaluatedReason, command: str) -> None:
         self._add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj)))
 
-    def _skip_object(self, item: Item, reason: Reason, command: str) -> None:
+    def _skip_object(self, item: Item, reason: UnevaluatedReason, command: str) -> None:
         namespace = get_namespace(item.value)
         if self.scopes.is_selected(item.file, namespace):
             self._add(Unevaluated(reason, command, item.file, item.first_line, _format_title(item), namespace))
 
-    def _skip_file(self, file: str, reason: Reason, command: str) -> None:
+    def _skip_file(self, file: str, reason: UnevaluatedReason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
         chart = self.find_chart(os.path.dirname(file))
         if chart is None or not (is_manifest(file) or charts.is_part(file, chart)):
@@ -386,16 +388,18 @@ class Walker:
             flags = ["--kube-version=VERSION"]
         elif unit and unit.has_failed and not (flags and _MISSING_DEPENDENCY.search(unit.error)):
             flags = ["--values=VALUES.yaml"]
-        self._skip_unit(Unevaluated(Reason.CHART, self._pipe(_format_helm(chart, *flags)), chart), unit)
+        self._skip_unit(Unevaluated(UnevaluatedReason.CHART, self._pipe(_format_helm(chart, *flags)), chart), unit)
 
     def _skip_kustomization(self, root: str) -> None:
         if self._kustomizations.is_component(root):
-            self._add(Unevaluated(Reason.COMPONENT, "", root))
+            self._add(Unevaluated(UnevaluatedReason.COMPONENT, "", root))
         else:
             build = self._kustomizations.format_build(root)
             unit = self._find_unit(root, is_chart=False)
             would_fail_again = unit and unit.has_failed and not self._kustomizations.needs_flags(root)
-            self._skip_unit(Unevaluated(Reason.KUSTOMIZE, "" if would_fail_again else self._pipe(build), root), unit)
+            self._skip_unit(
+                Unevaluated(UnevaluatedReason.KUSTOMIZE, "" if would_fail_again else self._pipe(build), root), unit
+            )
 
     def _skip_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
         """Record a chart or kustomization, unless it was rendered."""

@@ -14,7 +14,7 @@ from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
 from lab.manifest.workloads import get_mapping
-from lab.rules.expected import CONTAINER, INIT, SIDECAR
+from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
 CONFIG_HASH = "kubernetes.io/config.hash"
@@ -168,5 +168,5 @@ def _join_statuses(spec: Mapping[str, Any], prefix: str, statuses: Sequence[Cont
 
 def _classify_container(entry: Mapping[str, Any], prefix: str) -> str:
     if prefix == "container":
-        return CONTAINER
+        return REGULAR_CONTAINER
     return SIDECAR if entry.get("restartPolicy") == "Always" else INIT

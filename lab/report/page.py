@@ -19,7 +19,7 @@ from lab.report.selection import Comparison, Selection
 from lab.results.store import Attempt
 
 MAX_LINE_CHARS = 1500
-SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "", "❓": "?"})
+PLAIN_SIGNS = str.maketrans({"✅": "✓", "❌": "✗", "⚠": "~", "\ufe0f": "", "❓": "?"})
 """Replacements for emoji, which not every system can display."""
 MARKDOWN = MarkdownIt("commonmark", {"html": False}).enable("table")
 
@@ -96,7 +96,7 @@ def _render_picture(finding: Finding, comparison: Comparison, width: int) -> Mar
 
 def render_markdown(title: str, text: str) -> str:
     """Render Markdown as an HTML page in the style of the report."""
-    return _render_document(title, MARKDOWN.render(text.translate(SIGNS)))
+    return _render_document(title, MARKDOWN.render(text.translate(PLAIN_SIGNS)))
 
 
 def _render_document(title: str, body: str) -> str:
@@ -117,7 +117,7 @@ def _load_templates() -> jinja2.Environment:
 
 
 def _render_prose(text: str) -> Markup:
-    source = markdown.escape(text).translate(SIGNS)
+    source = markdown.escape(text).translate(PLAIN_SIGNS)
     return Markup(MARKDOWN.renderInline(source))
 
 

@@ -11,7 +11,7 @@ from lab.observe.pods import ListedPod, parse_pod_list
 from lab.report.finding import Finding
 from lab.report.grids import Grid
 from lab.report.pivot import merge_tables
-from lab.rules.expected import CONTAINER
+from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.contract import Entry, Labels, Table, label_pods
 
 POD_LIST = re.compile(r"(\d+-)?pods(-.+)?\.json")
@@ -83,7 +83,7 @@ def _list_entries(pods: Mapping[str, ListedPod], labels: Labels, index: Sequence
         pod = pods[name]
         for position, container in enumerate(pod.containers):
             title = container.name
-            if container.kind != CONTAINER:
+            if container.kind != REGULAR_CONTAINER:
                 title += f" ({container.kind})"
             row = (label, title) if "Container" in index else (label,)
             block = _format_block(pod.spec.get("resources")) if position == 0 else ""

@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.formatting import MIB
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, aggregate, read_pod
-from lab.rules.expected import CONTAINER, iter_containers
+from lab.rules.expected import REGULAR_CONTAINER, iter_containers
 from lab.rules.limit_ranges import Constraint
 from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation
 
@@ -22,7 +22,7 @@ _ZERO = Fraction(0)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class ResourceChange:
     """Requests and limits to set at ``path`` in a pod spec, such as ``("initContainers", 0, "resources")``.
 
     A change without quantities removes the key. ``whole`` is the resulting value, including existing entries.
@@ -38,7 +38,7 @@ class Change:
     new_limits: tuple[str, ...] = ()
 
 
-def describe_limits(changes: Iterable[Change]) -> str:
+def describe_limits(changes: Iterable[ResourceChange]) -> str:
     """Return what the new limits do to a container; empty if there are none."""
     names: set[str] = set()
     for change in changes:
@@ -49,7 +49,7 @@ def describe_limits(changes: Iterable[Change]) -> str:
     return f"Choose new limits from peak usage: a container is {' and '.join(effects)}."
 
 
-def spell_out(spec: Mapping[str, Any], change: Change, notation: Notation) -> Change:
+def spell_out(spec: Mapping[str, Any], change: ResourceChange, notation: Notation) -> ResourceChange:
     """Return the change with ``whole`` filled in, in the user's units."""
     if not (change.requests or change.limits):
         return change
@@ -64,7 +64,7 @@ def spell_out(spec: Mapping[str, Any], change: Change, notation: Notation) -> Ch
     return replace(change, whole=whole)
 
 
-def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[str, Any]:
+def apply_changes(spec: Mapping[str, Any], changes: Sequence[ResourceChange]) -> dict[str, Any]:
     """Return a copy of the spec with the ``whole`` of each change pasted in."""
     changed = dict(spec)
     for change in changes:
@@ -82,7 +82,7 @@ def apply_changes(spec: Mapping[str, Any], changes: Sequence[Change]) -> dict[st
     return changed
 
 
-def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Change:
+def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> ResourceChange:
     """Suggest pod-level resources that cover each container's limits, or else its requests, up to the maximum."""
     unlimited = []
     for name in COMPUTE:
@@ -93,7 +93,7 @@ def suggest_budget(pod: PodResources, constraints: Sequence[Constraint]) -> Chan
         # A sum with 1.2Gi could only be written in millibytes.
         totals["memory"] = Fraction(math.ceil(totals["memory"] / MIB) * MIB)
     totals = _cap(totals, [bound for bound in constraints if bound.scope == "Pod"])
-    return Change(
+    return ResourceChange(
         path=("resources",),
         title=POD_LEVEL_BLOCK,
         requests=totals,
@@ -112,11 +112,11 @@ def _make_guaranteed(container: Requirements) -> Requirements:
 
 def suggest_changes(
     spec: Mapping[str, Any], pod: PodResources, block: Requirements | None, qos: str, constraints: Sequence[Constraint]
-) -> Iterator[list[Change]]:
+) -> Iterator[list[ResourceChange]]:
     """Yield sets of changes that may raise the class, smallest first. The caller verifies them."""
     original = read_pod(spec)
     examples = _cap(EXAMPLES, constraints)
-    removal = Change(path=("resources",), title=POD_LEVEL_BLOCK)
+    removal = ResourceChange(path=("resources",), title=POD_LEVEL_BLOCK)
     if block is not None and pod.filled_block is None:
         yield [removal]
     elif block is not None:
@@ -144,7 +144,7 @@ def _compute_pod_level_floor(pod: PodResources) -> dict[str, Fraction]:
 
 def _suggest_container_changes(
     spec: Mapping[str, Any], pod: PodResources, original: PodResources, qos: str, examples: Mapping[str, Fraction]
-) -> list[Change]:
+) -> list[ResourceChange]:
     """Give one container of a BestEffort pod requests, or make each container of another pod Guaranteed."""
     containers = list(iter_containers(spec, pod))
     originals = [resources for _, _, resources in iter_containers(spec, original)]
@@ -152,7 +152,7 @@ def _suggest_container_changes(
     for position, (name, kind, container) in enumerate(containers):
         declared = originals[position]
         title = f"{CONTAINER_KINDS[kind]} `{name}`"
-        if kind == CONTAINER:
+        if kind == REGULAR_CONTAINER:
             path = ("containers", position, "resources")
         else:
             path = ("initContainers", position - len(pod.containers), "resources")
@@ -173,9 +173,11 @@ def _is_guaranteed(container: Requirements) -> bool:
 
 def _suggest_burstable(
     path: tuple[str | int, ...], title: str, declared: Requirements, examples: Mapping[str, Fraction]
-) -> Change:
+) -> ResourceChange:
     limits = {name: examples[name] for name in COMPUTE if name in declared.limits}
-    return Change(path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits))
+    return ResourceChange(
+        path=path, title=title, requests=examples, limits=limits, is_example=True, new_limits=tuple(limits)
+    )
 
 
 def _suggest_guaranteed(
@@ -187,7 +189,7 @@ def _suggest_guaranteed(
     examples: Mapping[str, Fraction],
     *,
     is_pod_level: bool = False,
-) -> Change:
+) -> ResourceChange:
     """Add missing limits and raise the requests to match. Omit container requests that default to the limit."""
     requests = {}
     limits = {}
@@ -203,7 +205,9 @@ def _suggest_guaranteed(
         if needs_request and not is_equal:
             requests[name] = limit
     new = tuple(name for name in COMPUTE if not defaulted.limits.get(name))
-    return Change(path=path, title=title, requests=requests, limits=limits, is_example=bool(new), new_limits=new)
+    return ResourceChange(
+        path=path, title=title, requests=requests, limits=limits, is_example=bool(new), new_limits=new
+    )
 
 
 def _cap(quantities: Mapping[str, Fraction], constraints: Sequence[Constraint]) -> dict[str, Fraction]:

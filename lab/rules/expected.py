@@ -10,7 +10,7 @@ from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, OOM, Files, WeightFormula
 from lab.rules.defaults import PodResources, Requirements, parse_resource_list
 from lab.rules.pods import compute_container_cgroup, compute_container_oom_score_adj, compute_pod_cgroup
 
-CONTAINER = "container"
+REGULAR_CONTAINER = "container"
 SIDECAR = "sidecar"
 INIT = "init"
 CLASS = "QoS class"
@@ -98,7 +98,7 @@ def compute_expected(spec: Mapping[str, Any], resources: PodResources, qos: str,
 def iter_containers(spec: Mapping[str, Any], resources: PodResources) -> Iterator[tuple[str, str, Requirements]]:
     """Yield the name, kind and resources of the regular containers, then of the init containers."""
     for entry, container in zip(spec["containers"], resources.containers, strict=True):
-        yield str(entry.get("name")), CONTAINER, container
+        yield str(entry.get("name")), REGULAR_CONTAINER, container
     for position, entry in enumerate(spec.get("initContainers") or ()):
         kind = SIDECAR if position in resources.sidecars else INIT
         yield str(entry.get("name")), kind, resources.init_containers[position]

@@ -8,10 +8,10 @@ from fractions import Fraction
 from typing import Any
 
 from lab.rules.defaults import HUGE_PAGES, PodResources, Requirements, list_limit_range_items, parse_resource_list
-from lab.rules.expected import CONTAINER, INIT, SIDECAR, iter_containers
+from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR, iter_containers
 
 POD_LEVEL_BLOCK = "the pod-level block `resources`"
-CONTAINER_KINDS = {CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
+CONTAINER_KINDS = {REGULAR_CONTAINER: "container", SIDECAR: "sidecar", INIT: "init container"}
 _BYTE_UNITS = {"Gi": 1 << 30, "G": 10**9, "Mi": 1 << 20, "M": 10**6, "Ki": 1 << 10}
 
 

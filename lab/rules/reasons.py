@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
-from lab.rules.advice import Change, apply_changes, spell_out, suggest_budget, suggest_changes
+from lab.rules.advice import ResourceChange, apply_changes, spell_out, suggest_budget, suggest_changes
 from lab.rules.cgroups import BEST_EFFORT, BURSTABLE, GUARANTEED
 from lab.rules.defaults import COMPUTE, PodResources, Requirements, apply_defaults, read_pod
-from lab.rules.expected import CONTAINER, iter_containers
+from lab.rules.expected import REGULAR_CONTAINER, iter_containers
 from lab.rules.limit_ranges import read_constraints
 from lab.rules.notation import CONTAINER_KINDS, POD_LEVEL_BLOCK, Notation, format_resource
 from lab.rules.qos import Behaviour, classify_defaulted, get_deciding_block
@@ -46,8 +46,8 @@ class Reason:
     qos: str
     clauses: tuple[Clause, ...]
     higher: str
-    changes: tuple[Change, ...] = ()
-    budget: Change | None = None
+    changes: tuple[ResourceChange, ...] = ()
+    budget: ResourceChange | None = None
 
     @property
     def because(self) -> tuple[str, ...]:
@@ -76,7 +76,7 @@ def explain_class(
     if qos == GUARANTEED or not advise:
         return Reason(qos=qos, clauses=clauses, higher="")
 
-    def classify_after(changes: Sequence[Change]) -> str:
+    def classify_after(changes: Sequence[ResourceChange]) -> str:
         """Return the class after the changes, or the current class if the API server would reject them."""
         changed = apply_changes(spec, changes)
         defaulted = apply_defaults(changed, behaviour.defaults, limit_ranges)
@@ -136,7 +136,7 @@ def _explain_containers(spec: Mapping[str, Any], pod: PodResources, qos: str, no
         for name, kind, container in containers:
             if gaps := _list_gaps(container, notation):
                 subject = f"{CONTAINER_KINDS[kind]} `{name}`"
-                brief_subject = f"`{name}`" if kind == CONTAINER else subject
+                brief_subject = f"`{name}`" if kind == REGULAR_CONTAINER else subject
                 yield _join_gaps(subject, brief_subject, gaps)
 
 

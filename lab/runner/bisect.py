@@ -15,7 +15,7 @@ from lab.results.store import Attempt
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Change:
+class VerdictChange:
     """Two releases with different verdicts. Those ``between`` them could not be judged and may contain the change."""
 
     before: str
@@ -24,7 +24,7 @@ class Change:
     between: tuple[str, ...]
 
 
-def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> Change | None:
+def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> VerdictChange | None:
     """Find where the verdict changes, skipping UNKNOWN releases. Return None if both ends have the same verdict."""
     first = judge(releases[0])
     last = judge(releases[-1])
@@ -46,7 +46,7 @@ def search(releases: Sequence[str], judge: Callable[[str], Outcome]) -> Change |
             high = middle
             last = outcome
     between = tuple(releases[low + 1 : high])
-    return Change(before=releases[low], after=releases[high], outcomes=(first, last), between=between)
+    return VerdictChange(before=releases[low], after=releases[high], outcomes=(first, last), between=between)
 
 
 def _choose_middle(low: int, high: int, unknown: set[int]) -> int | None:
@@ -118,7 +118,7 @@ def _list_on_proxy() -> set[str]:
     return {version for version in result.stdout.split() if RELEASE.fullmatch(version)}
 
 
-def build_links(change: Change) -> list[str]:
+def build_links(change: VerdictChange) -> list[str]:
     """Return the URLs of the changelog and of the commits between two releases."""
     project = "https://github.com/kubernetes/kubernetes"
     minor = Version.parse(change.after).minor

@@ -31,7 +31,7 @@ from lab.manifest.read import (
     format_path,
     read,
 )
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.walk import Source, Walker
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_field_errors
@@ -217,14 +217,14 @@ class Scan:
 
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""
-        if entry.reason is Reason.ADMISSION or self._gitlab.has_evaluated(entry):
+        if entry.reason is UnevaluatedReason.ADMISSION or self._gitlab.has_evaluated(entry):
             return False
-        if entry.reason is Reason.DISABLED:
+        if entry.reason is UnevaluatedReason.DISABLED:
             # Its text was scanned, but the answer about the chart's output is not one about this file.
             return entry.file in self._named
-        if entry.reason is Reason.SCOPE:
+        if entry.reason is UnevaluatedReason.SCOPE:
             return entry.title.startswith("LimitRange")
-        if entry.reason is Reason.CHART:
+        if entry.reason is UnevaluatedReason.CHART:
             return os.path.realpath(entry.file) not in self._rendered
         return True
 

@@ -19,7 +19,7 @@ from lab.results.store import Store
 from tests.conftest import ROOT
 
 AFFECTED = "1.34 to 1.36;\n1.37, fix off"
-LAST_RUN = "20261226T100022Z-4eb5"
+LAST_RUN = "20261226T130440Z-f27c"
 """A later run in the same clone has other CPU and memory figures."""
 EXPERIMENT = Experiment.load(ROOT)
 
@@ -92,8 +92,8 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
     columns = columns_of(find(readings), "cpu")
 
     assert columns["Requested"]["with resources: {}"] == "0.50 cores"
-    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.06 to 0.07 cores"
-    assert columns["Received\n1.37"]["with resources: {}"] == "0.59 cores"
+    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.07 to 0.08 cores"
+    assert columns["Received\n1.37"]["with resources: {}"] == "0.60 cores"
 
 
 def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):

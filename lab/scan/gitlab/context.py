@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.scan.diagnosis import ScanDiagnosis
 from lab.scan.gitlab.config import Runner, find_variables
@@ -53,7 +53,7 @@ class RunnerContext:
 
     def has_evaluated(self, entry: Unevaluated) -> bool:
         """Return whether an entry is a Helm release that installs only runners, which are diagnosed here."""
-        if entry.reason is not Reason.RELEASE:
+        if entry.reason is not UnevaluatedReason.RELEASE:
             return False
         releases = {(runner.file, runner.namespace, runner.inside) for runner in self.runners if runner.release}
         return (entry.file, entry.namespace, entry.title) in releases

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from lab.core.formatting import MIB
 from lab.core.model import JSON
 from lab.rules.defaults import read_pod
-from lab.rules.expected import CONTAINER, INIT, SIDECAR
+from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.limit_ranges import describe_constraint, find_violations, read_constraints
 from lab.rules.notation import Notation
 from lab.rules.quantities import parse_memory_bytes
@@ -93,12 +93,12 @@ class Room:
             return parse_memory_bytes(changes[POD_LEVEL]["limits"]) / MIB
         if Target(pod, POD_LEVEL) in limits:
             return self.used_mib[Target(pod, POD_LEVEL)]
-        sizes_mib: dict[str, list[float]] = {INIT: [], SIDECAR: [], CONTAINER: []}
+        sizes_mib: dict[str, list[float]] = {INIT: [], SIDECAR: [], REGULAR_CONTAINER: []}
         for name, container in self.first.pods[pod].containers.items():
             target = Target(pod, name)
             is_written = limits[target] == read_limit_mib(self.first, target)
             sizes_mib[container.kind].append(self.used_mib[target] if is_written else limits[target])
-        return sum(sizes_mib[SIDECAR]) + max([sum(sizes_mib[CONTAINER]), *sizes_mib[INIT]])
+        return sum(sizes_mib[SIDECAR]) + max([sum(sizes_mib[REGULAR_CONTAINER]), *sizes_mib[INIT]])
 
 
 def find_violation(bounds: Bounds, first: Round, limits: Limits, pod: str) -> Obstacle | None:

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from lab.core.formatting import MIB
 from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
-from lab.rules.expected import CONTAINER, INIT, SIDECAR
+from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.stages.limits.rounds import POD_LEVEL, Round
@@ -139,7 +139,7 @@ def _is_healthy(watch: Round, pod_name: str, name: str) -> bool:
     if container.exit_code is None:
         return bool(container.ready) and not pod.problem
     if container.kind == SIDECAR:
-        regular = [item for item in pod.containers.values() if item.kind == CONTAINER]
+        regular = [item for item in pod.containers.values() if item.kind == REGULAR_CONTAINER]
         return all(item.exit_code is not None for item in regular)
     return container.kind == INIT or is_meant_to_complete(watch, pod_name)
 

@@ -7,7 +7,7 @@ import json
 import pytest
 
 from lab.manifest.read import SourceText
-from lab.manifest.unevaluated import Reason, Unevaluated
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.scan.gitlab.config import read_runners
 from lab.scan.gitlab.context import RunnerContext
 from tests.scan.gitlab.test_patches import RUNNER, scan
@@ -25,7 +25,7 @@ def release(chart="gitlab-runner", values=None, **spec):
 def is_evaluated(obj, name="runner"):
     context = RunnerContext()
     context.runners += read_runners(SourceText(RUNNER), "input", "ci", [obj])
-    return context.has_evaluated(Unevaluated(Reason.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
+    return context.has_evaluated(Unevaluated(UnevaluatedReason.RELEASE, "", "input", 1, f"HelmRelease {name}", "ci"))
 
 
 def test_only_the_release_of_the_runner_is_evaluated():
