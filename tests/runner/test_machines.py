@@ -24,16 +24,18 @@ CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelRes
 
 
 def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_current_claims(tmp_path):
-    def measured(root, uncountable):
+    def measured(root, uncountable, started=""):
         attempt = Store(root).begin(
             cell=CELL, stage="class", stamp=Stamp(inputs={"a": 1}), environment=Environment(), run_id="there",
             quick=False, uncountable=uncountable, extra={}, claim_digests=[claim.digest for claim in claims()],
+            started=started,
         )  # fmt: skip
         attempt.save("pods.json", "{}")
         return attempt.seal()
 
     local = Store(tmp_path / "here")
-    measured(local.root, ())
+    # Two attempts that start in the same millisecond count as copies.
+    measured(local.root, (), "2026-01-01T00:00:00.000+00:00")
     remote = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
     file = ClaimFile(path=None, text="", claims=claims(), state="clean")
 
