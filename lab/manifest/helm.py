@@ -103,8 +103,11 @@ def _summarize(text: str) -> str:
     return repr(values)
 
 
-def render_named(chart: str, values: Sequence[object], minors: Minors, namespace: str | None) -> str:
-    """Return the output of a chart for ``--helm``, with the user's plugins and repositories. Raise UsageError."""
+def render_named(chart: str, values: Sequence[object], minors: Minors, namespace: str | None) -> tuple[str, str]:
+    """Render a chart for ``--helm``, with the user's plugins and repositories, or raise UsageError.
+
+    Return its output and, if its ``kubeVersion`` excludes some of the versions, helm's reason.
+    """
     groups = group_minors(chart, minors)
     if any(_mentions_version(str(path)) for path in values):
         groups = [(minor,) for minor in minors]
@@ -115,14 +118,17 @@ def render_named(chart: str, values: Sequence[object], minors: Minors, namespace
         groups = [minors]
     commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", chart] for group in groups]
     results = dict(zip(groups, tools.run_all(commands, is_isolated=False), strict=True))
-    if errors := {group: result.error for group, result in results.items() if result.error}:
+    errors = {group: result.error for group, result in results.items() if result.error}
+    outputs = {group: result.output for group, result in results.items() if not result.error}
+    if not outputs or not all("kubeVersion" in error for error in errors.values()):
         message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
         if not any(result.has_run for result in results.values()):
             message += "; to render it elsewhere: helm template CHART | lab scan -"
         elif len(minors) > 1 and (len(errors) < len(groups) or "kubeVersion" in message):
             message += "; name your version with --cluster-version"
         raise UsageError(message)
-    return "".join(text for _, text in merge_versions({group: result.output for group, result in results.items()}))
+    refusal = describe_failure(errors, len(groups)) if errors else ""
+    return "".join(text for _, text in merge_versions(outputs)), refusal
 
 
 def _is_stream(path: str) -> bool:

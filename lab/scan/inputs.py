@@ -158,7 +158,9 @@ class Scan:
         from lab.manifest import helm
 
         minors = helm.AFFECTED_MINORS if self.report.minor is None else (self.report.minor,)
-        manifests = helm.render_named(chart, values, minors, self.namespace)
+        manifests, refusal = helm.render_named(chart, values, minors, self.namespace)
+        if refusal:
+            self.report.problems.append(Problem(chart, None, refusal, harmless=True))
         if not values:
             self._note_default_values(chart)
         file = f"{HELM}{chart}"

@@ -225,6 +225,16 @@ def test_a_signal_leaves_no_child_and_no_folder(script, tmp_path, flags):
     assert list((tmp_path / "tmp").iterdir()) == []
 
 
+def test_helm_skips_and_names_a_version_that_the_chart_excludes(script):
+    script('case "$*" in *1.34.0*) echo "Error: chart requires kubeVersion" >&2; exit 1;; esac; cat app/templates/*')
+    write({"app/Chart.yaml": "kubeVersion: '>=1.35'"})
+
+    code, output = run("scan --helm app")
+    assert code == 0
+    assert "skipped: app: for Kubernetes 1.34: chart requires kubeVersion" in output
+    assert run("scan --helm app --cluster-version 1.34")[0] == 2
+
+
 def test_only_helm_keeps_the_plugins_of_the_user(script, monkeypatch):
     monkeypatch.setenv("HELM_PLUGINS", "mine")
     script('echo "$HELM_PLUGINS" >../plugins')
