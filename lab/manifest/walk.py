@@ -172,7 +172,9 @@ class Walker:
 
     def skip_text(self, text: str, file: str) -> None:
         """Record text that is not parsed, if it may create pods."""
-        if fragments.is_documentation(file) or not fragments.CREATES_PODS.search(text):
+        if not fragments.CREATES_PODS.search(text):
+            return
+        if fragments.is_documentation(file) and not self._is_named(file):
             return
         if file.endswith(".jsonnet"):
             self._skip_file(file, UnevaluatedReason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
@@ -180,6 +182,10 @@ class Walker:
             self._skip_file(file, UnevaluatedReason.UNNAMED, f"{self._lab} {_quote(file)}")
         else:
             self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
+
+    def _is_named(self, file: str) -> bool:
+        listed = self._listing.files.get(identify_file(file))
+        return listed is not None and listed.named
 
     def skip_scalars(self, text: str, file: str) -> None:
         """Record YAML without any mapping. Much code is valid as one long scalar."""

@@ -306,6 +306,13 @@ def test_documentation_and_api_descriptions_are_no_templates():
     assert [entry["file"] for entry in run_json("scan .")["not_evaluated"]] == ["run.sh"]
 
 
+def test_documentation_that_is_named_is_listed():
+    write({"README.md": "Apply this\n\n    kubectl run a\n", "web.yaml": HEALTHY})
+
+    assert [entry["file"] for entry in run_json("scan README.md web.yaml")["not_evaluated"]] == ["README.md"]
+    assert run("scan . --strict")[0] == 0
+
+
 def test_an_unnamed_template_has_the_name_of_the_object_around_it():
     job = "{apiVersion: batch/v1, kind: Job, spec: {template: {spec: {containers: [{name: a, image: a}]}}}}"
     write({"a.yaml": f"{{apiVersion: a.test/v1, kind: Trial, metadata: {{name: tuning}}, spec: {{job: {job}}}}}"})
