@@ -19,8 +19,8 @@ export LAB_ARTIFACTS := $(ARTIFACTS)
 endif
 
 BIN := .venv/bin
-# Tests on real nodes are one group, so that they share their nodes and never run two at a time.
-PARALLEL := --numprocesses=auto --maxprocesses=4 --dist=loadgroup
+# A worker runs whole files, whose tests share their node. tests/conftest.py chooses their order and the number of workers.
+PARALLEL := --numprocesses=auto --dist=loadfile --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
 PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc6-dev mmdebstrap openssh-client patch \
 	python3-venv uidmap xz-utils

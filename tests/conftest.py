@@ -7,6 +7,7 @@ from pathlib import Path
 
 import hypothesis
 import platformdirs
+import psutil
 import pytest
 
 from lab.explain.why import list_known_minors
@@ -15,6 +16,10 @@ ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
 NEWEST = "v1.37.1"
 NO_BINARIES = "no Kubernetes binaries"
+MOST_WORKERS = 4
+"""Tests on real nodes wait for much of their time, so it takes four workers to keep two cores busy."""
+WORKER_BYTES = 2 << 30
+"""The memory of a worker with its node and control plane. Four of them were seen to use 6 GiB."""
 
 # Tests never contact Debian's snapshot server.
 os.environ["LAB_DEBIAN_SNAPSHOT"] = "off"
@@ -40,13 +45,24 @@ def require_version(version: str) -> None:
         pytest.skip(f"{NO_BINARIES} of {version}")
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_auto_num_workers():
+    """Return how many workers fit in the available memory."""
+    fitting = psutil.virtual_memory().available // WORKER_BYTES
+    return max(1, min(fitting, MOST_WORKERS))
+
+
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
-    """Mark the tests that start real components. One worker runs them all, and `make test-fast` leaves them out."""
-    for item in items:
-        if "artifacts" in item.fixturenames:
-            item.add_marker(pytest.mark.node)
-            item.add_marker(pytest.mark.xdist_group("nodes"))
+    """Mark the tests that start real components, which `make test-fast` leaves out, and run their files first.
+
+    These tests are long. At the end of a parallel run, they would leave the other workers idle.
+    """
+    node_tests = [item for item in items if "artifacts" in item.fixturenames]
+    for item in node_tests:
+        item.add_marker(pytest.mark.node)
+    node_files = {item.path for item in node_tests}
+    items.sort(key=lambda item: item.path not in node_files)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
