@@ -85,7 +85,7 @@ class RunReport:
         if self.as_json:
             self._say(total)
             return
-        is_brief = not is_verbose() and self._is_article()
+        is_brief = self._is_brief()
         # The values and notes of a quick run appear in no summary.
         with_values = is_verbose() or (self.plan.options.quick and not is_brief)
         if with_values:
@@ -122,8 +122,11 @@ class RunReport:
             return
         for reason in _list_uncountable_reasons(readings):
             self._say(f"Not counted: {reason}.")
-        for finding in update_summary(self.lab):
-            if finding.group.is_superseded:
+        superseded = [finding for finding in update_summary(self.lab) if finding.group.is_superseded]
+        if superseded and self._is_brief():
+            self._say("The summary has separate tables for results that cannot be compared, and says why.")
+        else:
+            for finding in superseded:
                 self._say(finding.describe_release())
         if any(reading.countable for reading in readings):
             self._say(f"Summary: {store.root / 'summary.md'}")
@@ -142,6 +145,9 @@ class RunReport:
         if self._is_article():
             return "`lab scan --live` finds the affected pods in your cluster."
         return "`lab summary --html report.html` writes a report to share."
+
+    def _is_brief(self) -> bool:
+        return self._is_article() and not is_verbose()
 
     def _is_article(self) -> bool:
         return self.lab.claims.text == read_text(BUNDLED / "CLAIM.md")

@@ -189,3 +189,17 @@ def test_the_raw_output_of_a_released_attempt_tells_its_supplies(release, has_se
     supplied = supplies.read(attempt)
     assert supplied[supplies.KERNEL] == "7.2.12-node-lab"
     assert (supplies.SERVICES in supplied) == has_services
+
+
+def test_a_run_of_the_article_leaves_the_command_that_joins_the_tables_to_the_summary(machine, node, capfd):
+    article = [str(ROOT), "--results", "results"]
+    machine.update(OLDER_KERNELS[0])
+    main([*RUN, "v1.37.8", *article])
+    machine.update(NEW)
+    capfd.readouterr()
+    assert main([*RUN, "v1.37.9", *article]) == EXIT_OK
+
+    output = " ".join(capfd.readouterr().out.split())
+    assert "The summary has separate tables for results that cannot be compared, and says why." in output
+    assert "lab run" not in output
+    assert "To join them, run `lab run --versions v1.37.8" in read_summary()
