@@ -1,7 +1,7 @@
 """The manual's ``console`` examples that need no node print what the manual shows.
 
 In an example, a line ``...`` stands for any number of lines. Line breaks and the width of columns do not count, because
-they depend on the terminal.
+they depend on the terminal. DigitalOcean is the mock of the tests.
 """
 
 import os
@@ -15,13 +15,14 @@ from typing import NamedTuple
 import pytest
 
 from tests.captures_helper import ROOT
+from tests.nodes import cloud
 
 PAGES = sorted(ROOT.glob("docs/*.md"))
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n# ([\w/-]+\.\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SUBCOMMANDS_WITH_NODES = {"try", "run", "bisect", "nodes", "ssh", "fetch"}
-# The estimate depends on the machine and on its earlier runs.
-ESTIMATE = re.compile(r"roughly \d+ min")
+# The estimates of time and cost depend on the machine and on its earlier runs.
+ESTIMATE = re.compile(r"(roughly |about \$)[\d.]+")
 
 
 class Example(NamedTuple):
@@ -42,7 +43,7 @@ def list_examples():
 
 
 def normalize(text):
-    return ESTIMATE.sub("roughly N min", " ".join(text.split()))
+    return ESTIMATE.sub(r"\1N", " ".join(text.split()))
 
 
 def matches(shown, actual):
@@ -66,15 +67,25 @@ def prepare_directory(example, tmp_path):
     return directory
 
 
+@pytest.fixture
+def environment(example):
+    variables = {name: value for name, value in os.environ.items() if not name.startswith("DIGITALOCEAN_")}
+    variables |= {"PYTHONPATH": str(ROOT), "PYTHONUNBUFFERED": "1"}
+    if "digitalocean" not in example.arguments:
+        yield variables
+        return
+    with cloud.serving(cloud.Cloud()) as url:
+        yield variables | {"DIGITALOCEAN_TOKEN": cloud.TOKEN, "LAB_DIGITALOCEAN_API": url}
+
+
 @pytest.mark.parametrize("example", list_examples(), ids=lambda example: f"{example.page}: {example.command}")
-def test_an_example_prints_what_the_manual_shows(example, tmp_path):
+def test_an_example_prints_what_the_manual_shows(example, environment, tmp_path):
     if "--render" in example.arguments and not shutil.which("helm"):
         pytest.skip("helm is not installed")
-    environment = {name: value for name, value in os.environ.items() if not name.startswith("DIGITALOCEAN_")}
     result = subprocess.run(
         [sys.executable, "-m", "lab", *example.arguments],
         cwd=prepare_directory(example, tmp_path),
-        env=environment | {"PYTHONPATH": str(ROOT), "PYTHONUNBUFFERED": "1"},
+        env=environment,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
