@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 import pytest
 
+from tests import bundled_results
 from tests.captures_helper import ROOT
 from tests.nodes import cloud
 
@@ -53,12 +54,15 @@ def matches(shown, actual):
 
 
 def prepare_directory(example, tmp_path):
-    """Return the clone, or a copy of its examples if the command writes files or reads those that its page shows."""
+    """Return the clone, or a copy if the command writes files, reads those that its page shows, or reads results."""
+    directory = tmp_path / "clone"
+    if example.arguments[0] == "diff":
+        bundled_results.copy_experiment(directory)
+        return directory
     files = FILE_BLOCK.findall((ROOT / "docs" / example.page).read_text())
     is_shown = any(name.split("/")[0] in example.arguments for name, _ in files)
     if not is_shown and example.arguments[0] != "new":
         return ROOT
-    directory = tmp_path / "clone"
     shutil.copytree(ROOT / "examples", directory / "examples")
     for name, text in files:
         path = directory / name

@@ -9,5 +9,9 @@ _SOFT_BREAK = re.compile(r"(?<=\S)\n(?=\S)")
 
 
 def format_description(docstring: str) -> str:
-    """Join the lines of each paragraph, so that only the terminal wraps them. Indented lines stay as they are."""
-    return _SOFT_BREAK.sub(" ", inspect.cleandoc(docstring))
+    """Join the lines of each paragraph, so that only the terminal wraps them. Indented lines stay apart.
+
+    They lose one level of indentation, which Typer would remove in some descriptions and keep in others.
+    """
+    joined = _SOFT_BREAK.sub(" ", inspect.cleandoc(docstring))
+    return joined.replace("\n  ", "\n")

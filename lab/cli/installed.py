@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 import json
+import shlex
+import shutil
+import sys
 from importlib.metadata import PackageNotFoundError, distribution
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -17,6 +21,19 @@ def format_install_command(extras: str = "run") -> str:
     prefix = "git+" if "vcs_info" in origin else ""
     source = f" @ {prefix}{origin['url']}" if origin else ""
     return f"pipx install --force '{NAME}[{extras}]{source}'"
+
+
+def format_program() -> str:
+    """Return the command that starts this installation: ``lab``, or its path if the shell would not find it.
+
+    `make run` starts ``.venv/bin/lab`` without activating the environment.
+    """
+    started = Path(sys.argv[0])
+    if started.name not in ("lab", "node-lab"):
+        return "lab"
+    found = shutil.which(started.name)
+    is_on_path = found is not None and Path(found).resolve() == started.resolve()
+    return started.name if is_on_path else shlex.quote(sys.argv[0])
 
 
 def check() -> tuple[str, str, str]:

@@ -16,7 +16,7 @@ NEW_CLAIMS = """\
 ```yaml
 id: web-is-burstable
 stage: class
-title: A pod that requests less than its limits is Burstable
+title: A pod with requests and no equal limits is Burstable
 when: "True"
 predict: pods['web'].status_class == 'Burstable'
 falsify: pods['web'].status_class != 'Burstable'

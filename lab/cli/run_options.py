@@ -23,7 +23,10 @@ MAX_COST_HELP = "Do not start if the estimate exceeds this many US dollars."
 
 VersionsOption = Annotated[
     list[str] | None,
-    typer.Option("--versions", help="v1.36.5,v1.37.1; 1.36 is the pinned patch. Or folders of binaries."),
+    typer.Option(
+        "--versions",
+        help="Releases, such as v1.36.5,v1.37.1, or folders of binaries. 1.36 means the pinned patch release.",
+    ),
 ]
 PresetOption = Annotated[
     str | None, typer.Option("--preset", help="Use a preset from cases.toml.", rich_help_panel=MEASURE)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import typer
 
 from lab.cli import console
+from lab.cli.installed import format_program
 from lab.cli.reader import Reader
 from lab.cli.results import serialize_verdicts
 from lab.cli.setup import is_verbose
@@ -19,7 +21,8 @@ from lab.core.model import EXIT_NODE, Cell, ResultsError, combine_exit_codes
 from lab.core.texts import read_text
 from lab.observe.warnings import list_pod_warnings
 from lab.report.ci import render_junit
-from lab.report.finding import Finding, build_findings, format_answer
+from lab.report.finding import Finding, build_findings
+from lab.report.opening import format_opening
 from lab.report.selection import group_attempts
 from lab.report.summary import list_notes
 from lab.report.summary_files import format_upgrades, write_reports
@@ -32,16 +35,21 @@ from lab.runner.plan import Plan
 from lab.runner.run import read_results
 
 MAX_WARNINGS = 12
-FULL_RUN = "lab run --versions v1.34.12,v1.37.1"
-"""The README's command for the bundled experiment."""
+FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"
+"""The versions of the README's command for the bundled experiment."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunReport:
-    """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped."""
+    """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped.
+
+    ``folder`` and ``results`` are the experiment and the results folder, if the user named them.
+    """
 
     plan: Plan
     lab: Lab
+    folder: Path | None
+    results: Path | None
     as_json: bool
     junit: Path | None
 
@@ -58,7 +66,7 @@ class RunReport:
         except OSError as error:
             console.print_error(explain_os_error(error))
             return EXIT_NODE
-        self._say(f"Next: {self._suggest_next_step(readings)}")
+        self._show_next_step(readings)
         return combine_exit_codes(reading.exit_code for reading in readings)
 
     def _say(self, text: str) -> None:
@@ -91,8 +99,8 @@ class RunReport:
         if with_values:
             for stage in finding.group.comparisons:
                 _show_stage(finding, stage)
-        answer = format_answer(finding.focus_on_effect())
-        console.show("" if answer == total else f"\n{answer}\n", "bold")
+        opening = format_opening(finding)
+        console.show(f"\n{opening}\n" if opening else "", "bold")
         verdicts = build_verdicts_table(finding, with_held=not is_brief, with_values=with_values)
         _show_tables([build_effects_table(finding), verdicts])
         if not with_values:
@@ -131,20 +139,32 @@ class RunReport:
         if any(reading.countable for reading in readings):
             self._say(f"Summary: {store.root / 'summary.md'}")
 
-    def _suggest_next_step(self, readings: Sequence[Reading]) -> str:
+    def _show_next_step(self, readings: Sequence[Reading]) -> None:
+        advice, arguments = self._suggest_next_step(readings)
+        self._say(f"Next: {advice}")
+        if arguments:
+            show = console.say if self.as_json else console.show_line
+            show(f"  {format_program()} {shlex.join(arguments)}")
+
+    def _suggest_next_step(self, readings: Sequence[Reading]) -> tuple[str, list[str]]:
+        """Return the advice, and the arguments of a command that follows it."""
+        folder = [str(self.folder)] if self.folder else []
         is_quick = self.plan.options.quick
         complete = [reading for reading in readings if reading.is_complete]
         if _list_unmeasured(complete, self.plan):
             if complete and not is_quick:
-                return "see the cause above. Add --missing to measure only what is incomplete."
-            return "see the cause above before you repeat the command."
-        if is_quick and self._is_article():
-            return f"`{FULL_RUN}` is the full run, which counts."
+                return "see the cause above. Add --missing to measure only what is incomplete.", []
+            return "see the cause above before you repeat the command.", []
+        if is_quick and self._is_article() and self.lab.provider.is_local:
+            # Without a provider, a DigitalOcean token in the environment would rent droplets.
+            flags = ["--versions", FULL_RUN_VERSIONS, "--provider", "local"]
+            return "the full run, whose results count.", ["run", *folder, *flags]
         if is_quick:
-            return "repeat the command without --quick, for results that count."
+            return "repeat the command without --quick, for results that count.", []
         if self._is_article():
-            return "`lab scan --live` finds the affected pods in your cluster."
-        return "`lab summary --html report.html` writes a report to share."
+            return "find the affected pods in your cluster.", ["scan", "--live"]
+        results = ["--results", str(self.results)] if self.results else []
+        return "write a report to share.", ["summary", *folder, *results, "--html", "report.html"]
 
     def _is_brief(self) -> bool:
         return self._is_article() and not is_verbose()

@@ -9,7 +9,7 @@ from lab.claims.language import Claim, parse_claims
 from lab.core.bundled import BUNDLED
 from lab.core.texts import read_text
 
-EMPTY_BLOCK = "spec:\n  resources: {}"
+SUBJECT_YAML = "spec:\n  resources: {}"
 EMPTY_BLOCK_CLAIM = "class-empty-block"
 CPU_CLAIM = "cpu-starved"
 SAME_MISS = "The article missed the same prediction: it measured 10.6% to 14.3%."
@@ -18,7 +18,15 @@ SAME_MISS = "The article missed the same prediction: it measured 10.6% to 14.3%.
 def get_subject(claims: Sequence[Claim]) -> str:
     """Return the YAML that the claims are about, or an empty string if they are not those of the article."""
     is_article = any(_is_bundled(claim, EMPTY_BLOCK_CLAIM) for claim in claims)
-    return EMPTY_BLOCK if is_article else ""
+    return SUBJECT_YAML if is_article else ""
+
+
+def has_effect_if_missed(claim: Claim) -> bool:
+    """Return whether every value that misses the claim's prediction still shows its effect.
+
+    The article's CPU claim predicts a ratio below 10% and is falsified from 50%. In between, the pod is still starved.
+    """
+    return _is_bundled(claim, CPU_CLAIM)
 
 
 def describe_same_miss(claim: Claim) -> str:

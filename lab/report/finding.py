@@ -6,7 +6,7 @@ import re
 import textwrap
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import date
 from typing import NamedTuple
 
@@ -15,6 +15,7 @@ from lab.core.formatting import count
 from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
+from lab.report import article
 from lab.report.selection import Group
 from lab.report.versions import describe_gates_in_sentence, join_names, name_exactly
 from lab.results.revisions import Change
@@ -101,6 +102,11 @@ class Finding:
         """All cells, those with feature gate overrides last."""
         return [*self.plain_cells, *self.gated_cells]
 
+    @property
+    def has_only_held_claims(self) -> bool:
+        """Whether no verdict is MISSED, FALSIFIED or UNKNOWN."""
+        return all(verdict.outcome is Outcome.HELD for attempt in self.group.attempts for verdict in attempt.verdicts)
+
     def verdicts(self) -> dict[str, dict[str, Verdict]]:
         """Return the verdicts by claim and cell, in the order of CLAIM.md. Removed claims come last."""
         by_claim: dict[str, dict[str, Verdict]] = {claim.id: {} for claim in self.claims}
@@ -114,19 +120,18 @@ class Finding:
         """Return the headlines that the results support, by stage."""
         by_stage: dict[str, list[str]] = {}
         for claim in self.claims:
-            if headline := self._write_headline(claim):
+            if headline := self.write_headline(claim):
                 by_stage.setdefault(claim.stage, []).append(headline)
         return by_stage
 
-    def _write_headline(self, claim: Claim) -> str:
+    def write_headline(self, claim: Claim) -> str:
         """Return a claim's headline for the versions that support it, or an empty string."""
         if not claim.headline:
             return ""
         failed = self._list_failed_cells(claim)
         if failed and "{versions}" not in claim.headline:
             return ""
-        measured = self.verdicts().get(claim.id, {})
-        cells = [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
+        cells = self.list_supporting_cells(claim)
         if not cells:
             return ""
         changes = cells[0].changes
@@ -138,8 +143,17 @@ class Finding:
             versions += f" with {', '.join(changes)}"
         return claim.headline.replace("{versions}", versions)
 
+    def list_supporting_cells(self, claim: Claim) -> list[Cell]:
+        """Return the leading cells that a claim's headline is true of."""
+        failed = self._list_failed_cells(claim)
+        measured = self.verdicts().get(claim.id, {})
+        return [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
+
     def _list_failed_cells(self, claim: Claim) -> list[Cell]:
-        """Return where a claim is falsified or unknown in any current results, which a headline must not contradict."""
+        """Return where any current results do not support a claim's headline."""
+        supporting = {Outcome.HELD}
+        if article.has_effect_if_missed(claim):
+            supporting.add(Outcome.MISSED)
         attempts = list(self.group.attempts)
         for group in self.others:
             for table in group.comparisons.values():
@@ -148,8 +162,7 @@ class Finding:
         cells = []
         for attempt in attempts:
             for verdict in attempt.verdicts:
-                has_failed = verdict.outcome in (Outcome.FALSIFIED, Outcome.UNKNOWN)
-                if verdict.claim == claim.id and has_failed:
+                if verdict.claim == claim.id and verdict.outcome not in supporting:
                     cells.append(attempt.cell)
         return cells
 
@@ -228,44 +241,35 @@ class Finding:
         """Return a row for each effect measured on any of these cells, bad effects first."""
         rows = []
         for claim in self.claims:
-            if claim.effect is None or claim.stage not in self.group.comparisons:
-                continue
-            comparison = self.group.comparisons[claim.stage]
-            views = {attempt.cell.name: attempt.view for attempt in comparison.attempts}
-            if any(cell.name in views for cell in cells):
-                texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
-                rows.append(EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts))
+            if row := self.evaluate_effect(claim, cells):
+                rows.append(row)
         return sorted(rows, key=lambda row: not row.has_bad_value)
 
-    def focus_on_effect(self) -> Finding:
-        """Return a finding whose headlines describe a bad effect, even if only changed feature gates produce it."""
-        if self._has_bad_effect(self.leading_cells):
-            return self
-        for affected in self.gated_cells:
-            if self._has_bad_effect([affected]):
-                cells = [cell for cell in self.gated_cells if cell.changes == affected.changes]
-                focused = replace(self, focus=cells)
-                return focused if focused.collect_headlines() else self
-        return self
-
-    def _has_bad_effect(self, cells: Sequence[Cell]) -> bool:
-        return any(row.has_bad_value for row in self.effects(cells))
+    def evaluate_effect(self, claim: Claim, cells: Sequence[Cell]) -> EffectRow | None:
+        """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
+        if claim.effect is None or claim.stage not in self.group.comparisons:
+            return None
+        comparison = self.group.comparisons[claim.stage]
+        views = {attempt.cell.name: attempt.view for attempt in comparison.attempts}
+        if not any(cell.name in views for cell in cells):
+            return None
+        texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
+        return EffectRow(label=claim.effect.label, stage=claim.stage, texts=texts)
 
     def describe_missed_effect(self, claim: Claim) -> str:
-        """Say how large a claim's effect is where its prediction was missed. Return "" unless it is bad there."""
-        if claim.effect is None or claim.stage not in self.group.comparisons:
+        """Give the value of a claim's effect where its prediction was missed, or return an empty string.
+
+        A miss can lie on either side of a prediction, so in general it does not tell whether the effect is there.
+        """
+        verdicts = self.verdicts().get(claim.id, {})
+        missed = [name for name, verdict in verdicts.items() if verdict.outcome is Outcome.MISSED]
+        cells = [cell for cell in self.group.cells if cell.name in missed]
+        row = self.evaluate_effect(claim, cells)
+        if row is None:
             return ""
-        sizes = []
-        for attempt in self.group.comparisons[claim.stage].attempts:
-            outcomes = {verdict.claim: verdict.outcome for verdict in attempt.verdicts}
-            if outcomes.get(claim.id) is not Outcome.MISSED:
-                continue
-            text, good = evaluate_effect(claim.effect, attempt.cell, attempt.view)
-            if good is False:
-                sizes.append(f"{text} on {name_exactly(attempt.cell)}")
-        if not sizes:
-            return ""
-        return f"The effect is there: {'; '.join(sizes)} ({claim.effect.label})."
+        sizes = [f"{text} on {name_exactly(cell)}" for cell, (text, _) in zip(cells, row.texts, strict=True)]
+        lead = "The effect is there" if article.has_effect_if_missed(claim) else "Measured"
+        return f"{lead}: {'; '.join(sizes)} ({row.label})."
 
     def count(self) -> str:
         """Format the counts: ``19 claims: 18 held, 1 missed its prediction, none falsified, none unknown``."""
@@ -401,10 +405,15 @@ def format_versions(cells: Sequence[Cell], excluded: Iterable[Cell] = ()) -> str
     return f"{', '.join(texts[:-1])} and {texts[-1]}"
 
 
+def format_first_sentence(text: str) -> str:
+    """Return the first sentence of a headline, as plain text."""
+    sentences = _SENTENCE_BREAK.split(text)
+    return strip_markup(sentences[0]).rstrip(".") + "."
+
+
 def format_answer(finding: Finding) -> str:
     """Return the first sentence of the title, as plain text."""
-    sentences = _SENTENCE_BREAK.split(finding.title())
-    return strip_markup(sentences[0]).rstrip(".") + "."
+    return format_first_sentence(finding.title())
 
 
 def format_conclusion(finding: Finding) -> str:

@@ -125,27 +125,25 @@ def split(grid: Grid, fits: Callable[[Grid], bool] = fits_page) -> list[Grid]:
 
 
 def _bundle_columns(grid: Grid) -> list[list[Column]]:
-    """Return the columns that belong side by side: those of one title, after their control if they have one."""
+    """Return the columns that belong side by side: those of one title, after those of their control.
+
+    The title of a pod extends that of its control, as "Burstable, with resources: {}" extends "Burstable".
+    """
     bundles: list[list[Column]] = []
     by_title = group_pairs((column.title, column) for column in grid.columns)
-    for columns in by_title.values():
-        if bundles and _is_control(bundles[-1][-1], columns):
-            (control,) = bundles.pop()
-            bundles.append([replace(control, versions=grid.scope), *columns])
+    for title, columns in by_title.items():
+        if bundles and title.startswith(f"{bundles[-1][-1].title}, with "):
+            bundles[-1] = _name_versions(bundles[-1] + columns, grid.scope)
         else:
             bundles.append(columns)
     return bundles
 
 
-def _is_control(candidate: Column, columns: Sequence[Column]) -> bool:
-    """Return whether the candidate has on every version the values that the columns have on only some."""
-    if candidate.versions or len(columns) == 1:
-        return False
-    return any(_collect_texts(column) == _collect_texts(candidate) for column in columns)
-
-
-def _collect_texts(column: Column) -> dict[tuple[str, ...], str]:
-    return {key: entry.text for key, entry in column.entries.items()}
+def _name_versions(columns: list[Column], scope: str) -> list[Column]:
+    """Name the versions of all columns, if any of them names its own."""
+    if not any(column.versions for column in columns):
+        return columns
+    return [replace(column, versions=column.versions or scope) for column in columns]
 
 
 def _fill(grid: Grid, wanted: Sequence[list[Column]], fits: Callable[[Grid], bool]) -> list[Grid]:

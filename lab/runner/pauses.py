@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from lab.core.signals import defer_signals
 from lab.kubernetes.contract import Cluster
 
-HEARTBEAT_S = 0.25
+CLOCK_SAMPLE_S = 0.25
 THRESHOLD_S = 5.0
 """The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
 a machine that swaps, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
@@ -53,7 +53,7 @@ class PauseDetector:
         done = threading.Event()
 
         def repeat() -> None:
-            while not done.wait(HEARTBEAT_S):
+            while not done.wait(CLOCK_SAMPLE_S):
                 self.sample()
 
         thread = threading.Thread(target=repeat, daemon=True)

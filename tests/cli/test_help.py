@@ -52,7 +52,7 @@ def test_a_paragraph_fills_its_lines(read_help, name):
 
 def test_only_the_lines_of_a_paragraph_are_joined():
     docstring = "Title.\n\n    One\n    two.\n\n    Exit code:\n      0  good\n      1  bad\n    "
-    assert format_description(docstring).rstrip() == "Title.\n\nOne two.\n\nExit code:\n  0  good\n  1  bad"
+    assert format_description(docstring).rstrip() == "Title.\n\nOne two.\n\nExit code:\n0  good\n1  bad"
 
 
 @pytest.mark.parametrize("name", ["run", "plan"])

@@ -1,11 +1,14 @@
 """The closing lines of `lab run`: about this run alone, and with the cause of what is unknown."""
 
 import json
+import os
+import shlex
+from pathlib import Path
 
 import pytest
 
 from lab.cli.main import main
-from lab.cli.run_report import FULL_RUN
+from lab.cli.run_report import FULL_RUN_VERSIONS
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_UNKNOWN, NodeError
 from tests.cli.conftest import CLAIM
 from tests.conftest import ROOT
@@ -90,6 +93,24 @@ def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, mon
 def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experiment, node, capfd, tmp_path):
     assert main([*RUN, str(ROOT), "--quick", "--results", str(tmp_path / "results")]) == EXIT_OK
     out = capfd.readouterr().out
+    command = shlex.split(out.splitlines()[-1])
     assert out.count("Next:") == 1
-    assert FULL_RUN in out.splitlines()[-1]
-    assert FULL_RUN in (ROOT / "README.md").read_text()
+    assert command == ["lab", "run", str(ROOT), "--versions", FULL_RUN_VERSIONS, "--provider", "local"]
+    assert f"lab run --versions {FULL_RUN_VERSIONS}" in (ROOT / "README.md").read_text()
+
+
+@pytest.mark.parametrize(
+    ("on_path", "program"), [(".venv/bin", "lab"), ("pipx", ".venv/bin/lab"), ("", ".venv/bin/lab")]
+)
+def test_the_next_step_starts_the_same_installation(experiment, node, capfd, monkeypatch, on_path, program):
+    for folder in (Path(".venv/bin"), Path("pipx")):
+        folder.mkdir(parents=True)
+        (folder / "lab").touch(mode=0o755)
+    monkeypatch.setattr("sys.argv", [".venv/bin/lab"])
+    monkeypatch.setenv("PATH", str(Path(on_path).resolve()), prepend=os.pathsep)
+
+    assert main([*RUN, "--results", "my results"]) == EXIT_OK
+
+    command = shlex.split(capfd.readouterr().out.splitlines()[-1])
+    assert command == [program, "summary", "--results", "my results", "--html", "report.html"]
+    assert main(command[1:]) == EXIT_OK

@@ -15,20 +15,16 @@ from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
 from lab.report.selection import group_attempts, select
 from lab.results.reading import read_all
-from lab.results.store import Store
+from tests import bundled_results
 from tests.conftest import ROOT
 
 AFFECTED = "1.34 to 1.36;\n1.37, fix off"
-LAST_RUN = "20261226T130440Z-f27c"
-"""A later run in the same clone has other CPU and memory figures."""
 EXPERIMENT = Experiment.load(ROOT)
 
 
 @pytest.fixture(scope="module")
 def readings():
-    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.run_id <= LAST_RUN]
-    newest = {(attempt.cell, attempt.stage): attempt for attempt in attempts}
-    return read_all(list(newest.values()), history.read(ROOT / "CLAIM.md"))
+    return read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md"))
 
 
 def find(readings):
@@ -187,40 +183,30 @@ def test_the_answer_of_any_stage_is_one_sentence_about_the_empty_block(readings,
     assert ". " not in answer
 
 
-def test_the_kernel_table_has_each_pod_beside_its_control(readings):
-    [grid] = build_grids(find(readings), "kernel")
+@pytest.mark.parametrize("versions", [{"v1.34.12"}, {"v1.37.1"}, {"v1.34.12", "v1.37.1"}], ids=sorted)
+@pytest.mark.parametrize("weight", [None, 4], ids=["equal controls", "controls differ"])
+def test_the_kernel_table_has_each_pod_beside_its_control(readings, versions, weight):
+    chosen = [reading for reading in readings if reading.stage == "kernel" and reading.cell.label in versions]
+    [grid] = build_grids(find(chosen), "kernel")
+    if weight:
+        grid = split_controls(grid, weight)
     titles = [[column.title for column in part.columns] for part in split(grid)]
-    for control, part in zip(["Burstable", "Guaranteed"], titles, strict=False):
-        pod = f"{control}, with resources: {{}}"
-        assert part == [control, pod, pod]
+    for control in ("Burstable", "Guaranteed"):
+        [part] = [part for part in titles if control in part]
+        last = len(part) - 1 - part[::-1].index(control)
+        assert part[last + 1] == f"{control}, with resources: {{}}"
 
 
-def test_the_closing_screen_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
-    finding = find([reading for reading in readings if reading.cell.minor == 37])
-    answer = format_answer(finding.focus_on_effect())
-    assert answer.startswith("On Kubernetes 1.37 with the fix off an empty")
-    assert answer.endswith("makes a pod BestEffort.")
-
-
-@pytest.mark.parametrize("labels", [{"v1.37.1"}, {"v1.34.12", "v1.37.1"}], ids=len)
-def test_the_closing_screen_otherwise_opens_like_the_summary(readings, labels):
-    finding = find([reading for reading in readings if reading.cell.label in labels])
-    assert finding.focus_on_effect() is finding
-
-
-def test_a_missed_prediction_says_how_large_the_effect_is(readings):
-    finding = find(readings)
-    _, rows = terminal.build_verdicts_table(finding, with_held=False, with_values=False)
-    assert "The effect is there: 12% on v1.34.12; " in rows[0][1]
-    assert "v1.34.12: predicted ratio < 0.10" in rows[0][1]
-    assert "The article missed the same prediction" in summary.list_misses(finding)[0]
-
-
-@pytest.mark.parametrize("good", ["True", None])
-def test_a_missed_prediction_claims_no_effect_that_the_values_do_not_show(readings, good):
-    finding = find(readings)
-    [claim] = [claim for claim in finding.claims if claim.id == "cpu-starved"]
-    assert finding.describe_missed_effect(replace(claim, effect=replace(claim.effect, good=good))) == ""
+def split_controls(grid, weight):
+    """Give the controls a second column, as a version with another runc does."""
+    columns = []
+    for column in grid.columns:
+        if column.title in ("Burstable", "Guaranteed"):
+            entries = {key: replace(entry, text=str(weight)) for key, entry in column.entries.items()}
+            columns += [replace(column, versions="1.34", entries=entries), replace(column, versions="1.37")]
+        else:
+            columns.append(column)
+    return replace(grid, columns=columns)
 
 
 @pytest.mark.parametrize("render", [summary.render, page.render], ids=["Markdown", "HTML"])

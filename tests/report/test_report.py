@@ -31,11 +31,12 @@ from lab.report.sides import load_published
 from lab.results.identity import identify_plan
 from lab.results.reading import Reading, read_all
 from lab.results.revisions import CURRENT, REVISION
-from lab.results.store import Attempt, Store
+from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
 from lab.stages.steps.values import SHUTDOWN
+from tests import bundled_results
 from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 
 LOCAL = {"provider": "local", "engine": "user-mode", "vcpus": "2", "memory_class": "4096 MiB"}
@@ -460,7 +461,7 @@ headline: A pod that asks for nothing is BestEffort
 """
 
 
-@pytest.mark.parametrize("outcome", [Outcome.UNKNOWN, Outcome.FALSIFIED])
+@pytest.mark.parametrize("outcome", [Outcome.UNKNOWN, Outcome.FALSIFIED, Outcome.MISSED])
 def test_a_failure_on_one_version_is_not_hidden_by_another(outcome):
     both = [attempt(version, "class", claims_text=ONE_CLAIM) for version in (BEFORE, AFTER)]
     assert build_finding(*both, text=ONE_CLAIM).title() == "A pod that asks for nothing is BestEffort"
@@ -544,7 +545,7 @@ def test_csv_escapes_names_but_not_numbers(name, written):
 def test_effects_of_the_article_preset_fit_one_terminal_screen(monkeypatch, capsys):
     monkeypatch.undo()  # Read stored attempts instead of captures.
     monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
-    finding = build_finding(*read_all(Store(ROOT / "results").attempts(), history.read(ROOT / "CLAIM.md")))
+    finding = build_finding(*read_all(bundled_results.list_attempts(), history.read(ROOT / "CLAIM.md")))
     console.show_table(*terminal.build_effects_table(finding))
     lines = [line.rstrip() for line in capsys.readouterr().out.splitlines()]
     assert len(lines) <= 18  # Leaves six lines for the verdicts.

@@ -40,7 +40,7 @@ class World:
 
 @pytest.fixture(autouse=True)
 def no_background_samples(monkeypatch):
-    monkeypatch.setattr(pauses, "HEARTBEAT_S", 3600)
+    monkeypatch.setattr(pauses, "CLOCK_SAMPLE_S", 3600)
 
 
 def find_pauses(world, *events):

@@ -1,0 +1,24 @@
+"""The attempts that come with the repository, without those that a run in this clone has added."""
+
+import shutil
+
+from lab.results.store import Store
+from tests.conftest import ROOT
+
+LAST_RUN = "20261226T130440Z-f27c"
+"""The newest bundled run. Tests and the manual quote its CPU and memory figures, which differ in every run."""
+
+
+def list_attempts():
+    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.run_id <= LAST_RUN]
+    assert attempts, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'
+    return attempts
+
+
+def copy_experiment(target):
+    """Copy the bundled experiment with these attempts."""
+    for name in ("manifests", "node-scripts"):
+        shutil.copytree(ROOT / name, target / name)
+    shutil.copy(ROOT / "CLAIM.md", target)
+    for attempt in list_attempts():
+        shutil.copytree(attempt.path, target / attempt.path.relative_to(ROOT))

@@ -1,0 +1,94 @@
+"""The first sentence of the closing screen, and what a report says about a missed prediction."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.claims import history
+from lab.core.model import Outcome
+from lab.experiment import Experiment
+from lab.report import summary, terminal
+from lab.report.finding import build_findings, format_answer
+from lab.report.opening import format_opening
+from lab.report.selection import group_attempts
+from lab.results.reading import read_all
+from tests import bundled_results
+from tests.conftest import ROOT
+
+EXPERIMENT = Experiment.load(ROOT)
+CLAIMS = history.read(ROOT / "CLAIM.md")
+AFFECTED = "v1.34.12"
+FIXED = "v1.37.1"
+FIX_OFF = "v1.37.1 PodLevelResourcesFixKubeletQOSClass=false"
+FIX_OFF_OPENING = (
+    "On Kubernetes 1.37 with the fix off an empty resources: {} next to its containers makes a pod BestEffort."
+)
+
+
+@pytest.fixture(scope="module")
+def readings():
+    return read_all(bundled_results.list_attempts(), CLAIMS)
+
+
+def find(readings, *labels, claims=CLAIMS.claims):
+    chosen = [reading for reading in readings if reading.cell.label in labels]
+    return build_findings(group_attempts(chosen, EXPERIMENT), claims, EXPERIMENT)[0]
+
+
+def change(readings, label, claim, outcome, **values):
+    """Give a claim another outcome in one cell, and its stage other values."""
+    changed = []
+    for reading in readings:
+        verdicts = {verdict.claim: verdict for verdict in reading.verdicts}
+        if reading.cell.label == label and claim in verdicts:
+            verdicts[claim] = replace(verdicts[claim], outcome=outcome)
+            changed.append(replace(reading, verdicts=tuple(verdicts.values()), view={**reading.view, **values}))
+        else:
+            changed.append(reading)
+    return changed
+
+
+def test_it_opens_with_the_effect_even_if_only_a_gate_leg_has_it(readings):
+    assert format_opening(find(readings, FIXED, FIX_OFF)) == FIX_OFF_OPENING
+
+
+@pytest.mark.parametrize("labels", [[FIXED], [AFFECTED, FIXED]], ids=len)
+def test_it_otherwise_opens_like_the_summary(readings, labels):
+    finding = find(readings, *labels)
+    assert format_opening(finding) == format_answer(finding)
+
+
+@pytest.mark.parametrize(("outcome", "ratio"), [(Outcome.MISSED, 0.74), (Outcome.FALSIFIED, 0.12)])
+def test_a_bad_value_on_the_fixed_version_never_leads_to_good_news(readings, outcome, ratio):
+    changed = change(readings, FIXED, "cpu-equal", outcome, ratio=ratio)
+
+    assert format_opening(find(changed, FIXED, FIX_OFF)) == FIX_OFF_OPENING
+    assert format_opening(find(changed, FIXED)) == ""
+    assert "cpu" not in find(changed, FIXED).collect_headlines()
+
+
+def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
+    changed = change(readings, AFFECTED, "class-empty-block", Outcome.FALSIFIED)
+    finding = find(changed, AFFECTED, FIXED)
+    assert finding.collect_headlines()["kernel"][0].startswith("On 1.34")
+    assert "1.34" in format_opening(finding)
+    assert "1.37" not in format_opening(finding)
+
+
+def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readings):
+    finding = find(readings, AFFECTED, FIX_OFF)
+    _, rows = terminal.build_verdicts_table(finding, with_held=False, with_values=False)
+
+    assert "The effect is there: 12% on v1.34.12; " in rows[0][1]
+    assert "v1.34.12: predicted ratio < 0.10" in rows[0][1]
+    assert "The article missed the same prediction" in summary.list_misses(finding)[0]
+    assert "only a fraction of the CPU" in finding.collect_headlines()["cpu"][0]
+
+
+def test_another_missed_prediction_has_its_value_but_no_headline(readings):
+    [original] = [claim for claim in CLAIMS.claims if claim.id == "cpu-starved"]
+    claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
+    finding = find(readings, AFFECTED, claims=[claim])
+
+    assert finding.describe_missed_effect(claim).startswith("Measured: 12% on v1.34.12 (CPU")
+    assert finding.collect_headlines() == {}
