@@ -35,12 +35,16 @@ class Example(NamedTuple):
     def arguments(self):
         return shlex.split(self.command)[1:]
 
+    @property
+    def needs_node(self):
+        return self.arguments[0] in SUBCOMMANDS_WITH_NODES or "--live" in self.arguments
+
 
 def list_examples():
     examples = []
     for page in PAGES:
         examples += [Example(page.name, *match) for match in CONSOLE_BLOCK.findall(page.read_text())]
-    return [example for example in examples if example.arguments[0] not in SUBCOMMANDS_WITH_NODES]
+    return [example for example in examples if not example.needs_node]
 
 
 def normalize(text):
@@ -97,6 +101,12 @@ def test_an_example_prints_what_the_manual_shows(example, environment, tmp_path)
         check=False,
     )
     assert matches(example.output, result.stdout), f"The manual shows:\n{example.output}\nFound:\n{result.stdout}"
+
+
+@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+def test_a_page_shows_a_command_and_its_output_before_any_other_code(page):
+    text = page.read_text()
+    assert CONSOLE_BLOCK.match(text, text.index("```"))
 
 
 @pytest.mark.parametrize(
