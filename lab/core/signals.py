@@ -5,12 +5,17 @@ from __future__ import annotations
 import signal
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import Future, wait
 from contextlib import contextmanager, suppress
 from types import FrameType
+from typing import TypeVar
 
 from lab.core.model import Interrupted
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
+WAKE_UP_S = 0.2
+
+T = TypeVar("T")
 
 
 @contextmanager
@@ -29,6 +34,17 @@ def interrupt_on_signal() -> Iterator[None]:
     finally:
         for number, handler in previous.items():
             signal.signal(number, handler)
+
+
+def wait_for_result(future: Future[T]) -> T:
+    """Return the result of another thread, and handle signals in the meantime.
+
+    Only the main thread runs signal handlers, and a signal that another thread receives does not wake it. With a plain
+    ``future.result()``, `lab scan --helm` was seen to ignore SIGTERM until helm timed out.
+    """
+    while not future.done():
+        wait([future], timeout=WAKE_UP_S)
+    return future.result()
 
 
 def ignore_signals() -> None:

@@ -15,7 +15,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from pathlib import Path
 from typing import IO, NamedTuple
 
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import interrupt_on_signal, wait_for_result
 
 TIMEOUT_S = 120
 MAX_OUTPUT_MIB = 64
@@ -55,7 +55,8 @@ def run_all(commands: Sequence[Sequence[str]], *, is_isolated: bool = True) -> l
         runner = _Runner(environment)
         pool = ThreadPoolExecutor(min(os.cpu_count() or 1, MAX_PROCESSES))
         try:
-            results = list(pool.map(runner.run, commands))
+            futures = [pool.submit(runner.run, command) for command in commands]
+            results = [wait_for_result(future) for future in futures]
             return _blame_old_helm(commands, results, runner)
         finally:
             runner.stop()

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.core.model import NodeError, TransportError, WaitTimeout, register_secret
+from lab.core.signals import wait_for_result
 from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
 
 if TYPE_CHECKING:
@@ -334,9 +335,9 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, byte
         # A command may exit without reading all of its input.
         with contextlib.suppress(OSError), channel.makefile_stdin("wb") as file:
             file.write(stdin)
+        stdout = wait_for_result(out)
+        stderr = wait_for_result(err)
         status = channel.recv_exit_status()
-        stdout = out.result()
-        stderr = err.result()
         if not channel.eof_received:
             # The connection was lost after the exit status arrived.
             status = -1

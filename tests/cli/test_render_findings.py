@@ -11,6 +11,7 @@ import psutil
 import pytest
 
 from lab.cli import try_pods
+from lab.core.model import Interrupted
 from lab.explain import table
 from lab.explain.inventory import Explainer
 from lab.explain.selection import select_from_files
@@ -329,3 +330,21 @@ def test_a_narrow_table_of_charts_has_them_as_headings(calls):
     assert header.split() == ["WORKLOAD", "REPLICAS", "CLASS", "REASON"]
     assert (heading, row.split()[:4]) == ("charts-with-a-long-path/first:", ["Pod", "first", "1", "BestEffort"])
     assert len(run_json("why . --render --name first")["pods"]) == 1
+
+
+def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatch):
+    script("sleep 600 & echo $! >child; wait")
+    monkeypatch.setattr(tools, "TIMEOUT_S", 30)
+    finish = tools._Runner._finish
+    results = []
+
+    def signal_and_finish(*arguments):
+        wait_for_child()
+        signal.raise_signal(signal.SIGTERM)
+        results.append(finish(*arguments))
+        return results[0]
+
+    monkeypatch.setattr(tools._Runner, "_finish", signal_and_finish)
+    with pytest.raises(Interrupted):
+        tools.run_all([["helm"]])
+    assert results[0].error == f"helm exited with {-signal.SIGKILL}"
