@@ -43,13 +43,12 @@ FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"
 class RunReport:
     """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped.
 
-    ``folder`` and ``results`` are the experiment and the results folder, if the user named them.
+    ``folder`` is the experiment, if the user named it.
     """
 
     plan: Plan
     lab: Lab
     folder: Path | None
-    results: Path | None
     as_json: bool
     junit: Path | None
 
@@ -148,7 +147,7 @@ class RunReport:
 
     def _suggest_next_step(self, readings: Sequence[Reading]) -> tuple[str, list[str]]:
         """Return the advice, and the arguments of a command that follows it."""
-        folder = [str(self.folder)] if self.folder else []
+        location = self._list_location_arguments()
         is_quick = self.plan.options.quick
         complete = [reading for reading in readings if reading.is_complete]
         if _list_unmeasured(complete, self.plan):
@@ -158,13 +157,20 @@ class RunReport:
         if is_quick and self._is_article() and self.lab.provider.is_local:
             # Without a provider, a DigitalOcean token in the environment would rent droplets.
             flags = ["--versions", FULL_RUN_VERSIONS, "--provider", "local"]
-            return "the full run, whose results count.", ["run", *folder, *flags]
+            return "the full run, whose results count.", ["run", *location, *flags]
         if is_quick:
             return "repeat the command without --quick, for results that count.", []
         if self._is_article():
             return "find the affected pods in your cluster.", ["scan", "--live"]
-        results = ["--results", str(self.results)] if self.results else []
-        return "write a report to share.", ["summary", *folder, *results, "--html", "report.html"]
+        return "write a report to share.", ["summary", *location, "--html", "report.html"]
+
+    def _list_location_arguments(self) -> list[str]:
+        """Return the arguments that select this run's experiment and results folder."""
+        arguments = [str(self.folder)] if self.folder else []
+        results = self.lab.store.root
+        if results.resolve() != self.lab.experiment.results.resolve():
+            arguments += ["--results", str(results)]
+        return arguments
 
     def _is_brief(self) -> bool:
         return self._is_article() and not is_verbose()

@@ -91,11 +91,12 @@ def test_a_quick_run_prints_the_notes_of_its_stages(experiment, node, capfd, mon
 
 
 def test_a_quick_run_of_the_article_ends_with_the_full_run_of_the_readme(experiment, node, capfd, tmp_path):
-    assert main([*RUN, str(ROOT), "--quick", "--results", str(tmp_path / "results")]) == EXIT_OK
+    location = [str(ROOT), "--results", str(tmp_path / "results")]
+    assert main([*RUN, *location, "--quick"]) == EXIT_OK
     out = capfd.readouterr().out
     command = shlex.split(out.splitlines()[-1])
     assert out.count("Next:") == 1
-    assert command == ["lab", "run", str(ROOT), "--versions", FULL_RUN_VERSIONS, "--provider", "local"]
+    assert command == ["lab", "run", *location, "--versions", FULL_RUN_VERSIONS, "--provider", "local"]
     assert f"lab run --versions {FULL_RUN_VERSIONS}" in (ROOT / "README.md").read_text()
 
 
@@ -114,3 +115,8 @@ def test_the_next_step_starts_the_same_installation(experiment, node, capfd, mon
     command = shlex.split(capfd.readouterr().out.splitlines()[-1])
     assert command == [program, "summary", "--results", "my results", "--html", "report.html"]
     assert main(command[1:]) == EXIT_OK
+
+
+def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, capfd):
+    assert main([*RUN, "--results", "results"]) == EXIT_OK
+    assert capfd.readouterr().out.endswith("  lab summary --html report.html\n")
