@@ -138,7 +138,20 @@ lab try app.yaml --real-images --duration 120 --image-archive app:1=app.tar
 lab try examples/cache.yaml --real-images --find-limit
 lab try web.yaml --keep --node-memory 2Gi --image-archive web:1=web.tar
 """
-DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733
+RELEASE_784077FE = """\
+lab fetch 1.37 --to lab-artifacts
+lab plan --versions 1.36,1.37 --provider digitalocean
+lab plan --versions 1.37 --distro k3s --provider local
+lab plan examples/restarts --versions 1.37 --quick
+lab run --versions v1.37.1 --stage cpu
+lab run examples/resize --quick --versions 1.37
+lab scan examples/web.yaml --json
+lab try app.yaml --real-images --image-archive app:1=app.tar --versions 1.37
+lab try examples/web.yaml --keep --node-memory 2Gi
+lab why --live cache
+lab why apps -n shop
+"""
+DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE
 GONE = """\
 lab demo
 lab diff results article --html diff.html
