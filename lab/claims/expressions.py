@@ -36,6 +36,10 @@ _ALLOWED_NODES = (
 )  # fmt: skip
 
 
+class Unexplained(Missing):
+    """A value is missing, and its own record does not say why."""
+
+
 class ExpressionError(Exception):
     """An expression has invalid or disallowed syntax."""
 
@@ -89,6 +93,8 @@ class Result:
     value: Any
     reason: str = ""
     reads: Mapping[str, Any]
+    lacks_cause: bool = False
+    """Whether ``reason`` only names a missing value."""
 
     def format_reads(self) -> str:
         """Format the accessed values for a verdict: ``; found pods.emp.adj=1000``."""
@@ -125,7 +131,7 @@ def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) ->
         value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
         hidden.require_known(value)
     except Missing as error:
-        return Result(value=None, reason=str(error), reads=reads)
+        return Result(value=None, reason=str(error), reads=reads, lacks_cause=isinstance(error, Unexplained))
     except OperandError as error:
         return Result(value=None, reason=f"{error} (in {expression})", reads=reads)
     except (simpleeval.InvalidExpression, ExpressionError, *_PYTHON_ERRORS) as error:
@@ -201,8 +207,9 @@ class _ViewRecord:
         if value is None or (isinstance(value, float) and not math.isfinite(value)):
             # A failed measurement records its cause under "problem".
             problem = self._raw.get("problem") if self.is_mapping else ""
-            cause = problem or f"its value is {value}"
-            raise Missing(f"{label} was not measured: {cause}")
+            if problem:
+                raise Missing(f"{label} was not measured: {problem}")
+            raise Unexplained(f"{label} was not measured")
         if isinstance(value, Gap):
             raise Missing(value.explain(self._path if key == UNKNOWN_KEYS else label))
         if type(value) is str:

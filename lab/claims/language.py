@@ -28,6 +28,7 @@ _HINTS = {
     "\n\t": "indent with spaces, not tabs",
 }
 NOT_MEASURED = "not measured"
+NO_VALUE = "the raw output has no valid value for it"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -128,7 +129,7 @@ def list_expressions(claim: Claim) -> list[ast.expr]:
 def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str = "") -> Verdict:
     """Return the verdict of a claim that :func:`applies` to the cell. Missing or invalid values give UNKNOWN.
 
-    If ``view`` is None, ``problem`` gives the reason. The cell's ``minor`` and ``version`` shadow names in the view.
+    ``problem`` says why the view, or a value in it, is None. The cell's ``minor`` and ``version`` shadow its names.
     """
     if view is None:
         outcome = Outcome.UNKNOWN
@@ -136,7 +137,7 @@ def judge(claim: Claim, cell: Cell, view: Mapping[str, Any] | None, problem: str
     else:
         predicted = evaluate_condition(claim.predict, cell, view)
         falsified = evaluate_condition(claim.falsify, cell, view)
-        outcome, reason = _decide_outcome(claim, predicted, falsified)
+        outcome, reason = _decide_outcome(claim, predicted, falsified, problem)
     return Verdict(claim=claim.id, outcome=outcome, reason=reason, claim_digest=claim.digest)
 
 
@@ -154,18 +155,24 @@ def evaluate_effect(effect: Effect, cell: Cell, view: Mapping[str, Any] | None) 
     return text, evaluate_condition(effect.good, cell, view).value
 
 
-def _decide_outcome(claim: Claim, predicted: Result, falsified: Result) -> tuple[Outcome, str]:
+def _decide_outcome(claim: Claim, predicted: Result, falsified: Result, problem: str) -> tuple[Outcome, str]:
     if falsified.value is None:
-        return Outcome.UNKNOWN, f"falsifier undecided: {falsified.reason}"
+        return Outcome.UNKNOWN, _explain_undecided(falsified, problem)
     if falsified.value and predicted.value:
         return Outcome.UNKNOWN, "claim contradicts itself"
     if falsified.value:
         return Outcome.FALSIFIED, f"falsified by {claim.falsify}{falsified.format_reads()}"
     if predicted.value is None:
-        return Outcome.UNKNOWN, f"prediction undecided: {predicted.reason}"
+        return Outcome.UNKNOWN, _explain_undecided(predicted, problem)
     if predicted.value:
         return Outcome.HELD, f"as predicted{predicted.format_reads()}"
     return Outcome.MISSED, f"predicted {claim.predict}{predicted.format_reads()}"
+
+
+def _explain_undecided(result: Result, problem: str) -> str:
+    if not result.lacks_cause:
+        return result.reason
+    return f"{result.reason}: {problem or NO_VALUE}"
 
 
 def _locate(line: int, message: str) -> str:

@@ -146,7 +146,7 @@ def test_values_of_different_types_never_give_a_verdict(pair):
     view = {"a": a, "b": b, "x": {"j": 1, "k": a}, "y": {"j": 2, "k": b}}
     nested = ("a in [a, b]", "a not in [b]", "[1, a] != [2, b, 3]", "x == y", "a == a == b", "max(a, b) == a")
     for expression in (*(f"a {symbol} b" for symbol in COMPARISONS), *nested):
-        assert "undecided" in evaluate(expression, view)
+        assert evaluate(expression, view) not in (True, False)
 
 
 def test_a_string_matches_one_of_several_spellings():
