@@ -45,7 +45,8 @@ AREAS = {
     "cpu-windows": (
         {
             "lab.stages.cpu.window": ["*"],
-            "lab.stages.common.contention": ["compute_load", "count_ticks", "_compute_*", "find_load_problems"],
+            "lab.stages.common.contention": ["compute_*", "_compute_*", "is_too_busy", "find_load_problems"],
+            "lab.observe.cpu_times": ["*"],
         },
         ["tests/stages/cpu"],
     ),

@@ -59,6 +59,9 @@ def judge(
     if observation is not None and not mismatch:
         view, view_error = _try_read(stage, stage.view, observation, collection_error)
     problem = _join_reasons([collection_error, parse_error, mismatch, view_error])
+    cause = problem
+    if view is not None and not problem:
+        cause = stage.explain_missing(observation)
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
     verdicts = []
@@ -68,7 +71,7 @@ def judge(
         if claim.id in later:
             verdicts.append(language.judge(claim, cell, None, LATER))
         else:
-            verdict = language.judge(claim, cell, view, problem)
+            verdict = language.judge(claim, cell, view, cause)
             warning = write_warning(claim, stage, pods, steps)
             verdicts.append(_add_warning(verdict, warning))
     return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))

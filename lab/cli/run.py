@@ -149,7 +149,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json):
         code = run_plan(pending, lab, kept.append, flags.dask)
-        report = RunReport(plan=requested, lab=lab, folder=flags.folder, as_json=flags.as_json, junit=flags.junit)
+        report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)
         return combine_exit_codes([code, report.show(reused)])
 
 

@@ -4,21 +4,25 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import typer
 
-from lab.cli import console
+from lab.cli import console, run_again
 from lab.cli.installed import format_program
+from lab.cli.provider_options import NodeFlags
 from lab.cli.reader import Reader
 from lab.cli.results import serialize_verdicts
+from lab.cli.run_options import Flags
 from lab.cli.setup import is_verbose
 from lab.core.bundled import BUNDLED
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
-from lab.core.model import EXIT_NODE, Cell, ResultsError, combine_exit_codes
+from lab.core.model import EXIT_NODE, Cell, ParseError, ResultsError, combine_exit_codes
 from lab.core.texts import read_text
+from lab.observe.starvation import Waits
 from lab.observe.warnings import list_pod_warnings
 from lab.report.ci import render_junit
 from lab.report.finding import Finding, build_findings
@@ -41,16 +45,12 @@ FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RunReport:
-    """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped.
-
-    ``folder`` is the experiment, if the user named it.
-    """
+    """The report of one run. ``plan`` is what was requested, including the stages that ``--missing`` skipped."""
 
     plan: Plan
     lab: Lab
-    folder: Path | None
-    as_json: bool
-    junit: Path | None
+    flags: Flags
+    nodes: NodeFlags
 
     def show(self, reused: Sequence[Attempt]) -> int:
         """Print the results and write the summary. Return the exit code of the verdicts."""
@@ -69,18 +69,18 @@ class RunReport:
         return combine_exit_codes(reading.exit_code for reading in readings)
 
     def _say(self, text: str) -> None:
-        if self.as_json:
+        if self.flags.as_json:
             console.say(text)
         else:
             console.show(text)
 
     def _show_results(self, readings: Sequence[Reading]) -> None:
         lab = self.lab
-        if self.as_json:
+        if self.flags.as_json:
             console.show_json(serialize_verdicts(readings))
         groups = group_attempts(readings, lab.experiment)
         findings = build_findings(groups, lab.claims.claims, lab.experiment)
-        write_junit(findings, self.plan, self.junit)
+        write_junit(findings, self.plan, self.flags.junit)
         stages = {stage.name for stage in self.plan.stages}
         claims = [claim for claim in lab.claims.claims if claim.stage in stages]
         for finding in findings:
@@ -89,7 +89,7 @@ class RunReport:
     def _show_finding(self, finding: Finding) -> None:
         """Print the answer, its table and what did not hold. For the article they fit on one screen."""
         total = f"{finding.count()}."
-        if self.as_json:
+        if self.flags.as_json:
             self._say(total)
             return
         is_brief = self._is_brief()
@@ -142,7 +142,7 @@ class RunReport:
         advice, arguments = self._suggest_next_step(readings)
         self._say(f"Next: {advice}")
         if arguments:
-            show = console.say if self.as_json else console.show_line
+            show = console.say if self.flags.as_json else console.show_line
             show(f"  {format_program()} {shlex.join(arguments)}")
 
     def _suggest_next_step(self, readings: Sequence[Reading]) -> tuple[str, list[str]]:
@@ -150,10 +150,8 @@ class RunReport:
         location = self._list_location_arguments()
         is_quick = self.plan.options.quick
         complete = [reading for reading in readings if reading.is_complete]
-        if _list_unmeasured(complete, self.plan):
-            if complete and not is_quick:
-                return "see the cause above. Add --missing to measure only what is incomplete.", []
-            return "see the cause above before you repeat the command.", []
+        if incomplete := _list_unmeasured(complete, self.plan):
+            return "remove the cause above, and measure what is missing.", self._list_retry(incomplete, readings)
         if is_quick and self._is_article() and self.lab.provider.is_local:
             # Without a provider, a DigitalOcean token in the environment would rent droplets.
             flags = ["--versions", FULL_RUN_VERSIONS, "--provider", "local"]
@@ -164,9 +162,23 @@ class RunReport:
             return "find the affected pods in your cluster.", ["scan", "--live"]
         return "write a report to share.", ["summary", *location, "--html", "report.html"]
 
+    def _list_retry(self, incomplete: Sequence[tuple[Cell, str]], readings: Sequence[Reading]) -> list[str]:
+        """Return the arguments that measure these stages. Nodes that may have starved each other take turns."""
+        names = {stage for _, stage in incomplete}
+        has_complete_cell = any(reading.is_complete and reading.stage in names for reading in readings)
+        failed = [reading for reading in readings if not reading.is_complete]
+        return run_again.list_arguments(
+            self.flags,
+            self.nodes,
+            provider=self.lab.provider.name,
+            stages=[stage.name for stage in self.plan.stages if stage.name in names],
+            reuses=self.flags.missing or (has_complete_cell and not self.flags.quick),
+            one_at_a_time=any(map(_was_starved_beside_others, failed)),
+        )
+
     def _list_location_arguments(self) -> list[str]:
         """Return the arguments that select this run's experiment and results folder."""
-        arguments = [str(self.folder)] if self.folder else []
+        arguments = [str(self.flags.folder)] if self.flags.folder else []
         results = self.lab.store.root
         if results.resolve() != self.lab.experiment.results.resolve():
             arguments += ["--results", str(results)]
@@ -205,6 +217,15 @@ def _list_unmeasured(attempts: Sequence[Attempt], plan: Plan) -> list[tuple[Cell
             if (cell, stage.name) not in stored:
                 unmeasured.append((cell, stage.name))
     return unmeasured
+
+
+def _was_starved_beside_others(reading: Reading) -> bool:
+    if reading.extra.get("side_by_side", 1) == 1:
+        return False
+    # The verdicts have reported damaged samples.
+    with suppress(ParseError):
+        return Waits.from_raw(reading.raw()).was_machine_ever_busy()
+    return False
 
 
 def _list_uncountable_reasons(readings: Sequence[Reading]) -> list[str]:

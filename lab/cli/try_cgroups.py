@@ -20,6 +20,7 @@ from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import REJECTED
+from lab.stages.cpu.observation import Shares, explain_missing
 from lab.stages.kernel import read_failures
 
 
@@ -136,7 +137,18 @@ def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int
         rows.append(row)
     versions = [run.cell.version for run in readings]
     console.show_table(["CPU next to a busy neighbour", *versions], rows)
+    for run in readings:
+        if cause := _explain_missing_cpu(run):
+            console.show(printable(f"Not measured on {run.cell.version}: {cause}."), "yellow")
+    if code != EXIT_OK:
+        console.show("Remove the cause, and repeat the command.", "yellow")
     return code
+
+
+def _explain_missing_cpu(reading: Reading) -> str:
+    if reading.problem or not isinstance(reading.observation, Shares):
+        return reading.problem
+    return explain_missing(reading.observation)
 
 
 def _read_cores(reading: Reading, pod: str) -> float | None:

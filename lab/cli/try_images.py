@@ -45,7 +45,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     """Print every pod with a column per version, then the limits of the answer. Return an exit code."""
     runs = readings["watch"]
     rounds = {run.cell.version: parse_round(run.raw()) for run in runs}
-    duration_s = _get_watched(runs[0]).duration_s
+    watched_s = max(_get_watched(run).watched_s for run in runs)
     codes: list[int] = []
     for workload in workloads:
         name = make_pod_name(workload)
@@ -53,10 +53,11 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         _show_workload(workload, titles[name], pods, runs)
         codes += map(choose_exit_code, pods.values())
     try_quotas.show(workloads, runs)
-    show_conditions(titles, runs, duration_s)
+    show_conditions(titles, runs, watched_s)
+    _show_starvation(rounds)
     if any(map(_has_running_container, rounds.values())):
         console.show(
-            f"Containers that still ran after {duration_s:g} s may fail later. "
+            f"Containers that still ran after {watched_s:.0f} s may fail later. "
             "A busy machine or a slow program needs a longer --duration.",
             "yellow",
         )
@@ -92,6 +93,17 @@ def _list_shutdown_remarks(pod: WatchedPod) -> list[str]:
     if pod.shutdown:
         remarks += [f"during the shutdown: {message}" for message in pod.shutdown.probe_errors]
     return remarks
+
+
+def _show_starvation(rounds: Mapping[str, Round]) -> None:
+    """Say on which versions the whole node was starved. That also qualifies the pods that are ready."""
+    lines = []
+    for version, watch in rounds.items():
+        starvation = next((pod.starvation for pod in watch.pods.values() if pod.starvation), None)
+        if starvation:
+            text = f"During the watch, {starvation.describe()}. A failure that takes time may not have shown yet:"
+            lines.append((version, f"{text} {starvation.advise()}."))
+    _show_grouped(lines, len(rounds), "yellow")
 
 
 def _has_running_container(watch: Round) -> bool:
@@ -132,8 +144,8 @@ def describe_network(has_services: Mapping[str, bool]) -> str:
     return "with the Services of the input"
 
 
-def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], duration_s: float) -> None:
-    """Print the substitutions, the node, and the objects that could not be created."""
+def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], watched_s: float) -> None:
+    """Print the substitutions, the longest watch, the node, and the objects that could not be created."""
     substitutions = {}
     rejections = []
     for run in readings:
@@ -149,7 +161,7 @@ def show_conditions(titles: Mapping[str, str], readings: Sequence[Reading], dura
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
     has_services = {run.cell.version: _get_watched(run).has_services for run in readings}
     network = describe_network(has_services)
-    console.show(f"Watched for up to {duration_s:g} s on a node with {node}, {network}.", "dim")
+    console.show(f"Watched for up to {watched_s:.0f} s on a node with {node}, {network}.", "dim")
     if first.is_user_mode:
         console.show(f"* {UNREPRESENTATIVE}", "dim")
     _show_grouped(rejections, len(readings), "yellow")
@@ -163,8 +175,10 @@ def _get_watched(reading: Reading) -> Watched:
 def choose_exit_code(pod: WatchedPod) -> int:
     """Return 1 if a container failed, 0 if all are ready or have completed, and otherwise 3."""
     containers = pod.containers.values()
-    if pod.was_evicted or any(container.has_failed for container in containers):
+    if pod.was_evicted or any(container.is_at_fault for container in containers):
         return EXIT_FALSIFIED
+    if pod.delay:
+        return EXIT_UNKNOWN
     is_healthy = all(container.ready or container.exit_code is not None for container in containers)
     return EXIT_OK if is_healthy and not pod.problem else EXIT_UNKNOWN
 
@@ -195,11 +209,17 @@ def _show_outcome(title: str, name: str, rounds: Mapping[str, Round], *, is_hook
     if sentence := _join_versions(shutdowns):
         line += f" {sentence[0].upper()}{sentence[1:]}."
     is_unfinished = is_hook and any(outcome != "completed" for outcome in outcomes.values())
-    has_doubts = is_rising or is_thrashing or is_unfinished or any(map(try_shutdown.list_problems, pods))
+    is_starved = any(pod.starvation or pod.delay for pod in pods)
+    has_doubts = is_rising or is_thrashing or is_unfinished or is_starved or any(map(try_shutdown.list_problems, pods))
     style = "yellow" if has_doubts else "green"
-    if any(choose_exit_code(pod) != EXIT_OK for pod in pods):
+    if any(map(_is_bad_news, pods)):
         style = "bold red"
     console.show(printable(line), style)
+
+
+def _is_bad_news(pod: WatchedPod) -> bool:
+    code = choose_exit_code(pod)
+    return code == EXIT_FALSIFIED or (code == EXIT_UNKNOWN and not pod.delay)
 
 
 def _describe_outcome(watch: Round, name: str, *, is_hook: bool) -> str:
@@ -209,6 +229,8 @@ def _describe_outcome(watch: Round, name: str, *, is_hook: bool) -> str:
         return "has not completed, and Helm waits for that"
     if is_hook and pod.has_trouble and _has_started_early(pod, watch):
         outcome += ", but it started before all other pods were ready"
+    if pod.delay and choose_exit_code(pod) == EXIT_UNKNOWN:
+        return outcome
     doubts = _list_thrashing(watch, name)
     for key, growth in watch.find_growth(name).items():
         doubts.append(f"the memory of container {key} is still rising: {growth.describe()}")
@@ -311,7 +333,9 @@ def differ(key: str, texts: Sequence[str]) -> bool:
 
 
 def _format_pod(pod: WatchedPod, mark: str) -> dict[str, str]:
-    ready = "" if pod.ready_s is None else f"{pod.ready_s:.0f} s"
+    is_slow = (pod.ready_s or 0) >= NOISE
+    place = ", node starved" if is_slow and pod.slow_start else ""
+    ready = "" if pod.ready_s is None else f"{pod.ready_s:.0f} s{place}"
     return {f"ready after{mark}": ready, **try_shutdown.format_pod_rows(pod, mark)}
 
 

@@ -52,7 +52,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
             console.show(printable(remark), "yellow")
         _show_rounds(search, name)
     try_quotas.show(workloads, [reading])
-    try_images.show_conditions(titles, [reading], search.duration_s)
+    try_images.show_conditions(titles, [reading], max(watch.watched_s for watch in search.rounds))
     console.show(OWN_LOAD, "yellow")
     codes = []
     for workload in workloads:

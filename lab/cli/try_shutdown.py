@@ -5,7 +5,9 @@ from __future__ import annotations
 import shlex
 
 from lab.manifest.workloads import get_mapping
+from lab.observe.starvation import Starvation
 from lab.rules.expected import SIDECAR
+from lab.rules.statuses import SIGKILL_EXIT_CODE
 from lab.stages.watch.observation import WatchedPod
 from lab.stages.watch.shutdown import Shutdown, Stop
 
@@ -17,6 +19,7 @@ PID_1 = (
     "start the program with `exec`, or under an init such as tini."
 )
 LONGER_GRACE = "Raise terminationGracePeriodSeconds."
+MORE_MEMORY = "It needs more memory to shut down."
 
 
 def format_pod_rows(pod: WatchedPod, mark: str) -> dict[str, str]:
@@ -29,13 +32,23 @@ def format_pod_rows(pod: WatchedPod, mark: str) -> dict[str, str]:
 
 
 def _format_duration(shutdown: Shutdown) -> str:
+    place = ", node starved" if _is_in_doubt(shutdown) else ""
     if not shutdown.has_ended:
-        return f"not over after {shutdown.wait_s:.0f} s"
+        return f"not over after {shutdown.wait_s:.0f} s{place}"
     if not shutdown.containers:
         return ""
     if shutdown.duration_s is None:
         return "not measured"
-    return f"{shutdown.duration_s:.1f} s of {shutdown.grace_s} s"
+    return f"{shutdown.duration_s:.1f} s of {shutdown.grace_s} s{place}"
+
+
+def _is_in_doubt(shutdown: Shutdown) -> bool:
+    """Return whether a shutdown was slow on a starved node. A quick one needs no excuse."""
+    if shutdown.starvation is None:
+        return False
+    stops = shutdown.containers.values()
+    was_killed = any(stop.was_killed or stop.has_hook_overrun for stop in stops)
+    return was_killed or not shutdown.has_ended or (shutdown.duration_s or 0) >= BRIEF_S
 
 
 def _format_readiness(shutdown: Shutdown) -> str:
@@ -63,6 +76,8 @@ def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
     shutdown = pod.shutdown
     if shutdown is None:
         return []
+    if shutdown.starvation and _is_in_doubt(shutdown):
+        return _list_problems_when_starved(pod, shutdown, shutdown.starvation)
     if pod.in_hook and not shutdown.has_ended:
         clause = f"it was still there after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
         return [(clause, "The kubelet does not stop a pod while a postStart hook runs: give the hook a timeout.")]
@@ -73,6 +88,33 @@ def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
         if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
             problems.append(problem)
     return problems
+
+
+def _list_problems_when_starved(pod: WatchedPod, shutdown: Shutdown, starvation: Starvation) -> list[tuple[str, str]]:
+    """Return the problems that the node cannot have caused, and what the lab cannot tell."""
+    problems = []
+    open_stops = []
+    for name, stop in shutdown.containers.items():
+        is_sidecar = pod.containers[name].kind == SIDECAR
+        problem = _describe_end(name, stop, shutdown, is_sidecar=is_sidecar)
+        if problem and _is_own_end(stop, shutdown, is_sidecar=is_sidecar):
+            problems.append(problem)
+        elif problem or stop.has_hook_failed or stop.exit_code is None:
+            open_stops.append(stop)
+    explanation = f"{starvation.describe_figures()}; {starvation.advise()}"
+    advice = f"{explanation[0].upper()}{explanation[1:]}."
+    if open_stops or not shutdown.has_ended:
+        return [*problems, ("the lab cannot tell whether it stops cleanly, because the node was starved", advice)]
+    return problems or [("it stopped, but the lab cannot tell how fast, because the node was starved", advice)]
+
+
+def _is_own_end(stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> bool:
+    """A container that got SIGTERM at once, and CPU time, has had its whole grace period however slow the runtime."""
+    if stop.is_oom_killed:
+        return True
+    if stop.was_killed:
+        return not (shutdown.program_starvation or stop.pre_stop or is_sidecar)
+    return not stop.has_hook_overrun and stop.exit_code not in (None, 0, SIGTERM_EXIT_CODE, SIGKILL_EXIT_CODE)
 
 
 def _explain_hook_failure(stop: Stop) -> str:
@@ -91,7 +133,7 @@ def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool
     if stop.end_s is None:
         return None if shutdown.has_ended else _describe_running(name, stop, shutdown)
     if stop.is_oom_killed:
-        return f"container {name} was OOM-killed", "It needs more memory to shut down."
+        return f"container {name} was OOM-killed", MORE_MEMORY
     if stop.has_hook_overrun:
         clause = f"the preStop hook of container {name} used up the grace period of {shutdown.grace_s} s"
         ending = ", and the container was killed" if stop.was_killed else ""
@@ -114,6 +156,8 @@ def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool
 
 def _describe_running(name: str, stop: Stop, shutdown: Shutdown) -> tuple[str, str]:
     clause = f"container {name} still ran after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
+    if not stop.pre_stop and shutdown.wait_s > shutdown.grace_s + BRIEF_S:
+        return clause, "The kubelet should have killed it by then, so the node was late and the lab cannot tell why."
     if stop.signal_s is not None:
         signal = f"It got SIGTERM after {stop.signal_s:.0f} s."
         return clause, f"{signal} The lab waits no longer, so it cannot tell whether it is still draining. {PID_1}"

@@ -36,6 +36,14 @@ class NodeOptions:
         return {"vcpus": str(self.vcpus), "memory_class": f"{self.memory_mib} MiB", "swap": swap}
 
 
+@dataclass(frozen=True, slots=True)
+class SchedulerTimes:
+    """How long the threads of a local node have run on this machine's CPUs, and how long they have waited for one."""
+
+    ran_s: float
+    waited_s: float
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Node:
     """A machine reachable over SSH. If it is still booting, the first command blocks.
@@ -55,6 +63,7 @@ class Node:
     facts: Mapping[str, str]
     controller_address: str | None = None
     cpu_s: Callable[[], float | None] = lambda: None
+    read_scheduler_times: Callable[[], SchedulerTimes | None] = lambda: None
     set_up: Callable[[], None] = lambda: None
     explain_exit: Callable[[], str] = lambda: ""
     explain_hang: Callable[[], str] | None = None

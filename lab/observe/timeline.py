@@ -192,7 +192,7 @@ class Timeline:
 
     def compute_shutdown_s(self, uid: str) -> float | None:
         """Return the time from the decision to evict or the deletion request until the last container had ended."""
-        start = self._find_shutdown_start(uid)
+        start = self.find_shutdown_start(uid)
         if start is None or not start.time_s:
             return None
         for kind in (Kind.TERMINATED, Kind.EVICTED):
@@ -208,10 +208,11 @@ class Timeline:
 
     def locate_shutdown(self, uid: str) -> str:
         """Return the source of the decision to evict or of the deletion request."""
-        start = self._find_shutdown_start(uid)
+        start = self.find_shutdown_start(uid)
         return start.source if start else ""
 
-    def _find_shutdown_start(self, uid: str) -> Event | None:
+    def find_shutdown_start(self, uid: str) -> Event | None:
+        """Return the decision to evict, or the deletion request."""
         return next(self._select(uid, Kind.EVICTING, Kind.DELETED), None)
 
     def _select(self, uid: str, *kinds: Kind) -> Iterator[Event]:

@@ -199,22 +199,20 @@ class Finding:
             behaviour = ", and ".join(change.before for change in dict.fromkeys(changes))
             sentences.append(f"In that release, {behaviour}.")
         sentences += self.group.describe_other_supplies()
-        sentences.append(f"To join them, run `{self._format_run_command()}` with your usual options.")
+        command = _format_run_command(self.group.cells, self.group.comparisons)
+        sentences.append(f"To join them, run `{command}` with your usual options.")
         return " ".join(sentences)
 
-    def _format_run_command(self) -> str:
-        words = ["lab", "run"]
-        distro = self.group.cells[0].distro
-        if distro != "upstream":
-            words += ["--distro", distro]
-        if self.plain_cells:
-            versions = ",".join(cell.version for cell in self.plain_cells)
-            words += ["--versions", versions]
-        for cell in self.gated_cells:
-            gates = ",".join(cell.changes)
-            words += ["--gate-leg", f"{cell.version}:{gates}"]
-        words += ["--stages", ",".join(self.group.comparisons)]
-        return " ".join(words)
+    def suggest_missing(self) -> str:
+        """Return a sentence with the command that measures the incomplete stages; empty if there are none."""
+        incomplete = [attempt for attempt in self.group.attempts if not attempt.is_complete]
+        if not incomplete or self.group.is_superseded:
+            return ""
+        cells = [cell for cell in self.group.cells if any(attempt.cell == cell for attempt in incomplete)]
+        command = _format_run_command(cells, (attempt.stage for attempt in incomplete))
+        if provider := self.group.facts.get("provider"):
+            command += f" --provider {provider}"
+        return f"To measure what is missing, run `{command} --missing` with your usual options."
 
     def list_lead_headlines(self) -> list[str]:
         """Return the remaining headlines of the stage that provides the title."""
@@ -317,6 +315,20 @@ class Finding:
         when = f"on {first}" if first == last else f"from {first} to {last}"
         provider = self.group.facts.get("provider", "unknown")
         return f"Measured {when} on {provider} nodes ({_describe_node(self.group.facts)})"
+
+
+def _format_run_command(cells: Sequence[Cell], stages: Iterable[str]) -> str:
+    words = ["lab", "run"]
+    distro = cells[0].distro
+    if distro != "upstream":
+        words += ["--distro", distro]
+    if versions := [cell.version for cell in cells if not cell.changes]:
+        words += ["--versions", ",".join(versions)]
+    for cell in cells:
+        if cell.changes:
+            words += ["--gate-leg", f"{cell.version}:{','.join(cell.changes)}"]
+    words += ["--stages", ",".join(dict.fromkeys(stages))]
+    return " ".join(words)
 
 
 def _format_day(iso_date: str) -> str:

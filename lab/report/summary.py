@@ -164,6 +164,8 @@ def list_failures(finding: Finding) -> list[str]:
             lines.append(_add_label(remark.outcome, remark.text))
     for text in finding.list_failed_stages():
         lines.append(_add_label(Outcome.UNKNOWN, protect(text)))
+    if suggestion := finding.suggest_missing():
+        lines.append(suggestion)
     for text in finding.doubts:
         lines.append(f"⚠️ {text}")
     for text in finding.list_changes():

@@ -11,12 +11,15 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cache
 
-from lab.core.model import JSON
+from lab.claims.judge import MALFORMED
+from lab.core.model import JSON, LabError
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results import recorded
 from lab.results.store import Attempt
+from lab.stages.cpu import stage as cpu
+from lab.stages.cpu.observation import is_complete
 
 SOURCES = "sources"
 """The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
@@ -101,6 +104,17 @@ def _has_post_start_hook(attempt: Attempt, experiment: Experiment) -> bool:
     return False
 
 
+def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the cpu stage left a pod without a valid window. Other attempts have the same windows now."""
+    raw = attempt.raw() if attempt.stage == cpu.STAGE.name else {}
+    if not any(name.endswith(f"-{cpu.TRIES}.jsonl") for name in raw):
+        return False
+    try:
+        return not is_complete(cpu.STAGE.parse(raw))
+    except (LabError, *MALFORMED):
+        return True
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -143,6 +157,12 @@ CHANGES = (
         name="postStart",
         before="the lab kept waiting for a pod that was in its postStart hook",
         affects=_has_post_start_hook,
+    ),
+    Change(
+        revision=5,
+        name="windows",
+        before="the cpu stage did not wait for a quiet machine",
+        affects=_ran_out_of_tries,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

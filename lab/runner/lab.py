@@ -21,6 +21,7 @@ from lab.results.store import Store
 from lab.runner.cores import Turns
 from lab.runner.plan import Plan
 from lab.stages.common.contract import Options, Stage
+from lab.stages.common.quiet import WaitBudget
 from lab.stages.common.real_images import mask_text
 
 
@@ -38,6 +39,7 @@ class Lab:
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
     turns: Turns = field(default_factory=Turns)
+    wait_budget: WaitBudget = field(default_factory=WaitBudget)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:
         """Return the stamp of a stage in a cell."""

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 import json
-import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Sequence
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
 
-from lab.core.signals import defer_signals
 from lab.kubernetes.contract import Cluster
 
-CLOCK_SAMPLE_S = 0.25
 THRESHOLD_S = 5.0
 """The shortest pause that counts. At a load of 11 on two cores, a sample was at most 0.03 s late. The margin is for
 a machine that swaps, and durations that the lab measures by polling are uncertain by a few seconds anyway."""
@@ -47,27 +43,10 @@ class PauseDetector:
         self._wall_s = read_wall_s()
         self._stopped_s = 0.0
 
-    @contextmanager
-    def watch(self) -> Iterator[None]:
-        """Take samples in a thread during the block, and a last one after it."""
-        done = threading.Event()
-
-        def repeat() -> None:
-            while not done.wait(CLOCK_SAMPLE_S):
-                self.sample()
-
-        thread = threading.Thread(target=repeat, daemon=True)
-        # The thread inherits the blocked signals, so they keep interrupting the main thread.
-        with defer_signals():
-            thread.start()
-        try:
-            yield
-        finally:
-            done.set()
-            thread.join()
-            # After a pause, the block can end before the thread wakes up.
-            self.sample()
-            self._add("a process of the node was stopped", self._stopped_s)
+    def finish(self) -> None:
+        """Take the last sample. After a pause, the stage can end before the monitor wakes up."""
+        self.sample()
+        self._add("a process of the node was stopped", self._stopped_s)
 
     def sample(self) -> None:
         """Account for the time since the previous sample."""

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 
 from lab.core.model import EXIT_OK, ProviderRefusal, combine_exit_codes
 from lab.core.signals import interrupt_on_signal
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt
-from lab.runner import bug_report, machines
+from lab.runner import bug_report, busy_machine, machines
 from lab.runner.estimate import estimate_duration
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
@@ -16,6 +17,7 @@ from lab.runner.prebuild import build_missing
 from lab.runner.processes import CellExit, run_in_parallel
 from lab.runner.schedule import split_into_batches
 from lab.runner.validation import prepare_images
+from lab.stages.common.quiet import WaitBudget
 
 
 def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | None = None) -> int:
@@ -29,6 +31,7 @@ def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | N
     lab.store.require_writable(plan.cells, stage_names, quick=plan.options.quick)
     if not dask:
         lab.provider.require_ready()
+        busy_machine.warn(plan, lab)
     try:
         with interrupt_on_signal():
             if dask:
@@ -43,6 +46,7 @@ def run_plan(plan: Plan, lab: Lab, on_kept: Callable[[str], None], dask: str | N
 def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
     """Measure all cells and return the most severe exit code. Raise ProviderRefusal if every node was refused."""
     prepare_images(plan, lab)
+    lab = replace(lab, wait_budget=WaitBudget(is_shared=lab.provider.is_local))
     exits: list[CellExit] = []
     with lab.display.live(fork=lab.provider.is_local):
         _build_components(plan, lab)

@@ -120,3 +120,36 @@ def test_the_next_step_starts_the_same_installation(experiment, node, capfd, mon
 def test_the_next_step_leaves_out_the_default_results_folder(experiment, node, capfd):
     assert main([*RUN, "--results", "results"]) == EXIT_OK
     assert capfd.readouterr().out.endswith("  lab summary --html report.html\n")
+
+
+@pytest.mark.parametrize(
+    ("flags", "expected"),
+    [
+        (["--reps", "2", "--results", "my results"], ["--reps", "2", "--results", "my results"]),
+        (["--quick", "--quiet"], ["--quick"]),
+    ],
+)
+def test_an_unknown_verdict_ends_with_the_command_that_measures_it(experiment, node, capfd, flags, expected):
+    cgroups = node.texts.pop("cgroups.jsonl")
+    assert main([*RUN, *flags]) == EXIT_UNKNOWN
+    out = capfd.readouterr().out
+
+    command = shlex.split(out.splitlines()[-1])
+    assert command == ["lab", *RUN, *expected, "--provider", "local"]
+    node.texts["cgroups.jsonl"] = cgroups
+    assert main(command[1:]) == EXIT_OK
+
+
+def test_the_command_measures_only_the_cell_that_failed(experiment, node, capfd):
+    fail_to_install(node, "v1.37.2")
+    main([*RUN, "--versions", "v1.37.2"])
+    assert capfd.readouterr().out.endswith(" --versions v1.37.2 --stages class --missing --provider local\n")
+
+
+def test_the_summary_names_the_command_that_measures_an_unknown_verdict(experiment, node):
+    del node.texts["cgroups.jsonl"]
+    main(RUN)
+    assert (
+        "`lab run --versions v1.37.1 --stages class --provider local --missing`"
+        in Path("results/summary.md").read_text()
+    )

@@ -8,7 +8,6 @@ from dataclasses import dataclass
 import pytest
 
 from lab.nodes.local import processes
-from lab.runner import pauses
 from lab.runner.pauses import PauseDetector
 from lab.stages import STAGES
 
@@ -38,18 +37,13 @@ class World:
         return self.is_stopped
 
 
-@pytest.fixture(autouse=True)
-def no_background_samples(monkeypatch):
-    monkeypatch.setattr(pauses, "CLOCK_SAMPLE_S", 3600)
-
-
 def find_pauses(world, *events):
     """Sample between the events, but not after the last, which is left to the end of the stage."""
     detector = PauseDetector(world, lambda: world.monotonic_s, lambda: world.wall_s)
-    with detector.watch():
-        for event in events:
-            detector.sample()
-            event(world)
+    for event in events:
+        detector.sample()
+        event(world)
+    detector.finish()
     detector.compare_node_clock()
     return [(pause.cause, pause.seconds) for pause in detector.pauses]
 

@@ -423,7 +423,7 @@ def suspend(monkeypatch):
     """Return a function that advances only the wall clock that the pause detector reads."""
     offsets = []
     detector = partial(PauseDetector, read_wall_s=lambda: time.time() + sum(offsets))
-    monkeypatch.setattr("lab.runner.attempt.PauseDetector", detector)
+    monkeypatch.setattr("lab.runner.monitor.PauseDetector", detector)
     return lambda: offsets.append(600)
 
 

@@ -6,10 +6,10 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.nodes.local.load import sum_cpu_times
 from lab.runner import cores, schedule
 from lab.runner.estimate import estimate_duration
 from lab.stages import by_name
-from lab.stages.common.contention import sum_cpu_times
 from tests.captures_helper import cell_of
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, replaying, run  # noqa: F401
 

@@ -15,7 +15,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, Interrupted, NodeError, NodeFault
 from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.images.reference import Reference
-from lab.runner import cores, hangs, lifecycle, pauses
+from lab.runner import cores, lifecycle, monitor, pauses
 from lab.runner.lifecycle import measure_cell
 from lab.runner.run import run_plan
 from lab.stages import by_name
@@ -226,7 +226,7 @@ def test_a_run_with_a_failure_ends_with_the_folder_of_its_logs(lab):
 
 @pytest.mark.parametrize("lasts", [True, False])
 def test_a_program_that_the_engine_makes_hang_gives_no_result(lab, tmp_path, monkeypatch, lasts):
-    monkeypatch.setattr(hangs, "INTERVAL_S", 600 if lasts else 0.01)
+    monkeypatch.setattr(monitor, "TICK_S", 600 if lasts else 0.01)
     was_seen = threading.Event()
 
     def explain_hang():

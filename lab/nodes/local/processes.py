@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from lab.core.model import CleanupError, WaitTimeout
+from lab.nodes.contract import SchedulerTimes
 from lab.nodes.host import Deadline, wait_until
 
 MARK = "LAB_NODE_FOLDER"
@@ -17,7 +18,6 @@ KILLED_S = 30.0
 HIDDEN_PREFIXES = ("KUBE", "ETCD_")
 """Variables meant for the user's own clusters. etcd, for example, exits if one of them repeats a flag."""
 STAT_STATE = 0
-STAT_GROUP = 2
 STAT_CPU_TICKS = slice(11, 15)
 """Positions in the result of :func:`_read_stat`."""
 
@@ -100,24 +100,53 @@ def _find_pids(folder: Path) -> list[int]:
 def read_group_cpu_s(leader: int) -> float:
     """Return the CPU seconds used by a process group, including reaped children."""
     ticks = 0
-    for fields in _read_group(leader).values():
-        ticks += sum(map(int, fields[STAT_CPU_TICKS]))
+    for pid in list_group(leader):
+        with contextlib.suppress(OSError):
+            fields = _read_stat(Path(f"/proc/{pid}"))
+            ticks += sum(map(int, fields[STAT_CPU_TICKS]))
     return ticks / os.sysconf("SC_CLK_TCK")
+
+
+class SchedulerClock:
+    """Adds up the scheduler's statistics of a process group. A thread that exits keeps what was last read of it."""
+
+    def __init__(self, leader: int) -> None:
+        self._leader = leader
+        self._threads_ns: dict[str, tuple[int, int]] = {}
+        self._ran_ns = 0
+        self._waited_ns = 0
+
+    def read(self) -> SchedulerTimes | None:
+        """Return the times so far, or None if the group has exited or this machine's kernel does not count them."""
+        threads_ns = _read_threads_ns(self._leader)
+        for thread, (ran_ns, waited_ns) in threads_ns.items():
+            ran_before_ns, waited_before_ns = self._threads_ns.get(thread, (0, 0))
+            self._ran_ns += max(0, ran_ns - ran_before_ns)
+            self._waited_ns += max(0, waited_ns - waited_before_ns)
+        self._threads_ns = threads_ns
+        return SchedulerTimes(self._ran_ns / 1e9, self._waited_ns / 1e9) if threads_ns else None
+
+
+def _read_threads_ns(leader: int) -> dict[str, tuple[int, int]]:
+    """Return how long each thread of a process group has run, and waited on a run queue."""
+    threads_ns = {}
+    for pid in list_group(leader):
+        # The process may have exited.
+        with contextlib.suppress(OSError):
+            for task in Path(f"/proc/{pid}/task").iterdir():
+                ran_ns, waited_ns, _ = (task / "schedstat").read_bytes().split()
+                threads_ns[task.name] = int(ran_ns), int(waited_ns)
+    return threads_ns
 
 
 def list_group(leader: int) -> list[int]:
     """Return the PIDs in a process group."""
-    return list(_read_group(leader))
-
-
-def _read_group(leader: int) -> dict[int, list[str]]:
-    stats = {}
-    for proc in Path("/proc").glob("[0-9]*"):
+    pids = []
+    for proc in Path("/proc").iterdir():
         with contextlib.suppress(OSError):
-            fields = _read_stat(proc)
-            if int(fields[STAT_GROUP]) == leader:
-                stats[int(proc.name)] = fields
-    return stats
+            if proc.name.isdigit() and os.getpgid(int(proc.name)) == leader:
+                pids.append(int(proc.name))
+    return pids
 
 
 def _read_stat(proc: Path) -> list[str]:

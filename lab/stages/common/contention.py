@@ -2,35 +2,21 @@
 
 from __future__ import annotations
 
-import os
 import random
-import threading
-import time
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
-from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
-from lab.stages.common.contract import format_range
+from lab.observe.cpu_times import subtract_cpu_times
+from lab.stages.common.contract import MAX_OTHER_WORK, format_range
 
-MAX_OTHER_WORK = 0.1
-"""The maximum cores used on this machine by anything except the node and its control plane."""
 FREE_CORE_SHARE = 0.5
 """The fraction of the free cores that other work may use in addition."""
 MAX_VCPU_WAIT = 0.1
 """The maximum fraction of the window that a vCPU waits for a core. Only legacy results record it."""
 NEIGHBOURS = 2
 """The minimum number of busy processes in the neighbour; it runs one per CPU."""
-TICKS = 100
-"""Clock ticks per second in /proc/stat (USER_HZ) on x86-64 and ARM."""
-
-# Positions in the result of count_ticks.
-IDLE = 3
-IOWAIT = 4
-STEAL = 7
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,8 +55,8 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
             other_cores=None,
             stolen_cores=None,
         )
-    spent = [ticks / TICKS / seconds for ticks in count_ticks(first["stat"], last["stat"])]
-    working = sum(spent) - spent[IDLE] - spent[IOWAIT] - spent[STEAL]
+    times = subtract_cpu_times(first["stat"], last["stat"])
+    working = times.working_s / seconds
     node_cores = None
     vcpu_wait = None
     if "vcpus" in first:
@@ -85,17 +71,10 @@ def compute_load(snapshots: Sequence[Mapping[str, Any]], start: float, end: floa
         seconds=round(seconds, 2),
         control_plane_cores=plane,
         other_cores=other_cores,
-        stolen_cores=round(spent[STEAL], 4),
+        stolen_cores=round(times.stolen_s / seconds, 4),
         free_cores=first.get("free_cores", 0),
         vcpu_wait=vcpu_wait,
     )
-
-
-def count_ticks(first: str, last: str) -> list[int]:
-    """Return the ticks in each state, from user to steal, between two ``cpu`` lines of /proc/stat."""
-    begin = [int(ticks) for ticks in first.split()[1:9]]
-    end = [int(ticks) for ticks in last.split()[1:9]]
-    return [after - before for before, after in zip(begin, end, strict=True)]
 
 
 def _compute_rate(then: float | None, now: float | None, seconds: float) -> float | None:
@@ -119,12 +98,22 @@ def _compute_vcpu_wait(first: Mapping[str, Any], last: Mapping[str, Any], second
     return round(max(waits_s) / seconds, 4) if waits_s else None
 
 
-def find_load_problems(load: MachineLoad | None) -> list[str]:
+def compute_allowance(max_other_cores: float, free_cores: int) -> float:
+    """Return the cores that other work may use on a machine with so many free ones."""
+    return max_other_cores + FREE_CORE_SHARE * free_cores
+
+
+def is_too_busy(load: MachineLoad, max_other_cores: float) -> bool:
+    """Return whether other work on this machine used more than its allowance."""
+    return (load.other_cores or 0) > compute_allowance(max_other_cores, load.free_cores)
+
+
+def find_load_problems(load: MachineLoad | None, max_other_cores: float = MAX_OTHER_WORK) -> list[str]:
     """Return the reasons why the load of this machine invalidates a measurement."""
     if load is None:
         return ["the load of this machine was not recorded for the whole window"]
     reasons = []
-    if (load.other_cores or 0) > MAX_OTHER_WORK + FREE_CORE_SHARE * load.free_cores:
+    if is_too_busy(load, max_other_cores):
         reasons.append(f"other work on this machine used {load.other_cores:.2f} cores")
     if (load.vcpu_wait or 0) > MAX_VCPU_WAIT:
         reasons.append(f"a virtual CPU waited {load.vcpu_wait:.1%} of the window for a core of this machine")
@@ -149,64 +138,6 @@ def summarize_load(loads: Sequence[MachineLoad]) -> dict[str, str]:
 
 def _sum_plane_cores(load: MachineLoad) -> float:
     return sum(cores for cores in load.control_plane_cores.values() if cores is not None)
-
-
-@contextmanager
-def sample_load(cluster: Cluster) -> Iterator[list[dict[str, Any]]]:
-    """Sample the CPU usage of this machine, the node and the control plane every second."""
-    snapshots: list[dict[str, Any]] = []
-    stop = threading.Event()
-
-    def sample() -> None:
-        snapshots.append(
-            {
-                "wall": time.time(),
-                "control_plane_s": dict(cluster.plane_cpu_s()),
-                "node_s": cluster.node.cpu_s(),
-                **_read_host_load(cluster.node),
-            }
-        )
-
-    def watch() -> None:
-        while not stop.wait(1.0):
-            sample()
-        sample()
-
-    # The first sample must precede the block, so it is not left to the thread.
-    sample()
-    watcher = threading.Thread(target=watch, name="snapshots")
-    watcher.start()
-    try:
-        yield snapshots
-    finally:
-        stop.set()
-        watcher.join()
-
-
-def _read_host_load(node: Node) -> dict[str, Any]:
-    """Read the load of the CPUs that a local node may use. Work on the others does not disturb it."""
-    if node.controller_address is None:
-        return {}
-    cpus = os.sched_getaffinity(0)
-    return {
-        "stat": sum_cpu_times(Path("/proc/stat").read_text(), cpus),
-        "loadavg": Path("/proc/loadavg").read_text().strip(),
-        "free_cores": max(0, len(cpus) - int(node.facts["vcpus"])),
-    }
-
-
-def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:
-    """Return a ``cpu`` line of /proc/stat for these CPUs. If a container renumbers them, it covers all."""
-    ticks_by_name = {}
-    for line in stat.splitlines():
-        name, *ticks = line.split()
-        ticks_by_name[name] = ticks
-    names = [f"cpu{cpu}" for cpu in cpus]
-    if any(name not in ticks_by_name for name in names):
-        names = ["cpu"]
-    rows = [ticks_by_name[name] for name in names]
-    totals = [sum(map(int, column)) for column in zip(*rows, strict=True)]
-    return " ".join(["cpu", *map(str, totals)])
 
 
 def count_neighbour_processes(node: Node) -> int:

@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 import yaml
 
-from lab.core.model import JSON, CommandError, NodeError
+from lab.core.model import JSON, CommandError, LabError, NodeError, WaitTimeout
 from lab.experiment import NAMESPACE, NODE, Experiment
 from lab.experiment.substitution.real_rows import NO_SERVICES
 from lab.kubernetes import pressure
@@ -23,6 +23,8 @@ from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
 from lab.stages.common import admission, displacement, quota_records, quota_trial
+from lab.stages.common.load_log import LoadLog
+from lab.stages.common.quiet import WaitBudget
 from lab.stages.common.startup import StartWatch
 
 T = TypeVar("T")
@@ -51,6 +53,7 @@ cat "$out.stderr" >&2
 exit $status
 """
 """Run a script in its own slice. The output is buffered, so that network traffic does not disturb the measurement."""
+STOP_MEASURING = ("systemctl", "kill", "--signal=INT", "lab.slice")
 
 KILL_PODS = """\
 cd /sys/fs/cgroup/kubepods.slice || exit
@@ -89,6 +92,8 @@ class StageContext:
     status: Callable[[str, float], None] = lambda text, done: None
     take_turn: Callable[[], AbstractContextManager[None]] = nullcontext
     """Hold this during CPU-bound preparation: nodes that share cores then prepare while the others wait."""
+    load: LoadLog = field(default_factory=LoadLog)
+    wait_budget: WaitBudget = field(default_factory=WaitBudget)
     problems: list[str] = field(default_factory=list)
     """Errors after which the stage continued. They explain its UNKNOWN verdicts."""
     applied: dict[str, set[str]] = field(default_factory=dict)
@@ -121,6 +126,18 @@ class StageContext:
             return result.stdout, ""
         detail = result.stderr.strip()[-400:]
         return result.stdout, f"{name} exited with status {result.exit_status}: {detail}"
+
+    def stop_measuring(self) -> None:
+        """Interrupt the script that :meth:`measure` runs on a local node. Another thread may call this."""
+        self.host.run(Command(argv=STOP_MEASURING, check=False))
+
+    def explain_error(self, error: LabError) -> str:
+        """Return the message of an error. That of a timeout says whether the node was starved."""
+        return self._explain_delay(str(error)) if isinstance(error, WaitTimeout) else str(error)
+
+    def _explain_delay(self, text: str) -> str:
+        starvation = self.load.find_recent_starvation()
+        return f"{starvation.explain()} ({text})" if starvation else text
 
     def list_pods(self, namespace: str = NAMESPACE) -> dict[str, JSON]:
         """Return the pods of a namespace by name."""
@@ -294,7 +311,8 @@ class StageContext:
                     late[name] = f"{state} after {POD_START_S:g} s"
             if late and deadline.remaining_s():
                 return None, ""
-            return (pods, stuck | late), ""
+            explained = {name: self._explain_delay(text) for name, text in late.items()}
+            return (pods, stuck | explained), ""
 
         return poll(self, "pods to start", probe, interval_s=0.2, trust_s=USUAL_S)
 

@@ -32,6 +32,8 @@ Section = Literal["main", "details", "diagnostics"]
 """Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement."""
 UNKNOWN = "unknown"
 """The text of a value that was not measured."""
+MAX_OTHER_WORK = 0.1
+"""The cores that anything except the node and its control plane may use while durations are measured."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -159,12 +161,16 @@ class Stage(Generic[ObservationT]):
     extra_scripts: Callable[[Experiment], tuple[str, ...]] = lambda experiment: ()
     """The node scripts that only some experiments need."""
     quiet: bool = False
+    max_other_cores: float = MAX_OTHER_WORK
+    """The cores that other work may use while a ``quiet`` stage measures."""
     measures_time: bool = True
     """Whether a pause of the run invalidates an attempt."""
     checkpoint: str = ""
     """A raw file. Once it is saved, the attempt is stored even after a signal or a fault of the node, as failed."""
     tables_for_claims: Callable[[ObservationT, Labels, Set[str]], list[Table]] | None = None
     """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
+    explain_missing: Callable[[ObservationT], str] = lambda observation: ""
+    """Says in one clause why values are None, if the observation shows that."""
     chart: Callable[[Axes, Columns, Labels], None] | None = None
 
     def view(self, observation: ObservationT) -> dict[str, Any]:

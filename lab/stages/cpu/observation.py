@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import statistics
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -50,14 +51,16 @@ def parse(raw: Raw) -> Shares:
     specs = {}
     for pair, name in slots:
         position = plan["orders"][pair - 1].index(name) + 1
-        tries = _find_tries(raw, pair, name, plan["params"]["tries"])
+        tries = _find_tries(raw, pair, name)
         if not tries:
             never = ("the window was not run",)
             windows.append(Window(pair=pair, pod=name, position=position, number=None, usage=None, problems=never))
             continue
-        pod = parse_lab_pods(raw[f"pods-{pair}-{name}.json"])[name]
-        specs[name] = pod.spec
         for number, label in tries.items():
+            # Earlier revisions made all tries with one pod.
+            listing = raw.get(f"retry-pods-{label}.json") or raw[f"pods-{pair}-{name}.json"]
+            pod = parse_lab_pods(listing)[name]
+            specs[name] = pod.spec
             load = raw.get(f"controller-{label}.json")
             usage, reasons = parse_window(raw[f"window-{label}.jsonl"], load, plan["params"], pod.uid)
             windows.append(Window(pair=pair, pod=name, position=position, number=number, usage=usage, problems=reasons))
@@ -82,14 +85,11 @@ def list_slots(orders: Sequence[Sequence[str]]) -> list[tuple[int, str]]:
     return slots
 
 
-def _find_tries(raw: Raw, pair: int, pod: str, most: int) -> dict[int, str]:
+def _find_tries(raw: Raw, pair: int, pod: str) -> dict[int, str]:
     """Return the labels of a slot's stored windows, by the number of the try."""
-    tries = {}
-    for number in range(1, most + 1):
-        label = f"{pair}-{pod}-{number}"
-        if f"window-{label}.jsonl" in raw:
-            tries[number] = label
-    return tries
+    pattern = re.compile(rf"window-({pair}-{re.escape(pod)}-(\d+))\.jsonl")
+    matches = filter(None, map(pattern.fullmatch, raw))
+    return dict(sorted((int(match[2]), match[1]) for match in matches))
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,6 +130,16 @@ def group_cores(shares: Shares) -> dict[str, list[float]]:
 def is_complete(shares: Shares) -> bool:
     """Return whether every slot has a valid window, which a comparison requires."""
     return None not in select_valid(shares) and all(group_cores(shares).values())
+
+
+def explain_missing(shares: Shares) -> str:
+    """Say why a slot has no valid window, from the last try of one that was run."""
+    open_slots = [slot for slot, window in zip(shares.slots, select_valid(shares), strict=True) if window is None]
+    failed = [window for window in shares.windows if (window.pair, window.pod) in open_slots]
+    if not failed:
+        return ""
+    window = max(failed, key=lambda window: window.number or 0)
+    return f"repetition {window.pair} of pod {window.pod} has no valid window, as {' and '.join(window.problems)}"
 
 
 def compute_ratio(shares: Shares) -> float | None:

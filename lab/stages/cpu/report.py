@@ -6,12 +6,13 @@ import statistics
 from collections.abc import Sequence
 from typing import Any
 
+from lab.core.formatting import count
 from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
 from lab.stages.common.contract import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
-from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, select_valid
+from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 from lab.stages.cpu.window import WindowUsage
 from lab.stages.qos_class import choose_tone
 
@@ -32,10 +33,11 @@ def tables(shares: Shares, labels: Labels) -> list[Table]:
 
 def _compare_with_requests(shares: Shares, labels: Labels) -> Table:
     entries = []
+    has_result = is_complete(shares)
     for name, cores in group_cores(shares).items():
         row = (labels.get(name, name),)
         request = _read_request(shares, name)
-        received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if cores else None
+        received = _measure_share(statistics.median(cores), "{:.2f}", "cores") if has_result else None
         entries += [
             Entry(row, format_range([request], "{:.2f} cores"), "Requested"),
             Entry.from_measurement(row, received, "Received", _choose_tone(shares, name)),
@@ -154,15 +156,15 @@ def compute_fair_share(shares: Shares, pod: str) -> float | None:
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:
-    """List the invalid windows."""
-    lines = []
-    for window in shares.windows:
-        if window.problems:
-            label = labels.get(window.pod, window.pod)
-            number = window.number or 1
-            problems = "; ".join(window.problems)
-            lines.append(f"{label}, repetition {window.pair}: try {number} is invalid: {problems}")
-    return lines
+    """Count the invalid windows, and give the reason of the one that was tried most often."""
+    invalid = [window for window in shares.windows if window.problems and window.number]
+    if not invalid:
+        return []
+    example = max(invalid, key=lambda window: window.number or 0)
+    fate = "measured again" if is_complete(shares) else "discarded"
+    verb = "was" if len(invalid) == 1 else "were"
+    subject = "as" if len(invalid) == 1 else "one of them as"
+    return [f"{count(len(invalid), 'invalid window')} {verb} {fate}, {subject} {' and '.join(example.problems)}"]
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:

@@ -1,12 +1,17 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour, one pod at a time.
 
-A pair is one repetition: one measurement window for every pod, in alternating or seeded random order.
+A pair is one repetition: one measurement window for every pod, in alternating or seeded random order. An invalid
+window is measured again after all others.
 """
 
 from __future__ import annotations
 
+import enum
 import json
 import math
+import time
+from collections import deque
+from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
 
@@ -16,17 +21,42 @@ from lab.experiment.schema import to_tuple
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
-from lab.stages.common import displacement
-from lab.stages.common.contention import NEIGHBOURS, count_neighbour_processes, order_pods, sample_load
+from lab.stages.common import displacement, quiet
+from lab.stages.common.contention import NEIGHBOURS, compute_load, count_neighbour_processes, is_too_busy, order_pods
 from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import Options, Setup, Stage
-from lab.stages.cpu.observation import list_slots, parse
+from lab.stages.cpu.observation import explain_missing, list_slots, parse
 from lab.stages.cpu.report import draw, notes, tables
+from lab.stages.cpu.spoiling import SpoilWatch
 from lab.stages.cpu.values import RECORD
-from lab.stages.cpu.window import MAX_OUTSIDE_PODS, parse_window
+from lab.stages.cpu.window import GIVEN_UP, MAX_OTHER_CORES, MAX_OUTSIDE_PODS, MAX_STEAL, WindowUsage, parse_window
 
 TRIES = 3
-"""The maximum number of tries for a valid window. Validity never depends on the pod's CPU share."""
+"""The most tries of a window that is invalid for other reasons than other work on this machine."""
+
+
+class Validity(enum.Enum):
+    """What became of a window. It never depends on the pod's CPU share."""
+
+    VALID = enum.auto()
+    SPOILED = enum.auto()
+    """Other work on this machine disturbed it, which costs time but no try."""
+    INVALID = enum.auto()
+
+
+@dataclass(slots=True)
+class Slot:
+    """A pod in a repetition, the windows that it has had, and how many of them were INVALID."""
+
+    pair: int
+    pod: str
+    windows: int = 0
+    failures: int = 0
+
+    @property
+    def label(self) -> str:
+        """The part of the file names that identifies its newest window."""
+        return f"{self.pair}-{self.pod}-{self.windows}"
 
 
 def select_neighbour(experiment: Experiment) -> str:
@@ -98,22 +128,59 @@ def _run_windows(ctx: StageContext) -> None:
     ctx.save("plan.json", json.dumps(plan) + "\n")
     ctx.save("node.json", ctx.get_node_json())
     ctx.script("pod_signal.py", "STOP", neighbour.uid)
-    slots = list_slots(orders)
-    for index, (pair, name) in enumerate(slots):
-        target = ctx.add_pod(name, busy=1)
-        ctx.save(f"pods-{pair}-{name}.json", ctx.kubectl.get_text("pods", "-A"))
-        for attempt in range(1, int(ctx.params["tries"]) + 1):
-            retry = f", try {attempt}" if attempt > 1 else ""
-            ctx.status(f"repetition {pair} of {len(orders)}, {name}{retry}", index / len(slots))
-            reasons = _run_window(ctx, f"{pair}-{name}-{attempt}", target, neighbour)
-            if not reasons:
-                break
-            displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
-            ctx.progress(f"window is invalid: {'; '.join(reasons)}")
-        ctx.kill_pods([name])
+    _measure_slots(ctx, [Slot(pair, name) for pair, name in list_slots(orders)], neighbour)
+
+
+def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) -> None:
+    """Measure until every slot has a valid window, or one cannot get any: a comparison needs them all."""
+    pending = deque(slots)
+    while pending:
+        done = 1 - len(pending) / len(slots)
+        slot = pending.popleft()
+        _wait_until_quiet(ctx, done)
+        started_s = time.monotonic()
+        validity = _measure_slot(ctx, slot, neighbour, done)
+        if validity is Validity.SPOILED:
+            ctx.wait_budget.charge(started_s)
+            if not ctx.wait_budget.remaining_s:
+                waited = quiet.format_budget(ctx.wait_budget.total_s)
+                ctx.progress(f"giving up: this machine is still too busy, and the run has lost its {waited} of waiting")
+                return
+        if validity is Validity.INVALID:
+            slot.failures += 1
+            if slot.failures == ctx.params["tries"]:
+                return
+        if validity is not Validity.VALID:
+            pending.append(slot)
         # The kubelet sets the weight of the Burstable slice when a pod starts, so this one must be gone by then.
-        if index + 1 < len(slots):
-            ctx.wait_deleted([name])
+        if pending:
+            ctx.wait_deleted([slot.pod])
+
+
+def _wait_until_quiet(ctx: StageContext, done: float) -> None:
+    quiet.wait_until_quiet(
+        ctx.load,
+        ctx.wait_budget,
+        MAX_OTHER_CORES,
+        announce=ctx.progress,
+        show_status=lambda text: ctx.status(text, done),
+    )
+
+
+def _measure_slot(ctx: StageContext, slot: Slot, neighbour: RunningPod, done: float) -> Validity:
+    """Start the pod, run a window and request the pod's deletion."""
+    slot.windows += 1
+    is_first = slot.windows == 1
+    again = "" if is_first else ", again"
+    ctx.status(f"repetition {slot.pair} of {ctx.params['pairs']}, {slot.pod}{again}", done)
+    target = ctx.add_pod(slot.pod, busy=1)
+    listing = f"pods-{slot.pair}-{slot.pod}.json" if is_first else f"retry-pods-{slot.label}.json"
+    ctx.save(listing, ctx.kubectl.get_text("pods", "-A"))
+    validity = _run_window(ctx, slot.label, target, neighbour)
+    if validity is not Validity.VALID:
+        displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
+    ctx.kill_pods([slot.pod])
+    return validity
 
 
 def _start_neighbour(ctx: StageContext) -> RunningPod:
@@ -122,8 +189,8 @@ def _start_neighbour(ctx: StageContext) -> RunningPod:
     return running[name]
 
 
-def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod) -> list[str]:
-    """Run and save a window; return the reasons why it is invalid."""
+def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod) -> Validity:
+    """Run and save a window."""
     settings = {
         "target": target.uid,
         "container": target.container_id,
@@ -134,17 +201,37 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     }
     limit = ctx.params["warmup_s"] + ctx.params["window_s"] + 60
     argv = [f"{name}={value}" for name, value in settings.items()]
-    with sample_load(ctx.cluster) as snapshots:
+    spoil_watch = SpoilWatch(ctx.params, MAX_OTHER_CORES, ctx.stop_measuring)
+    with ctx.load.record(spoil_watch) as snapshots:
         text, problem = ctx.measure("cpu_window.py", f"window-{label}.jsonl", *argv, timeout_s=limit)
-    record: JSON = {"snapshots": snapshots}
-    if ctx.cluster.node.controller_address is None:
+    spoil_watch.join()
+    is_local = ctx.cluster.node.controller_address is not None
+    record: JSON = {"snapshots": snapshots, "max_other_cores": MAX_OTHER_CORES}
+    if not is_local:
         record["max_outside_pods"] = MAX_OUTSIDE_PODS
+    if spoil_watch.other_cores is not None:
+        record[GIVEN_UP] = spoil_watch.other_cores
     load = json.dumps(record) + "\n"
     ctx.save(f"controller-{label}.json", load)
+    if GIVEN_UP in record:
+        # The signal may have interrupted the script while it was stopping the neighbour.
+        ctx.script("pod_signal.py", "STOP", neighbour.uid)
+        return Validity.SPOILED
     if problem:
         ctx.progress(problem)
-    _, reasons = parse_window(text, load, ctx.params)
-    return list(reasons)
+    usage, reasons = parse_window(text, load, ctx.params)
+    if not reasons:
+        return Validity.VALID
+    return Validity.SPOILED if is_local and _was_disturbed(usage, snapshots) else Validity.INVALID
+
+
+def _was_disturbed(usage: WindowUsage | None, snapshots: list[JSON]) -> bool:
+    """Return whether this machine explains an invalid window. A node under KVM sees other work as steal time."""
+    if usage is not None and usage.steal > MAX_STEAL:
+        return True
+    whole = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
+    loads = [whole, usage.controller] if usage else [whole]
+    return any(load and is_too_busy(load, MAX_OTHER_CORES) for load in loads)
 
 
 def params(options: Options) -> dict[str, Any]:
@@ -180,10 +267,12 @@ STAGE = Stage(
     seconds=seconds,
     validate=validate,
     quiet=True,
+    max_other_cores=MAX_OTHER_CORES,
     collect=collect,
     parse=parse,
     record=RECORD,
     tables=tables,
     notes=notes,
+    explain_missing=explain_missing,
     chart=draw,
 )

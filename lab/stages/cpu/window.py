@@ -9,20 +9,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.model import ParseError
+from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import (
-    IDLE,
-    IOWAIT,
-    NEIGHBOURS,
-    STEAL,
-    TICKS,
-    MachineLoad,
-    compute_load,
-    count_ticks,
-    find_load_problems,
-)
+from lab.stages.common.contention import NEIGHBOURS, MachineLoad, compute_load, find_load_problems
+from lab.stages.common.contract import MAX_OTHER_WORK
 
+MAX_OTHER_CORES = 0.1
+"""The cores that other work on this machine may use. Each window records it. See benchmarks/cpu_threshold.py."""
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""
 MIN_RUNNING = 0.95
@@ -36,6 +30,8 @@ MAX_OTHER_PODS = 0.02
 MAX_GAP = 2.0
 """The maximum gap between samples, in sampling intervals."""
 
+GIVEN_UP = "given_up_at_other_cores"
+"""The key in the load of a window that the lab ended early."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
@@ -68,10 +64,13 @@ def parse_window(
 ) -> tuple[WindowUsage | None, tuple[str, ...]]:
     """Return the usage in a window and the reasons why it is invalid.
 
-    ``load`` has the load of this machine and, for a remote node, the limit on work outside the pods that applied.
+    ``load`` has the load of this machine, and the limits that applied when the window was measured.
     ``target`` is the expected pod UID, if known. Unreadable output invalidates only this window.
     """
     try:
+        record = json.loads(load or "{}")
+        if GIVEN_UP in record:
+            return None, (f"other work on this machine used {record[GIVEN_UP]:.2f} cores",)
         entries = parse_records(text, "cpu-window", 2)
         end = entries[-1]
         if not end["ok"]:
@@ -81,9 +80,11 @@ def parse_window(
             return None, (f"the window belongs to another pod, {measured}",)
         if len(filter_by_kind(entries, "sample")) < 2:
             return None, ("fewer than two samples",)
-        record = json.loads(load or "")
+        if not record:
+            return None, ("the load of this machine was not recorded",)
         usage = _compute_usage(entries, record["snapshots"])
-        return usage, find_problems(usage, params, record.get("max_outside_pods"))
+        max_other_cores = record.get("max_other_cores", MAX_OTHER_WORK)
+        return usage, find_problems(usage, params, record.get("max_outside_pods"), max_other_cores)
     except (ParseError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         return None, (f"{type(error).__name__}: {error}",)
 
@@ -154,18 +155,17 @@ def _to_cores(start: int | None, end: int | None, seconds: float) -> float | Non
 
 def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
     """Return the busy and steal fractions, and the CPU seconds of work, between two ``cpu`` lines of /proc/stat."""
-    spent = count_ticks(first, last)
-    total = sum(spent)
-    idle = spent[IDLE] + spent[IOWAIT]
-    stolen = spent[STEAL]
-    busy = round(1 - idle / total, 4)
-    steal = round(stolen / total, 4)
-    working_s = (total - idle - stolen) / TICKS
-    return busy, steal, working_s
+    times = subtract_cpu_times(first, last)
+    busy = round(1 - times.idle_s / times.total_s, 4)
+    steal = round(times.stolen_s / times.total_s, 4)
+    return busy, steal, times.working_s
 
 
 def find_problems(
-    usage: WindowUsage, params: Mapping[str, Any], max_outside_pods: float | None = None
+    usage: WindowUsage,
+    params: Mapping[str, Any],
+    max_outside_pods: float | None = None,
+    max_other_cores: float = MAX_OTHER_WORK,
 ) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
     cores = {name: used for name, used in usage.cores.items() if used is not None}
@@ -195,4 +195,4 @@ def find_problems(
     too_short = usage.seconds < params["window_s"] - params["interval_s"] / 2
     if too_short or usage.longest_gap_s > MAX_GAP * params["interval_s"]:
         reasons.append(f"sampled {usage.seconds} s with a gap of {usage.longest_gap_s} s")
-    return (*reasons, *find_load_problems(usage.controller))
+    return (*reasons, *find_load_problems(usage.controller, max_other_cores))

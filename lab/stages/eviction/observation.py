@@ -73,6 +73,15 @@ def parse(raw: Raw) -> Evictions:
     return Evictions(pods=pods, repetitions=repetitions)
 
 
+def explain_missing(evictions: Evictions) -> str:
+    """Return the first problem of a repetition, if there is one."""
+    for entry in evictions.repetitions:
+        cause = next(iter(entry.problems), entry.undecided)
+        if cause:
+            return f"in repetition {entry.repetition}, {cause}"
+    return ""
+
+
 T = TypeVar("T")
 
 

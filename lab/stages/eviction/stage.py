@@ -29,7 +29,7 @@ from lab.stages.common.context import RunningPod, StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.eviction import headroom, working_sets
 from lab.stages.eviction.headroom import Headroom
-from lab.stages.eviction.observation import parse
+from lab.stages.eviction.observation import explain_missing, parse
 from lab.stages.eviction.repetition import LEAST_DISTANCE_MIB, compute_request_bytes, shorten_names
 from lab.stages.eviction.report import notes, tables
 from lab.stages.eviction.values import RECORD
@@ -262,6 +262,7 @@ STAGE = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    explain_missing=explain_missing,
 )
 
 PRIORITY_STAGE = dataclasses.replace(

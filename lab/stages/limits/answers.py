@@ -111,7 +111,8 @@ def explain_no_limit(search: Search, target: Target) -> str:
         return _describe_lower_bound(item)
     last = item.trials[-1]
     floor = choice.find_floor(item.trials)
-    if last.outcome is TrialOutcome.BLOCKED or target.pod not in search.rounds[len(item.trials) - 1].stored:
+    has_own_reason = last.outcome in (TrialOutcome.BLOCKED, TrialOutcome.STARVED)
+    if has_own_reason or target.pod not in search.rounds[len(item.trials) - 1].stored:
         return f"{last.detail.rstrip('. ')}."
     if floor and floor.outcome is TrialOutcome.FAILED and not choice.list_survivors(item.trials):
         return _explain_failure(item, floor)

@@ -50,6 +50,8 @@ class TrialOutcome(enum.Enum):
     """It survived, but may not survive a longer watch."""
     BLOCKED = "blocked"
     """Another container of its pod has failed, or kept it from starting."""
+    STARVED = "undecided on a starved node"
+    """It failed a probe or is not ready, which says nothing about its limit."""
     UNDECIDED = "undecided"
     """The round ended early, was too short, or another container may have made this one fail."""
 

@@ -49,7 +49,7 @@ def describe_trial(trial: Trial) -> str:
         return "depends on another container"
     if trial.outcome is TrialOutcome.KILLED and trial.detail:
         return trial.detail
-    if trial.is_slow:
+    if trial.is_slow and trial.outcome is not TrialOutcome.STARVED:
         return f"not ready after {trial.duration_s:g} s"
     if trial.outcome.is_failure and trial.run_s is not None:
         return f"{trial.outcome.value} after {trial.run_s:.0f} s"

@@ -38,6 +38,8 @@ class Round:
     samples: Mapping[tuple[str, str], Sequence[Sample]]
     duration_s: float
     was_cut: bool
+    watched_s: float = 0.0
+    """How long it really lasted. ``duration_s`` counts from the start of the last container."""
 
     def list_samples(self, pod: str, container: str) -> Sequence[Sample]:
         """Return the samples of all instances of a container, or of the pod."""
@@ -159,4 +161,5 @@ def parse_round(raw: Raw) -> Round:
         samples=memory.parse_samples(raw[SAMPLES_FILE]),
         duration_s=record.get("duration_s", watched.duration_s),
         was_cut=record.get("was_cut", False),
+        watched_s=watched.watched_s,
     )

@@ -21,6 +21,8 @@ BOUNDS_FILE = "search.json"
 EXTENSION = 3
 """If a container has not settled, the duration is multiplied by this, once."""
 MOST_ROUNDS = 30
+MOST_STARVED_ROUNDS = 3
+"""A limit is given up after this many consecutive rounds on a starved node."""
 
 
 class Search:
@@ -148,7 +150,9 @@ class Search:
         item = self.targets[target]
         trial = item.trials[-1]
         is_blocked = trial.outcome is TrialOutcome.BLOCKED and not self._may_be_released(target)
-        if is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
+        if trial.outcome is TrialOutcome.STARVED:
+            _repeat_or_give_up(item)
+        elif is_blocked or target.pod not in self.rounds[-1].stored or choice.has_other_problem(item.trials):
             item.standing = Standing.OTHER_PROBLEM
         elif trial.outcome.is_failure and trial.limit_mib == NO_LIMIT:
             item.standing = Standing.AT_BOUND
@@ -163,7 +167,7 @@ class Search:
         for other, item in self.targets.items():
             trial = item.trials[-1]
             is_in_doubt = trial.outcome is TrialOutcome.UNDECIDED and not is_cut_short(trial)
-            is_unresolved = trial.outcome.is_failure or is_in_doubt
+            is_unresolved = trial.outcome.is_failure or is_in_doubt or trial.outcome is TrialOutcome.STARVED
             if other.pod == target.pod and len(item.trials) == len(self.rounds) and is_unresolved:
                 return True
         return False
@@ -207,6 +211,13 @@ class Search:
         changes = list_changes(self.rounds[0], limits, target.pod)
         quantity = changes.get(target.container, {}).get("limits")
         return parse_memory_bytes(quantity) / MIB if quantity else limits[target]
+
+
+def _repeat_or_give_up(item: LimitSearch) -> None:
+    """After a round on a starved node, the wish stays as it is."""
+    recent = item.trials[-MOST_STARVED_ROUNDS:]
+    if [trial.outcome for trial in recent] == [TrialOutcome.STARVED] * MOST_STARVED_ROUNDS:
+        item.standing = Standing.OTHER_PROBLEM
 
 
 def is_cut_short(trial: Trial) -> bool:

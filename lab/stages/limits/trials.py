@@ -58,7 +58,9 @@ def read_trial(watch: Round, target: Target, *, has_pod_limit: bool) -> Trial:
             own.append(name)
     if failure := _find_failure(watch, target.pod, own, trial):
         return failure
-    if _find_failure(watch, target.pod, names, trial):
+    if other := _find_failure(watch, target.pod, names, trial):
+        if other.outcome is TrialOutcome.STARVED:
+            return other
         return replace(trial, outcome=TrialOutcome.BLOCKED, detail=describe_outcome(pod))
     if detail := _explain_unsettled(watch, target.pod, names):
         return replace(trial, outcome=TrialOutcome.UNSETTLED, detail=detail)
@@ -103,6 +105,10 @@ def _find_failure(watch: Round, pod_name: str, names: Sequence[str], trial: Tria
     unhealthy = [pod.containers[name] for name in names if not _is_healthy(watch, pod_name, name)]
     if not unhealthy:
         return None
+    if pod.delay and not any(container.is_at_fault for container in pod.containers.values()):
+        detail = f"the lab cannot tell whether it works, because {pod.delay.explain()}"
+        is_slow = not any(container.has_failed for container in unhealthy)
+        return replace(trial, outcome=TrialOutcome.STARVED, detail=detail, is_slow=is_slow)
     has_run = any(container.was_created for container in unhealthy)
     created = [name for name, container in pod.containers.items() if container.was_created]
     has_stuck_sibling = not all(_is_healthy(watch, pod_name, name) for name in created)

@@ -12,11 +12,13 @@ from lab.core.partial_text import TextReader
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
+from lab.observe.delays import find_delays
 from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
-from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.observe.starvation import Starvation, Waits
+from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, parse_time, strip_namespace
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
 
@@ -33,6 +35,10 @@ class Ending:
     oom_kills: Sequence[Event]
     logs: Mapping[str, Sequence[container_logs.Instance]]
     """The last instances of every container that has one, the newest last. Only pods with real images have logs."""
+    starvation: Starvation | None = None
+    """The evidence that the node may have delayed the shutdown."""
+    program_starvation: Starvation | None = None
+    """The evidence that its programs lacked CPU time during the shutdown."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -62,6 +68,15 @@ class PodSnapshot:
     ending: Ending
     message: str
     """That of its status, with its gaps."""
+    delays: Mapping[str, Starvation] = field(default_factory=dict)
+    """The containers that the node may have made fail a probe, or kept from becoming ready."""
+    slowdowns: Mapping[str, Starvation] = field(default_factory=dict)
+    """The containers whose last run time work outside the node has distorted."""
+
+    @property
+    def delay(self) -> Starvation | None:
+        """The evidence that the node may have decided the state of one of its containers."""
+        return next(iter(self.delays.values()), None)
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -108,6 +123,8 @@ class Snapshot:
     pods: Mapping[str, PodSnapshot]
     endings: Mapping[str, Ending]
     binaries: tuple[str, ...]
+    time_s: float = 0.0
+    """When it was taken, on the node's clock."""
 
     def select(self, kind: Kind) -> list[Event]:
         """Return the events of one kind."""
@@ -149,6 +166,8 @@ class StepResult:
     snapshot: Snapshot | None
     files: frozenset[str]
     """The names of its raw files that have content, without the number of the step."""
+    slowdown: Starvation | None = None
+    """The evidence that work outside the node has distorted its duration."""
 
     @property
     def state(self) -> Snapshot | None:
@@ -176,11 +195,12 @@ def parse(raw: Raw) -> StepResults:
     plan = json.loads(raw["plan.json"])
     steps = {}
     timeline = Timeline()
+    waits = Waits.from_raw(raw)
     for number, step in enumerate(plan["steps"], start=1):
         step_files = _select_step_files(raw, number)
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
         files = lasting | step_files
-        steps[str(step["name"])] = _parse_step(step, number, step_files, files, timeline)
+        steps[str(step["name"])] = _parse_step(step, number, step_files, files, timeline, waits)
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode
@@ -193,13 +213,17 @@ def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
     return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
 
 
-def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timeline) -> StepResult:
+def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timeline, waits: Waits) -> StepResult:
     """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
     answer = json.loads(own["answer.json"]) if "answer.json" in own else None
     reader = TextReader.from_raw(current)
     default_problem = "" if answer else "the step was not taken"
     # The kernel log is the last file of a snapshot.
-    is_complete = "kernel.log" in own
+    snapshot = _parse_snapshot(current, number, timeline, waits) if "kernel.log" in own else None
+    duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
+    slowdown = None
+    if snapshot and duration_s:
+        slowdown = waits.find_outside(snapshot.time_s - duration_s, snapshot.time_s)
     return StepResult(
         name=step["name"],
         number=number,
@@ -210,8 +234,9 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timel
         command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
         problem=reader.read_error(own.get("problem.txt", default_problem).strip()),
         hangs=reader.read_error(own.get("hangs.txt", "").strip()),
-        duration_s=float(own["duration.txt"]) if "duration.txt" in own else None,
-        snapshot=_parse_snapshot(current, number, timeline) if is_complete else None,
+        duration_s=duration_s,
+        snapshot=snapshot,
+        slowdown=slowdown,
         files=frozenset(file for file, text in own.items() if text),
     )
 
@@ -235,7 +260,7 @@ def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
     )
 
 
-def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
+def _parse_snapshot(files: Raw, number: int, timeline: Timeline, waits: Waits) -> Snapshot:
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
 
@@ -252,11 +277,18 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
     logs = {}
     if container_logs.LOGS_FILE in files:
         logs = container_logs.parse_logs(*locate(container_logs.LOGS_FILE), reader)
-    endings = _find_endings(listed, timeline, logs)
+    endings = _find_endings(listed, timeline, logs, waits)
+    time_s = _read_time_s(files)
     pods = {}
     for name, pod in listed.items():
-        message = reader.read_message(pod.status.message)
-        pods[name] = PodSnapshot(listed=pod, observed=observed[name], ending=endings[name], message=message)
+        pods[name] = PodSnapshot(
+            listed=pod,
+            observed=observed[name],
+            ending=endings[name],
+            message=reader.read_message(pod.status.message),
+            delays=find_delays(pod, timeline.events, waits, time_s),
+            slowdowns=_find_slowdowns(pod, waits),
+        )
     ranking = None
     ranking_source = ""
     if "evictions.log" in files:
@@ -272,13 +304,31 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline) -> Snapshot:
         pods=pods,
         endings=endings,
         binaries=_describe_binaries(files),
+        time_s=time_s,
     )
+
+
+def _read_time_s(files: Raw) -> float:
+    """Return when the node began to read the cgroups of a snapshot."""
+    start, _, _ = files["cgroups.jsonl"].partition("\n")
+    return float(json.loads(start).get("t", 0.0))
+
+
+def _find_slowdowns(pod: ListedPod, waits: Waits) -> dict[str, Starvation]:
+    slowdowns = {}
+    for name, status in pod.status.containers.items():
+        started_s = parse_time(status.last_termination.started_at)
+        finished_s = parse_time(status.last_termination.finished_at)
+        if started_s and finished_s and (starvation := waits.find_outside(started_s, finished_s)):
+            slowdowns[name] = starvation
+    return slowdowns
 
 
 def _find_endings(
     listed: Mapping[str, ListedPod],
     timeline: Timeline,
     logs: Mapping[str, Mapping[str, Sequence[container_logs.Instance]]],
+    waits: Waits,
 ) -> dict[str, Ending]:
     """Return the ending of the newest pod of every name, even if it no longer exists."""
     uids = {event.pod: event.uid for event in timeline.events}
@@ -286,8 +336,14 @@ def _find_endings(
     running = {name for name, pod in listed.items() if not pod.status.is_finished}
     endings = {}
     for name, uid in uids.items():
+        shutdown_s = None if name in running else timeline.compute_shutdown_s(uid)
+        start = timeline.find_shutdown_start(uid)
+        start_s = (start and start.time_s) or 0.0
+        end_s = start_s + (shutdown_s or 0.0)
         endings[name] = Ending(
-            shutdown_s=None if name in running else timeline.compute_shutdown_s(uid),
+            shutdown_s=shutdown_s,
+            starvation=waits.find(start_s, end_s, uid),
+            program_starvation=waits.find_for_program(start_s, end_s, uid),
             source=timeline.locate_shutdown(uid),
             terminations=timeline.find_terminations(uid),
             oom_kills=[event for event in timeline.events if event.uid == uid and event.kind is Kind.OOM_KILL],

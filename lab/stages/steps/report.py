@@ -180,7 +180,7 @@ def notes(results: StepResults, labels: Labels) -> list[str]:
 
 
 def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, str]]:
-    """Yield the pods in trouble that the engine may have caused, each with the explanation."""
+    """Yield the pods in trouble that the engine or a starved node may have caused, each with the explanation."""
     if step.snapshot is None:
         return
     for name, pod in step.snapshot.pods.items():
@@ -193,6 +193,8 @@ def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, s
                 for instance in instances:
                     log += instance.log.tail
         events = [event for event in step.snapshot.events if event.pod == name]
+        if pod.delay:
+            yield name, f"its probes and its start say nothing, because {pod.delay.describe()}"
         spec = pod.listed.spec
         for cause in engine.explain(spec, messages, log, events) + engine.explain_jvm_kills(spec, events):
             yield name, cause

@@ -75,7 +75,7 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
     except NodeFault:
         raise
     except NodeError as error:
-        ctx.save(f"{number}-problem.txt", f"{error}\n")
+        ctx.save(f"{number}-problem.txt", f"{ctx.explain_error(error)}\n")
         with suppress(CommandError):
             save_snapshot(ctx, number, step, journal)
         raise

@@ -9,7 +9,9 @@ from typing import Any
 from lab.core.partial_text import Gap, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
+from lab.observe.starvation import Starvation, to_gap
 from lab.observe.timeline import REJECTED_MESSAGE, UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.rules.statuses import OOM_KILLED, SIGKILL_EXIT_CODE
 from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
     NONE,
@@ -64,6 +66,8 @@ class LastTermination:
 
     event: Event
     locate_status: Callable[[], str] = lambda: ""
+    starvation: Starvation | None = None
+    """The evidence that the node may have decided the exit code."""
 
     def locate(self) -> str:
         """Return the source of its exit code."""
@@ -72,7 +76,41 @@ class LastTermination:
 
 def _find_termination(item: StepContainer) -> LastTermination | None:
     event = item.pod.ending.terminations.get(item.listed.name)
-    return LastTermination(event, item.locate) if event else None
+    if event is None:
+        return None
+    starvation = _find_delayed_end(item) or _find_late_kill(item.pod.ending, event)
+    return LastTermination(event, item.locate, starvation)
+
+
+def _find_late_kill(ending: Ending, event: Event) -> Starvation | None:
+    """On a starved node, a container can miss its grace period. An OOM kill stands."""
+    is_oom_kill = any(kill.container_id == event.container_id for kill in ending.oom_kills)
+    return ending.program_starvation if event.exit_code == SIGKILL_EXIT_CODE and not is_oom_kill else None
+
+
+def _find_delayed_end(item: StepContainer) -> Starvation | None:
+    is_oom_kill = item.listed.status.last_termination.reason == OOM_KILLED
+    return None if is_oom_kill else item.pod.delays.get(item.listed.name)
+
+
+def _doubt_state(item: StepContainer) -> Gap | None:
+    return to_gap(item.pod.delays.get(item.listed.name))
+
+
+def _doubt_end(item: StepContainer) -> Gap | None:
+    return to_gap(_find_delayed_end(item))
+
+
+def _doubt_run_time(item: StepContainer) -> Gap | None:
+    return _doubt_state(item) or to_gap(item.pod.slowdowns.get(item.listed.name))
+
+
+def _doubt_pod(pod: PodSnapshot) -> Gap | None:
+    return to_gap(pod.delay)
+
+
+def _doubt_any_pod(state: Snapshot) -> Gap | None:
+    return next(filter(None, map(_doubt_pod, state.pods.values())), None)
 
 
 def _count_oom_kills(item: StepContainer) -> int | None:
@@ -115,7 +153,7 @@ def _select_gone_containers(ending: Ending) -> dict[str, GoneContainer]:
     containers = {}
     for name in (*ending.terminations, *ending.logs):
         event = ending.terminations.get(name)
-        termination = LastTermination(event) if event else None
+        termination = LastTermination(event, starvation=_find_late_kill(ending, event)) if event else None
         containers[name] = GoneContainer(termination, ending.logs.get(name, ()))
     return containers
 
@@ -212,9 +250,27 @@ def _declare_resources(name: str) -> Field[NodeStatus]:
     return Field(name, lambda node: node.resources.get(name), lambda node: node.locate(name), shape=_describe_resources)
 
 
-TERMINATION = Record[LastTermination]([Field("exit_code", lambda ended: ended.event.exit_code, LastTermination.locate)])
+TERMINATION = Record[LastTermination](
+    [
+        Field(
+            "exit_code",
+            lambda ended: ended.event.exit_code,
+            LastTermination.locate,
+            doubt=lambda ended: to_gap(ended.starvation),
+        )
+    ]
+)
 SHUTDOWN_TIME = Record[Ending](
-    [Field("shutdown_s", lambda ending: ending.shutdown_s, lambda ending: ending.source, unit="s", rule=SHUTDOWN)]
+    [
+        Field(
+            "shutdown_s",
+            lambda ending: ending.shutdown_s,
+            lambda ending: ending.source,
+            unit="s",
+            rule=SHUTDOWN,
+            doubt=lambda ending: to_gap(ending.starvation),
+        )
+    ]
 )
 
 NEWEST_LOG = Record[Instance](
@@ -241,23 +297,33 @@ COMMAND = Record[StepResult](
 CONTAINER = Record[StepContainer](
     [
         Include(pod_values.CONTAINER, lambda item: item.measured),
-        Field("restarts", lambda item: item.listed.status.restart_count, lambda item: item.locate("restartCount")),
+        Field(
+            "restarts",
+            lambda item: item.listed.status.restart_count,
+            lambda item: item.locate("restartCount"),
+            doubt=_doubt_state,
+        ),
         Field(
             "ended",
             lambda item: item.listed.status.last_termination.reason,
             StepContainer.locate,
             convert=_convert_reason,
+            doubt=_doubt_end,
         ),
     ],
     extras=[
         Include(TERMINATION, _find_termination),
-        Field("ready", lambda item: item.listed.status.ready, lambda item: item.locate("ready")),
-        Field("started", lambda item: item.listed.status.started, lambda item: item.locate("started")),
+        Field("ready", lambda item: item.listed.status.ready, lambda item: item.locate("ready"), doubt=_doubt_state),
+        Field(
+            "started", lambda item: item.listed.status.started, lambda item: item.locate("started"), doubt=_doubt_state
+        ),
         Include(LOGS, lambda item: item.pod.ending.logs.get(item.listed.name)),
         # The names that the watch stage has.
-        Field("reason", lambda item: item.listed.status.reason, StepContainer.locate, rule=NOT_COMPARED),
+        Field(
+            "reason", lambda item: item.listed.status.reason, StepContainer.locate, rule=NOT_COMPARED, doubt=_doubt_end
+        ),
         Field("oom_kills", _count_oom_kills, _locate_oom_kills, rule=pod_values.COUNTER),
-        Field("run_s", _compute_run_s, StepContainer.locate, unit="s", rule=SHUTDOWN),
+        Field("run_s", _compute_run_s, StepContainer.locate, unit="s", rule=SHUTDOWN, doubt=_doubt_run_time),
     ],
     locate=CONTAINER_TITLE,
 )
@@ -276,7 +342,7 @@ POD = Record[PodSnapshot](
             applies=lambda pod: len(pod.observed.containers) > 1,
         ),
         Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
-        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase")),
+        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), doubt=_doubt_pod),
         Field(
             "reason",
             lambda pod: pod.listed.status.reason,
@@ -284,12 +350,17 @@ POD = Record[PodSnapshot](
             convert=_convert_reason,
         ),
         Field("message", lambda pod: pod.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
-        Field("restarts", lambda pod: pod.listed.status.restarts, lambda pod: pod.locate("containerStatuses")),
+        Field(
+            "restarts",
+            lambda pod: pod.listed.status.restarts,
+            lambda pod: pod.locate("containerStatuses"),
+            doubt=_doubt_pod,
+        ),
         Field("resize", lambda pod: pod.listed.resize, lambda pod: pod.locate("conditions")),
     ],
     extras=[
         Include(SHUTDOWN_TIME, lambda pod: pod.ending),
-        Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions")),
+        Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions"), doubt=_doubt_pod),
         Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
     ],
     locate=locate_pod,
@@ -364,7 +435,13 @@ STATE = Record[Snapshot](
             lambda state: state.locate_first(Kind.REJECTED),
             view=_view_rejected,
         ),
-        Field("became_ready", _list_newly_ready, lambda state: f"{state.number}-pods.json:1", rule=NOT_COMPARED),
+        Field(
+            "became_ready",
+            _list_newly_ready,
+            lambda state: f"{state.number}-pods.json:1",
+            rule=NOT_COMPARED,
+            doubt=_doubt_any_pod,
+        ),
     ],
 )
 
@@ -394,6 +471,7 @@ STEP = Record[StepResult](
             lambda step: step.locate("duration.txt"),
             unit="s",
             rule=SAMPLED,
+            doubt=lambda step: to_gap(step.slowdown),
         ),
         Include(COMMAND, lambda step: step if step.action == "exec" else None),
     ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
@@ -11,6 +12,7 @@ from lab.kubernetes.status import NOT_CREATED, read_status
 from lab.manifest.workloads import Object, get_mapping
 from lab.nodes.host import Deadline
 from lab.observe.pods import ListedPod, parse_pod_list
+from lab.observe.starvation import Starvation, Waits
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
 from lab.rules.statuses import SIGKILL_EXIT_CODE
 from lab.stages.common.context import StageContext, poll
@@ -19,7 +21,7 @@ from lab.stages.watch.collect import read_pod_events, save_logs
 from lab.stages.watch.history import History
 
 SHUTDOWN_FILE = "shutdown.json"
-"""The grace period of each deleted pod, and how long the lab waited. It is the last file of a shutdown."""
+"""The grace period of each deleted pod, and when and how long the lab waited. It is the last file of a shutdown."""
 LONGEST_WAIT_S = 40.0
 REPORT_S = 8.0
 """After the grace period, a container gets two more seconds, and the kubelet needs some to report its end."""
@@ -38,9 +40,9 @@ def collect(ctx: StageContext) -> None:
     history.add(pods.values())
     cursor = ctx.get_journal_cursor()
     grace_s = {name: pod["spec"].get("terminationGracePeriodSeconds", DEFAULT_GRACE_S) for name, pod in pods.items()}
+    started_s = time.time()
     _request_deletion(ctx, pods, grace_s)
-    wait_s = min(max(grace_s.values()) + REPORT_S, LONGEST_WAIT_S)
-    deadline = Deadline.after(wait_s)
+    deadline = Deadline.after(min(max(grace_s.values()) + REPORT_S, LONGEST_WAIT_S))
 
     def probe() -> tuple[bool, str]:
         remaining = ctx.find_pods(list(pods)).values()
@@ -49,11 +51,12 @@ def collect(ctx: StageContext) -> None:
         return have_stopped or not deadline.remaining_s(), ""
 
     poll(ctx, "the pods to stop", probe, interval_s=0.2)
+    record = {"grace_s": grace_s, "wait_s": round(time.time() - started_s, 1), "started_s": round(started_s, 3)}
     ctx.save("pods-shutdown.json", json.dumps(ctx.kubectl.get("pods", "-A"), indent=1) + "\n")
     ctx.save("history-shutdown.json", history.format())
     ctx.save("events-shutdown.json", read_pod_events(ctx))
     save_logs(ctx, cursor, "shutdown")
-    ctx.save(SHUTDOWN_FILE, json.dumps({"grace_s": grace_s, "wait_s": wait_s}) + "\n")
+    ctx.save(SHUTDOWN_FILE, json.dumps(record) + "\n")
 
 
 def _request_deletion(ctx: StageContext, pods: Mapping[str, JSON], grace_s: Mapping[str, int]) -> None:
@@ -104,9 +107,13 @@ class Shutdown:
     may_complete: bool
     """Whether its restart policy expects it to end by itself."""
     probe_errors: Sequence[str]
+    starvation: Starvation | None = None
+    """The evidence that the node may have delayed it."""
+    program_starvation: Starvation | None = None
+    """The evidence that its programs lacked CPU time. A slow runtime delays SIGTERM, but SIGKILL by as much."""
 
 
-def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod]) -> dict[str, Shutdown]:
+def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits: Waits) -> dict[str, Shutdown]:
     """Add the shutdown to the timeline of the watch, and return it by pod."""
     if SHUTDOWN_FILE not in raw:
         return {}
@@ -126,18 +133,30 @@ def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod]) -> dic
         stops = _read_stops([pod, unfinished.get(pod.uid, pod)], watched[name], own, grace_s)
         ends = [stop.end_s for stop in stops.values() if stop.end_s is not None]
         have_all_ended = bool(stops) and len(ends) == len(stops)
+        duration_s = max(ends) if have_all_ended else None
+        period = _select_period(record, origin, duration_s)
         shutdowns[name] = Shutdown(
             grace_s=grace_s,
             wait_s=record["wait_s"],
             has_ended=have_all_ended or pod.uid not in unfinished,
-            duration_s=max(ends) if have_all_ended else None,
+            duration_s=duration_s,
             containers=stops,
             was_ready=bool(pod.status.is_ready),
-            unready_s=_find_unready_s(own, origin, max(ends) if have_all_ended else None),
+            unready_s=_find_unready_s(own, origin, duration_s),
             may_complete=watched[name].spec.get("restartPolicy") != "Always",
             probe_errors=[event.message for event in own if event.kind is Kind.PROBE_ERROR],
+            starvation=waits.find(*period, pod.uid),
+            program_starvation=waits.find_for_program(*period, pod.uid),
         )
     return shutdowns
+
+
+def _select_period(record: JSON, origin: float | None, duration_s: float | None) -> tuple[float, float]:
+    """Return the start and the end of a pod's shutdown, or of the whole wait if it was not seen to end."""
+    if origin is not None and duration_s is not None:
+        return origin, origin + duration_s
+    started_s = record.get("started_s", 0.0)
+    return started_s, started_s + record["wait_s"]
 
 
 def _read_stops(

@@ -77,7 +77,9 @@ def format_throttling(usage: Usage) -> str:
 def describe_outcome(pod: WatchedPod) -> str:
     """Say in one sentence, without its subject, what became of a pod."""
     containers = pod.containers.items()
-    failures = [f"container {name} {_describe_failure(item)}" for name, item in containers if item.has_failed]
+    failures = [f"container {name} {_describe_failure(item)}" for name, item in containers if item.is_at_fault]
+    if pod.delay and not failures:
+        return _describe_delay(pod)
     if pod.problem and not failures:
         has_started = pod.in_hook or pod.was_evicted or any(event.kind is Kind.STARTED for event in pod.events)
         return pod.problem if has_started else f"never started: {pod.problem}"
@@ -89,6 +91,12 @@ def describe_outcome(pod: WatchedPod) -> str:
         if not container.ready and container.exit_code is None:
             return _describe_waiting(pod, name, container)
     return _describe_success(pod)
+
+
+def _describe_delay(pod: WatchedPod) -> str:
+    name, container = next(entry for entry in pod.containers.items() if entry[1].delay)
+    question = "passes its probes" if container.has_failed else "becomes ready"
+    return f"cannot tell whether container {name} {question}, because the node was starved"
 
 
 def _describe_waiting(pod: WatchedPod, name: str, container: WatchedContainer) -> str:
@@ -117,7 +125,8 @@ def _describe_failure(container: WatchedContainer) -> str:
     causes = []
     if container.find(Kind.OOM_KILL):
         causes.append(f"was OOM-killed (peak: {format_memory(container.usage)})")
-    if probe := container.find(Kind.PROBE_KILL):
+    probe = container.find(Kind.PROBE_KILL)
+    if probe and not container.delay:
         causes.append(f"was killed after its {probe.message} failed")
     if _has_failed_post_start(container):
         causes.append("was killed after its postStart hook failed")
@@ -125,7 +134,7 @@ def _describe_failure(container: WatchedContainer) -> str:
         return " and ".join(causes)
     if container.reason == START_ERROR:
         return "never started: its command could not be run"
-    if container.exit_code:
+    if container.exit_code and not (probe and container.delay):
         return f"exited with code {container.exit_code}"
     return "was restarted with all containers" if container.reason == REMOVED else "restarted"
 
@@ -147,7 +156,8 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
             causes.append("OOM kill")
         elif Kind.SIGNALLED in kinds and probe_kills:
             probes = {event.message for event in probe_kills}
-            causes.append(" or ".join(sorted(probes)))
+            cause = " or ".join(sorted(probes))
+            causes.append(f"{cause} on a starved node" if container.delay else cause)
         elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
             causes.append("postStart hook")
         else:
@@ -158,15 +168,18 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
 def list_remarks(pod: WatchedPod) -> list[str]:
     """List what explains the values of a pod."""
     remarks = [pod.problem] if pod.problem else []
+    if pod.delay:
+        remarks.insert(0, pod.delay.explain())
     for name, container in pod.containers.items():
         if container.exit_code != 0 and container.message not in pod.problem:
             remarks.append(f"{name}: {container.message.strip()}")
         for event in container.events:
             if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
-                remarks.append(f"{name}: {event.message}")
+                place = ", on a starved node" if container.delay or _was_late(pod, container) else ""
+                remarks.append(f"{name}{place}: {event.message}")
         if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
-        if _was_killed_while_starting(pod, container):
+        if _was_killed_while_starting(pod, container) and not container.delay:
             remarks.append(f"{name} failed its readiness probe until its liveness probe killed it: {SLOW_START}")
         if any(map(_DNS_ERROR.search, container.tail or ())):
             cause = ONLY_OWN_NAMES if pod.has_services else "the node has no Services or DNS"
@@ -179,6 +192,12 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     remarks += pod.jvm_kills
     remarks += [f"timings and log values are invalid: {reason}" for reason in pod.invalid]
     return list(map(printable, remarks))
+
+
+def _was_late(pod: WatchedPod, container: WatchedContainer) -> bool:
+    """Return whether a container has recovered from the failed probes of a starved watch."""
+    was_starved = pod.starvation or pod.slow_start
+    return bool(was_starved and container.ready) and not container.has_failed
 
 
 def _was_killed_while_starting(pod: WatchedPod, container: WatchedContainer) -> bool:
@@ -227,7 +246,7 @@ def _has_ever_failed(watched: Watched, pod: str, name: str) -> bool:
     if any(repetition.was_evicted for repetition in repetitions):
         return True
     containers = [repetition.containers.get(name) for repetition in repetitions]
-    return any(container.has_failed for container in containers if container)
+    return any(container.is_at_fault for container in containers if container)
 
 
 def notes(watched: Watched, labels: Labels) -> list[str]:
@@ -242,6 +261,15 @@ def notes(watched: Watched, labels: Labels) -> list[str]:
             remarks = list_remarks(pod) + _list_lower_bounds(pod)
             lines += [f"{label}, repetition {number}: {text}" for text in remarks]
     return lines
+
+
+def explain_missing(watched: Watched) -> str:
+    """Say why a window was invalid, or else what can leave a container without a value."""
+    for run in watched.runs:
+        for pod in run.values():
+            if pod.invalid:
+                return f"its window is invalid, as {' and '.join(pod.invalid)}"
+    return "it did not occur during the watch, is only a lower bound, or differs between the repetitions"
 
 
 def _list_lower_bounds(pod: WatchedPod) -> list[str]:
@@ -269,4 +297,5 @@ STAGE: Stage = Stage(
     record=RECORD,
     tables=tables,
     notes=notes,
+    explain_missing=explain_missing,
 )

@@ -9,8 +9,10 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import Extended
-from lab.core.partial_text import UNKNOWN_KEYS, find_gap
+from lab.core.partial_text import UNKNOWN_KEYS, Gap, find_gap
 from lab.observe.inside import Sourced
+from lab.observe.starvation import to_gap
+from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
@@ -62,6 +64,23 @@ class WatchedPodContainer:
 
 def _locate(name: str) -> Callable[[WatchedPodContainer], str]:
     return lambda item: item.watched.sources.get(name, "")
+
+
+def _doubt_state(item: WatchedPodContainer) -> Gap | None:
+    return to_gap(item.watched.delay)
+
+
+def _doubt_end(item: WatchedPodContainer) -> Gap | None:
+    """An OOM kill stands."""
+    return None if item.watched.reason == OOM_KILLED else _doubt_state(item)
+
+
+def _doubt_run_time(item: WatchedPodContainer) -> Gap | None:
+    return to_gap(item.watched.delay or item.watched.slowdown)
+
+
+def _doubt_pod(pod: WatchedPod) -> Gap | None:
+    return to_gap(pod.delay)
 
 
 def _locate_usage(item: WatchedPodContainer) -> str:
@@ -123,10 +142,10 @@ def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
 
 CONTAINER = Record[WatchedPodContainer](
     [
-        Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2),
-        Field("restarts", lambda item: item.watched.restarts, _locate("restarts"), table_order=2),
-        Field("reason", lambda item: item.watched.reason, _locate("reason"), table_order=2),
-        Field("exit_code", lambda item: item.watched.exit_code, _locate("exit_code"), table_order=2),
+        Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2, doubt=_doubt_state),
+        Field("restarts", lambda item: item.watched.restarts, _locate("restarts"), table_order=2, doubt=_doubt_state),
+        Field("reason", lambda item: item.watched.reason, _locate("reason"), table_order=2, doubt=_doubt_end),
+        Field("exit_code", lambda item: item.watched.exit_code, _locate("exit_code"), table_order=2, doubt=_doubt_end),
         Field(
             "peak_mib",
             lambda item: item.exact_usage.peak_mib,
@@ -143,6 +162,7 @@ CONTAINER = Record[WatchedPodContainer](
             unit="s",
             rule=SAMPLED,
             table_order=2,
+            doubt=_doubt_run_time,
         ),
         Field(
             "throttled_periods",
@@ -155,8 +175,13 @@ CONTAINER = Record[WatchedPodContainer](
     ],
     # The names that the steps stage has.
     extras=[
-        Field("ended", _read_ended, _locate("reason"), rule=NOT_COMPARED),
-        Field("started", lambda item: item.watched.status and item.watched.status.started, _locate("started")),
+        Field("ended", _read_ended, _locate("reason"), rule=NOT_COMPARED, doubt=_doubt_end),
+        Field(
+            "started",
+            lambda item: item.watched.status and item.watched.status.started,
+            _locate("started"),
+            doubt=_doubt_state,
+        ),
         Field(
             "kind",
             lambda item: item.pod.status and item.watched.kind,
@@ -184,11 +209,11 @@ POD = Record[WatchedPod](
     extras=[
         Alias(Field("status_class", lambda pod: pod.qos)),
         Alias(Field("class", lambda pod: pod.qos)),
-        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status),
+        Field("phase", lambda pod: pod.status and pod.status.phase, _locate_status, doubt=_doubt_pod),
         Field("reason", lambda pod: pod.status and pod.status.reason, _locate_status),
         Field("message", lambda pod: pod.message, _locate_status, rule=NOT_COMPARED),
-        Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status),
-        Field("restarts", _count_restarts, _locate_status, rule=NOT_COMPARED),
+        Field("ready", lambda pod: pod.status and pod.status.is_ready, _locate_status, doubt=_doubt_pod),
+        Field("restarts", _count_restarts, _locate_status, rule=NOT_COMPARED, doubt=_doubt_pod),
     ],
     locate=lambda place, name, pod: replace(place, pod=name, title=POD_TITLE),
 )

@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 import itertools
-from types import SimpleNamespace
-from typing import Any
-from unittest.mock import Mock
+import re
 
 import pytest
 
+from lab.claims.judge import judge
 from lab.stages.common.contention import order_pods
 from lab.stages.cpu import stage as cpu
 from tests import captures_helper
 from tests.captures_helper import (
-    EXPERIMENT,
     ROOT,
     Mutant,
     Raw,
@@ -298,20 +296,26 @@ def test_random_order_follows_the_seed_and_both_orders_occur():
     assert order_pods([CTL, EMP], 1, "alternate", 9) == [EMP, CTL]
 
 
-def test_an_invalid_window_is_tried_at_most_three_times(monkeypatch):
-    pod = SimpleNamespace(uid="uid")
-    ran = []
-    answers = {"1-cpu-ctl-1": ["steal"], "1-cpu-ctl-2": []}
+def test_an_unknown_ratio_has_its_cause_in_one_sentence_and_one_note():
+    raw = load("v1.37.1")
+    snapshots(EMP, busy_machine)(raw)
+    cell = captures_helper.cell_of("v1.37.1")
 
-    def window(ctx: Any, label: str, target: Any, neighbour: Any) -> list[str]:
-        ran.append(label)
-        return answers.get(label, ["steal"])
+    judged = judge(cpu.STAGE, cell, raw, captures_helper.claims())
 
-    monkeypatch.setattr(cpu, "_run_window", window)
-    context = Mock(experiment=EXPERIMENT, params={"pairs": 1, "order": "alternate", "tries": cpu.TRIES}, seed=1)
-    context.cluster.node.facts = {"vcpus": "2"}
-    context.ensure_pods = lambda names, **changes: dict.fromkeys(names, pod)
-    context.list_pods.return_value = {}
-    cpu.collect(context)
+    (verdict,) = judged.verdicts
+    pattern = r"ratio was not measured: repetition \d of pod cpu-emp has no valid window, as other work .* cores"
+    assert re.fullmatch(pattern, verdict.reason)
+    assert len(cpu.STAGE.notes(judged.observation, {})) == 1
+    main_table, *_ = cpu.STAGE.tables(judged.observation, {})
+    assert {entry.text for entry in main_table.entries if entry.column == "Received"} == {"unknown"}
 
-    assert ran == ["1-cpu-ctl-1", "1-cpu-ctl-2", "1-cpu-emp-1", "1-cpu-emp-2", "1-cpu-emp-3"]
+
+@pytest.mark.parametrize(("limit", "outcome"), [({}, "UNKNOWN"), ({"max_other_cores": 0.5}, "HELD")])
+def test_a_window_is_judged_by_the_limit_that_it_was_measured_with(limit, outcome):
+    raw = load("v1.37.1")
+    snapshots(EMP, busy_machine)(raw)
+    for label in labels(raw, EMP):
+        edit_json(raw, f"controller-{label}.json", lambda record: record.update(limit))
+
+    assert outcomes(STAGE, "v1.37.1", raw) == {"cpu-equal": outcome}

@@ -9,8 +9,10 @@ import yaml
 from lab.cli import try_limit
 from lab.core.model import Interrupted
 from lab.manifest.pods import make_pod_name
+from lab.observe.starvation import Cause, Starvation
 from lab.stages.limits.search import MOST_ROUNDS
 from lab.stages.limits.state import Standing
+from lab.stages.watch import observation
 from lab.stages.watch.observation import parse
 from tests.stages.limits.simulated_node import (
     NO_LIMIT,
@@ -428,3 +430,29 @@ def test_any_search_ends_within_its_bounds_and_recommends_only_what_worked(answe
         if item.limit_mib != results[0][0]:
             assert item.obstacle or item.limit_mib >= 1.25 * need_mib
             assert item.limit_mib * 2 / 3 < need_mib or item.limit_mib <= 36
+
+
+@pytest.fixture
+def starved_if_unready(monkeypatch):
+    starvation = Starvation(cause=Cause.MACHINE, seconds=12, waited_s=9, ran_s=3, other_cores=1.7)
+
+    def find_delays(listed, *_):
+        return {item.name: starvation for item in listed.containers if item.status.is_running and not item.status.ready}
+
+    monkeypatch.setattr(observation, "find_delays", find_delays)
+
+
+def test_a_round_on_a_starved_node_is_repeated_with_the_same_limit(answer, starved_if_unready):
+    node = make_node(lambda limit_mib: Life(used=lambda second: 150, ready_s=99 if len(node.history) == 2 else 0))
+    code, _ = answer(node)
+
+    assert (code, list_limits(node)) == (0, [64, 128, 256, 256, 192])
+    assert "round 3: web/app with 256Mi: undecided on a starved node; trying again" in node.lines
+
+
+def test_a_node_that_stays_starved_gives_no_limit_and_blames_no_container(answer, starved_if_unready):
+    node = make_node(holds(20, ready_s=99))
+    code, text = answer(node)
+
+    assert (code, list_limits(node)) == (3, [64, 64, 64])
+    assert "cannot tell whether it works, because the node was starved: it ran at 25% of its speed" in text

@@ -32,10 +32,10 @@ stage: steps
 title: The pod keeps its probe and its signal handler
 when: "True"
 predict: >-
-  not steps.start.pods.web.ready and steps.ready.became_ready == ['web']
+  steps.ready.became_ready == ['web']
   and steps.ready.exit_code == 3 and steps.ready.output == 'done' and steps.ready.error_output == ''
   and steps.stop.pods.web.containers.app.log.signal == 'TERM'
-falsify: steps.start.pods.web.ready
+falsify: not steps.ready.pods.web.ready
 ```
 """
 

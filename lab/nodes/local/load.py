@@ -1,0 +1,87 @@
+"""What this machine's CPUs do besides running a local node."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import Counter
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+
+from lab.core.texts import printable
+
+LEAST_NAMED_CORES = 0.05
+
+
+def read_cpu_times() -> str:
+    """Return a ``cpu`` line of /proc/stat for the CPUs that this process may use. Work on others disturbs no node."""
+    return sum_cpu_times(Path("/proc/stat").read_text(), os.sched_getaffinity(0))
+
+
+def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:
+    """Return a ``cpu`` line of /proc/stat for these CPUs. If a container renumbers them, it covers all."""
+    ticks_by_name = {}
+    for line in stat.splitlines():
+        name, *ticks = line.split()
+        ticks_by_name[name] = ticks
+    names = [f"cpu{cpu}" for cpu in cpus]
+    if any(name not in ticks_by_name for name in names):
+        names = ["cpu"]
+    rows = [ticks_by_name[name] for name in names]
+    totals = [sum(map(int, column)) for column in zip(*rows, strict=True)]
+    return " ".join(["cpu", *map(str, totals)])
+
+
+def count_free_cores(vcpus: int) -> int:
+    """Return how many of the CPUs that this process may use are left beside so many virtual ones."""
+    return max(0, len(os.sched_getaffinity(0)) - vcpus)
+
+
+@dataclass(frozen=True, slots=True)
+class BusyProcess:
+    """A process of this machine, and the cores that it uses."""
+
+    name: str
+    pid: int
+    cores: float
+
+
+def find_busiest(seconds: float = 1.0) -> BusyProcess | None:
+    """Watch the processes that share this one's CPUs, except its own. A container hides those of its host."""
+    import psutil
+
+    own = {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))}
+    before_s = _read_cpu_seconds()
+    time.sleep(seconds)
+    used_s = _read_cpu_seconds() - before_s
+    for (pid, name), cpu_s in used_s.most_common():
+        cores = cpu_s / seconds
+        if cores >= LEAST_NAMED_CORES and pid not in own and _shares_cpus(pid):
+            return BusyProcess(name, pid, cores)
+    return None
+
+
+def describe_busiest(process: BusyProcess | None) -> str:
+    """Return a clause that names the process."""
+    if process is None:
+        return "no process that the lab can see accounts for it"
+    return f"the busiest process is {printable(process.name)} (PID {process.pid}, {process.cores:.1f} cores)"
+
+
+def _read_cpu_seconds() -> Counter[tuple[int, str]]:
+    import psutil
+
+    seconds: Counter[tuple[int, str]] = Counter()
+    for process in psutil.process_iter(["name", "cpu_times"]):
+        if times := process.info["cpu_times"]:
+            seconds[process.pid, process.info["name"] or "?"] = times.user + times.system
+    return seconds
+
+
+def _shares_cpus(pid: int) -> bool:
+    # The process may have exited.
+    with suppress(OSError):
+        return not os.sched_getaffinity(pid).isdisjoint(os.sched_getaffinity(0))
+    return False

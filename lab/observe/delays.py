@@ -1,0 +1,59 @@
+"""Decide whether a starved node may have caused a container's failed probes or slow start."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from lab.kubernetes.status import ContainerStatus
+from lab.observe.pods import ListedPod
+from lab.observe.starvation import Starvation, Waits
+from lab.observe.timeline import PROBE_KILL_S, Event, Kind, parse_time
+from lab.rules.statuses import STARTING
+
+_STARTS = (Kind.STARTED, Kind.RESTARTED)
+
+
+def find_delays(pod: ListedPod, events: Sequence[Event], waits: Waits, now_s: float) -> dict[str, Starvation]:
+    """Return the containers whose state at ``now_s`` may be due to the node, with the evidence.
+
+    These are the ones that a probe has killed, and those that are still starting or not ready. A probe that fails on a
+    node with CPU to spare is the container's own failure, whatever happened to its earlier instances.
+    """
+    delays: dict[str, Starvation] = {}
+    for container in pod.containers:
+        own = [event for event in events if event.uid == pod.uid and event.container == container.name]
+        moments = _list_kill_times(own, container.status, now_s)[-1:]
+        if _is_late(pod, container.status):
+            moments.append(now_s)
+        for moment_s in moments:
+            if starvation := _find_before(pod, own, waits, moment_s):
+                delays.setdefault(container.name, starvation)
+    return delays
+
+
+def _list_kill_times(events: Sequence[Event], status: ContainerStatus, now_s: float) -> list[float]:
+    """The kubelet logs a kill before it sends the event, which a starved one may not have done yet."""
+    kinds = [Kind.PROBE_KILL]
+    has_failed_probe = any(event.kind is Kind.PROBE_FAILED for event in events)
+    if has_failed_probe and status.restart_count:
+        kinds.append(Kind.SIGNALLED)
+    return sorted(event.time_s or now_s for event in events if event.kind in kinds)
+
+
+def _is_late(pod: ListedPod, status: ContainerStatus) -> bool:
+    """Return whether a container only needs time. One that waits for a reason, such as a missing Secret, does not."""
+    if status.ready or status.state.terminated or pod.status.is_finished or "nodeName" not in pod.spec:
+        return False
+    waiting = status.state.waiting
+    return waiting is None or waiting.reason in STARTING
+
+
+def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s: float) -> Starvation | None:
+    """Look at the whole life of the instance for a slow start, and at its last seconds for a probe's timeout."""
+    created_s = parse_time(pod.item["metadata"].get("creationTimestamp")) or moment_s
+    starts = [event.time_s for event in events if event.kind in _STARTS and event.time_s]
+    started_s = max((time_s for time_s in starts if time_s < moment_s), default=created_s)
+    # The times of events are rounded down to seconds.
+    end_s = moment_s + 1
+    recent_s = max(started_s, end_s - PROBE_KILL_S)
+    return waits.find(started_s, end_s, pod.uid) or waits.find(recent_s, end_s, pod.uid)

@@ -1,0 +1,44 @@
+"""Warn before a run if this machine is already too busy for one of its stages."""
+
+from __future__ import annotations
+
+import time
+
+from lab.nodes.local import load
+from lab.observe.cpu_times import subtract_cpu_times
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+from lab.stages.common.contention import compute_allowance
+from lab.stages.common.quiet import BUDGET_S, format_budget
+from lab.stages.cpu.stage import STAGE as CPU
+
+SAMPLE_S = 1.0
+
+
+def warn(plan: Plan, lab: Lab) -> None:
+    """Look at this machine for a second if a stage needs it to be quiet."""
+    stages = [stage for stage in plan.stages if stage.quiet]
+    if not stages or not lab.provider.is_local:
+        return
+    stage = min(stages, key=lambda stage: stage.max_other_cores)
+    vcpus = lab.experiment.node.cpus * max(1, len(plan.cpu_sets))
+    allowed = compute_allowance(stage.max_other_cores, load.count_free_cores(vcpus))
+    cores = _measure_cores()
+    if cores <= allowed:
+        return
+    busiest = load.describe_busiest(load.find_busiest(SAMPLE_S))
+    consequence = "Its timings will be UNKNOWN unless that work ends."
+    if stage.name == CPU.name:
+        consequence = f"The run waits up to {format_budget(BUDGET_S)} in all for that work to end."
+    lab.log(
+        f"warning: this machine is too busy for the {stage.name} stage: other work uses {cores:.1f} cores, "
+        f"where {allowed:g} are allowed, and {busiest}. {consequence}"
+    )
+
+
+def _measure_cores() -> float:
+    started_s = time.monotonic()
+    before = load.read_cpu_times()
+    time.sleep(SAMPLE_S)
+    times = subtract_cpu_times(before, load.read_cpu_times())
+    return times.working_s / (time.monotonic() - started_s)

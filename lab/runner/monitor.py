@@ -1,0 +1,132 @@
+"""Watch the conditions of an attempt in one thread: the load, pauses, and programs that the engine makes hang."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import ExitStack, closing, contextmanager
+
+from lab.claims.judge import PAUSES
+from lab.core.model import NodeFault
+from lab.core.signals import defer_signals
+from lab.experiment import Experiment
+from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.nodes.ssh import SshHost
+from lab.nodes.streams import Stream
+from lab.observe.starvation import LOAD_FILE
+from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
+from lab.stages.common.context import StageContext
+from lab.stages.common.contract import Stage
+
+TICK_S = 0.25
+TICKS_PER_SAMPLE = 4
+"""Only the clocks are read at every tick."""
+NODE_SAMPLER = ("python3", "-S", f"{PROJECT_FOLDER}/node-scripts/cpu_waits.py")
+Check = Callable[[], None]
+
+
+def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
+    """Return whether a stage runs a busy neighbour or a busy load, so that its pods are meant to wait for a CPU."""
+    if stage.quiet:
+        return True
+    for name in stage.pods(experiment):
+        if any(load.busy for load in experiment.cases[name].list_loads()):
+            return True
+    return False
+
+
+@contextmanager
+def watch(stage: Stage, context: StageContext) -> Iterator[None]:
+    """Monitor the block, and save what was seen. Raise NodeFault after it if a program hung."""
+    every_tick: list[Check] = []
+    every_sample: list[Check] = []
+    with ExitStack() as stack:
+        every_sample.append(stack.enter_context(_record_load(stage, context)))
+        if stage.measures_time:
+            every_tick.append(stack.enter_context(_record_pauses(context)))
+        if explain_hang := _choose_hang_check(context):
+            every_sample.append(stack.enter_context(_detect_hangs(explain_hang)))
+        stack.enter_context(_repeat(every_tick, every_sample))
+        yield
+
+
+@contextmanager
+def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check]) -> Iterator[None]:
+    done = threading.Event()
+
+    def run() -> None:
+        for tick in itertools.count(1):
+            if done.wait(TICK_S):
+                return
+            for check in every_tick:
+                check()
+            if tick % TICKS_PER_SAMPLE == 0:
+                for check in every_sample:
+                    check()
+
+    thread = threading.Thread(target=run, name="monitor", daemon=True)
+    # The thread inherits the blocked signals, so they keep interrupting the main thread.
+    with defer_signals():
+        thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
+
+
+@contextmanager
+def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
+    """A stage that needs a quiet machine measures the CPU of its pods, so nothing is added to its node."""
+    log = context.load
+    with ExitStack() as stack:
+        if isinstance(context.host, SshHost) and not stage.quiet:
+            stream = stack.enter_context(closing(Stream(context.host, NODE_SAMPLER)))
+            log.read_node_lines = stream.read_lines
+        log.sample()
+        try:
+            yield log.sample
+        finally:
+            log.sample()
+            context.save(LOAD_FILE, log.format())
+
+
+@contextmanager
+def _record_pauses(context: StageContext) -> Iterator[Check]:
+    """Make a pause during the block the attempt's first problem, because it may have caused the other failures."""
+    detector = PauseDetector(context.cluster)
+    try:
+        try:
+            yield detector.sample
+        finally:
+            detector.finish()
+        detector.compare_node_clock()
+    finally:
+        if detector.pauses:
+            context.save(PAUSES, format_pauses(detector.pauses))
+            problem = explain_pauses(detector.pauses)
+            context.problems.insert(0, problem)
+            context.progress(problem)
+
+
+def _choose_hang_check(context: StageContext) -> Callable[[], str] | None:
+    """The lab's own loads touch their memory in order, so only the user's programs are watched."""
+    experiment = context.experiment
+    runs_own_programs = experiment.node.real_images or any(step.exec for step in experiment.steps)
+    return context.cluster.node.explain_hang if runs_own_programs else None
+
+
+@contextmanager
+def _detect_hangs(explain_hang: Callable[[], str]) -> Iterator[Check]:
+    """A pod that hangs looks ready, with constant memory. A probe or a step may have ended it since."""
+    causes: list[str] = []
+
+    def check() -> None:
+        if not causes and (cause := explain_hang()):
+            causes.append(cause)
+
+    yield check
+    check()
+    if causes:
+        raise NodeFault(causes[0])

@@ -1,0 +1,113 @@
+"""The samples of the load on this machine and on the node during an attempt. The runner's monitor takes them."""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from lab.core.model import JSON
+from lab.kubernetes.contract import Cluster
+from lab.nodes.local import load
+from lab.observe.starvation import Starvation, Waits
+
+RECENT_S = 60.0
+"""The period before a timeout in which starvation may explain it."""
+Listener = Callable[[Sequence[JSON]], None]
+
+
+class LoadLog:
+    """``snapshots`` are those of this machine. ``read_node_lines`` returns new output of node-scripts/cpu_waits.py."""
+
+    def __init__(self, cluster: Cluster | None = None, *, asks_for_contention: bool = False) -> None:
+        self.snapshots: list[JSON] = []
+        self.read_node_lines: Callable[[], Sequence[str]] = list
+        self._cluster = cluster
+        self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
+        self._listener: Callable[[], None] = lambda: None
+        self._lock = threading.RLock()
+
+    def sample(self) -> None:
+        """Take a snapshot of this machine, and add the node's new samples. Any thread may call this."""
+        with self._lock:
+            snapshot = self._take_snapshot()
+            self.snapshots.append(snapshot)
+            if "stat" in snapshot:
+                self._add_machine_record(snapshot)
+            for line in self.read_node_lines():
+                # A login script of an SSH host may print other lines.
+                with suppress(ValueError, TypeError, KeyError):
+                    record = json.loads(line)
+                    if record["kind"] == "node":
+                        self._records.append(record)
+            self._listener()
+
+    @contextmanager
+    def record(self, listener: Listener = lambda snapshots: None) -> Iterator[list[JSON]]:
+        """Provide the snapshots that enclose the block. ``listener`` gets them as they grow, and must not block."""
+        taken: list[JSON] = []
+
+        def add() -> None:
+            taken.append(self.snapshots[-1])
+            listener(taken)
+
+        self._listener = add
+        self.sample()
+        try:
+            yield taken
+        finally:
+            with self._lock:
+                self._listener = lambda: taken.append(self.snapshots[-1])
+                self.sample()
+                self._listener = lambda: None
+
+    def format(self) -> str:
+        """Return the raw output that :class:`lab.observe.starvation.Waits` reads."""
+        with self._lock:
+            return "".join(json.dumps(record, separators=(",", ":")) + "\n" for record in self._records)
+
+    def find_recent_starvation(self) -> Starvation | None:
+        """Return the evidence that the node has been starved until now, if there is any."""
+        with self._lock:
+            times = [record["t"] for record in self._records[1:]]
+            waits = Waits.from_records(self._records)
+        if not times:
+            return None
+        return waits.find(max(min(times), max(times) - RECENT_S), max(times))
+
+    def _take_snapshot(self) -> JSON:
+        cluster = self._cluster
+        if cluster is None:
+            return {"wall": time.time(), "control_plane_s": {}, "node_s": None}
+        node = cluster.node
+        snapshot = {"wall": time.time(), "control_plane_s": dict(cluster.plane_cpu_s()), "node_s": node.cpu_s()}
+        if node.controller_address is None:
+            return snapshot
+        return snapshot | {
+            "stat": load.read_cpu_times(),
+            "loadavg": Path("/proc/loadavg").read_text().strip(),
+            "free_cores": load.count_free_cores(int(node.facts["vcpus"])),
+            # This process, and the kubectl commands that it has run.
+            "lab_s": round(sum(os.times()[:4]), 2),
+        }
+
+    def _add_machine_record(self, snapshot: JSON) -> None:
+        assert self._cluster is not None
+        times = self._cluster.node.read_scheduler_times()
+        if times is None:
+            return
+        own_s = (snapshot["node_s"] or 0) + sum(snapshot["control_plane_s"].values()) + snapshot["lab_s"]
+        self._records.append(
+            {
+                "kind": "machine",
+                "t": round(snapshot["wall"], 3),
+                "stat": snapshot["stat"],
+                "ran_s": round(times.ran_s, 3),
+                "waited_s": round(times.waited_s, 3),
+                "own_s": round(own_s, 2),
+            }
+        )

@@ -1,0 +1,108 @@
+"""When a node counts as starved."""
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from lab.core.model import ParseError
+from lab.observe.starvation import LOAD_FILE, Cause, Waits
+from tests.load_helper import format_load, sample_machine
+
+
+def read(records, **header):
+    return Waits.from_raw({LOAD_FILE: format_load(records, **header)})
+
+
+def sample_node(*, idle=0.0, steal=0.0, services=0.0, ran=0.1, waited=0.0, throttled=0):
+    """Return 30 s of a node with one CPU and one pod. The arguments are what each second adds."""
+    records = []
+    for second in range(31):
+        ticks = [round(100 * second * share) for share in (1 - idle - steal, 0, 0, idle, 0, 0, 0, steal)]
+        pod = [round(1e6 * ran * second), round(1e6 * waited * second), throttled * second]
+        record = {"kind": "node", "t": second, "cpus": 1, "stat": f"cpu {' '.join(map(str, ticks))}"}
+        records.append(record | {"services_usec": round(1e6 * services * second), "pods": {"web": pod}})
+    return records
+
+
+def find_cause(records, uid="web", **header):
+    starvation = read(records, **header).find(0, 30, uid)
+    return starvation and starvation.cause
+
+
+def test_a_busy_machine_starves_its_node_only_while_it_is_busy():
+    waits = read(sample_machine(0, 200, lambda time_s: 100 <= time_s < 110))
+
+    assert waits.find(100, 110).describe() == (
+        "the node was starved: it ran at 25% of its speed for 10 s while other work on this machine used 1.8 cores"
+    )
+    assert waits.find(0, 100) is None
+    assert waits.find(0, 110) is None
+    assert waits.find(110, 200) is None
+
+
+def test_a_wait_of_less_than_a_second_explains_nothing():
+    waits = read(sample_machine(0, 10))
+    assert waits.find(3, 4) is None
+    assert waits.find(3, 5) is not None
+
+
+@pytest.mark.parametrize(
+    ("figures", "cause"),
+    [
+        ({}, None),
+        ({"waited": 0.6}, Cause.POD),
+        ({"services": 0.8}, Cause.SERVICES),
+        ({"steal": 0.7}, Cause.HYPERVISOR),
+        ({"services": 0.3}, None),
+        ({"steal": 0.2}, None),
+    ],
+)
+def test_who_waited_for_whom(figures, cause):
+    assert find_cause(sample_node(**figures)) is cause
+
+
+@pytest.mark.parametrize("idle", [0.0, 0.9], ids=["beside busy pods", "alone"])
+def test_a_pods_own_limit_is_no_starvation(idle):
+    assert find_cause(sample_node(idle=idle, ran=0.1, waited=0.9, throttled=10)) is None
+
+
+def test_a_pod_that_uses_the_whole_node_is_not_starved():
+    assert find_cause(sample_node(ran=0.85, waited=0.15, services=0.2)) is None
+
+
+def test_another_pods_wait_is_no_starvation():
+    assert find_cause(sample_node(waited=0.6), uid="db") is None
+
+
+def test_contention_that_the_experiment_asks_for_excuses_no_busy_machine():
+    crowded = sample_node(waited=0.9, services=0.9)
+
+    assert find_cause(crowded, asks_for_contention=True) is None
+    assert find_cause(crowded + sample_machine(0, 30), asks_for_contention=True) is Cause.MACHINE
+
+
+def test_a_kernel_without_pressure_counters_is_read():
+    records = [record | {"services_usec": None, "pods": {"web": [5, None, 0]}} for record in sample_node()]
+    assert find_cause(records) is None
+
+
+def test_an_attempt_without_samples_keeps_its_values():
+    assert Waits.from_raw({}).find(0, 1e10, "web") is None
+
+
+@settings(derandomize=True, max_examples=150, deadline=None)
+@given(st.data())
+def test_damaged_samples_are_read_or_refused(data):
+    text = format_load(sample_machine(0, 3) + sample_node(waited=0.6)[:4])
+    start = data.draw(st.integers(0, len(text)))
+    damaged = (
+        text[:start]
+        + data.draw(st.sampled_from(["", "null", "\n", '"', "-"]))
+        + text[start + data.draw(st.integers(0, 30)) :]
+    )
+    try:
+        waits = Waits.from_raw({LOAD_FILE: damaged})
+    except ParseError:
+        return
+    starvation = waits.find(0, 3, "web")
+    assert starvation is None or starvation.explain().startswith("the node was starved")
