@@ -214,7 +214,7 @@ class Releases:
             record = json.loads((entry / "origin.json").read_text())
             if product is ETCD and record["origin"] == "build":
                 entry = self._rename_debian_etcd(entry)
-        return Binaries(folder=entry, **record)
+        return Binaries(folder=entry, origin=record["origin"], sha256=record["sha256"])
 
     def _select_etcd(self, preferred: str) -> str:
         """Accept another version of etcd from the artifacts, which may have been exported with Debian's."""
@@ -386,12 +386,18 @@ def _write_origin(entry: Path, origin: str, sha256: Mapping[str, str]) -> None:
 
 
 def _find_damaged(entry: Path) -> Path | None:
-    """Return a file of a cache entry that is missing or differs from its recorded hash, if any."""
+    """Return a file of a cache entry that is missing or differs from its recorded hash, or else its damaged record."""
+    file = entry / "origin.json"
     try:
-        record = json.loads((entry / "origin.json").read_bytes())
+        record = json.loads(file.read_bytes())
+        origin = record["origin"]
+        sha256 = record["sha256"]
+        names = [path.name for path in entry.glob("[!.]*") if path != file]
+        if not integrity.is_complete(sha256, names):
+            return file
         # A custom build is linked, not copied. If it is rebuilt during a run, the node's readback says so.
-        if record["origin"] == "own":
+        if origin == "own":
             return None
-        return integrity.find_damaged(entry, record["sha256"])
+        return integrity.find_damaged(entry, sha256)
     except (OSError, ValueError, LookupError, TypeError):
-        return entry / "origin.json"
+        return file

@@ -32,8 +32,24 @@ def verify(folder: Path, path: Path, *, required: bool = False) -> None:
     if expected is None:
         if required:
             raise UsageError(f"{path} has no checksum in {folder / CHECKSUMS}; {EXPORT_ADVICE}")
+        # The format of xz has a checksum of its own.
+        if path.suffix != ".xz" and _has_damaged_list(folder):
+            raise UsageError(f"{folder / CHECKSUMS} is damaged, so {path} cannot be verified; {EXPORT_ADVICE}")
     elif compute_sha256(path) != expected.lower():
         raise UsageError(f"{path} does not match its checksum in {CHECKSUMS}; {EXPORT_ADVICE}")
+
+
+def _has_damaged_list(folder: Path) -> bool:
+    """Report whether the list of checksums is empty, is cut within a line, or has a line without a checksum."""
+    file = folder / CHECKSUMS
+    if not file.exists():
+        return False
+    text = file.read_text(errors="replace")
+    lines = [line for line in text.splitlines() if line.strip() and not line.startswith("#")]
+    if not lines or not all(re.search(r"\b[0-9a-fA-F]{64}\b", line) for line in lines):
+        return True
+    last_name = lines[-1][64:].lstrip(" *")
+    return not text.endswith("\n") and not (folder / last_name).is_file()
 
 
 @contextmanager

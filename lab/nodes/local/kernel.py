@@ -58,7 +58,7 @@ def read_max_cpus() -> int:
 
 def list_missing_features(binary: Path) -> tuple[str, ...]:
     """Return the features in ``node.config`` of which a kernel lacks an option."""
-    result = subprocess.run([binary, "--showconfig"], capture_output=True, text=True, errors="replace", check=False)
+    result = _run_kernel(binary, "--showconfig")
     actual = _parse_config(result.stdout)
     missing = []
     config = (HERE / "node.config").read_text(encoding="utf-8")
@@ -73,11 +73,22 @@ def list_missing_features(binary: Path) -> tuple[str, ...]:
 
 def read_release(binary: Path) -> str:
     """Return what ``uname -r`` prints on a node with this kernel."""
-    result = subprocess.run([binary, "--version"], capture_output=True, text=True, errors="replace", check=False)
+    result = _run_kernel(binary, "--version")
     words = result.stdout.split()
     if result.returncode != 0 or not words:
-        raise NodeError(f"the kernel {binary} does not start: {result.stderr.strip()}")
+        raise _build_start_error(binary, result.stderr.strip() or f"exit status {result.returncode}")
     return words[-1]
+
+
+def _run_kernel(binary: Path, flag: str) -> subprocess.CompletedProcess[str]:
+    try:
+        return subprocess.run([binary, flag], capture_output=True, text=True, errors="replace", check=False)
+    except OSError as error:
+        raise _build_start_error(binary, error.strerror or str(error)) from error
+
+
+def _build_start_error(binary: Path, reason: str) -> NodeError:
+    return NodeError(f"the kernel {binary} does not start: {reason}; if it is damaged, delete it to get a new one")
 
 
 def predict_release() -> str:

@@ -15,7 +15,7 @@ from lab.core.formatting import count
 from lab.core.model import UsageError
 from lab.core.signals import uninterrupted
 from lab.nodes import artifacts as exported
-from lab.nodes import folders, kernel_parameters
+from lab.nodes import folders, integrity, kernel_parameters
 from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
 from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
@@ -110,12 +110,12 @@ class LocalProvider(folders.FolderProvider):
                 self._progress(f"warning: {check.name}: {check.state}")
 
     def _lacks_image(self) -> bool:
-        is_cached = image.cached(self._cache).folder.exists()
+        is_cached = integrity.is_usable(image.cached(self._cache).folder)
         return not is_cached and image.find_archive(self._artifacts) is None
 
     def _lacks_kernel(self) -> bool:
         target, archive = kernel.find(self._cache, self._artifacts)
-        return archive is None and not target.exists()
+        return archive is None and not integrity.is_usable(target)
 
     def builds(self) -> list[tuple[str, float]]:
         """See :class:`lab.nodes.contract.Provider`."""
@@ -147,7 +147,7 @@ class LocalProvider(folders.FolderProvider):
 
     def _ensure_kernel(self) -> Path:
         target, archive = kernel.find(self._cache, self._artifacts)
-        if archive and not target.exists():
+        if archive and not integrity.is_usable(target):
             exported.verify(archive.parent, archive)
         return kernel.ensure(self._cache, self._artifacts, self._progress)
 
@@ -282,7 +282,7 @@ class LocalProvider(folders.FolderProvider):
             return [pending, mappings.check_limit(kernel.predict_release(), memory_mib)]
         binary, _ = kernel.find(self._cache, self._artifacts)
         # One that is not unpacked yet is checked before the first boot. The name of an export has its release.
-        if binary.exists():
+        if integrity.is_usable(binary):
             warnings = self._check_kernel()
             release = self.describe_own_kernel()
         else:
