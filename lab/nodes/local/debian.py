@@ -7,6 +7,7 @@ import re
 import shutil
 import signal
 import subprocess
+import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
@@ -24,8 +25,10 @@ TESTED = {
 """The tested package versions. Update them together with SNAPSHOT and docs/install.md."""
 SNAPSHOT = "http://snapshot.debian.org/archive/debian/20261030T120000Z"
 """The archive that has the tested versions. The server resolves a time to the last snapshot before it."""
-PROBE = ("/usr/lib/apt/apt-helper", "-o", "Acquire::Retries=0", "-o", "Acquire::http::Timeout=5", "download-file")
-"""Downloads one file with APT's proxy settings and credentials, and gives up quickly."""
+PROBE = ("/usr/lib/apt/apt-helper", "-o", "Acquire::Retries=2", "-o", "Acquire::http::Timeout=15", "download-file")
+"""Downloads one file with APT's proxy settings and credentials. APT retries a timeout, 429 and 5xx, but not 404."""
+SNAPSHOT_RETRY_S = 20.0
+"""The pause before the second download from a snapshot that has answered the probe."""
 PUBLIC_MIRROR = "http://deb.debian.org/debian"
 KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
 APT_TOOLS = {KEYRING: "debian-archive-keyring"}
@@ -107,20 +110,30 @@ def format_source(address: str) -> str:
 
 
 def run_with_source(argv: Sequence[str], folder: Path, log: Path, progress: Callable[[str], None]) -> None:
-    """Run a tool in ``folder`` whose last argument is a sources.list entry: the snapshot, or else the mirror.
-
-    The snapshot server limits request rates, so it can also fail after it has answered the probe.
-    """
+    """Run a tool in ``folder`` whose last argument is a sources.list entry: the snapshot, or else the mirror."""
     current = mirror()
     if snapshot := find_snapshot():
         try:
-            release = folder.absolute() / "Release"
-            run_tool([*PROBE, f"{snapshot}/dists/{SUITE}/Release", str(release)], log)
-            run_tool([*argv, format_source(snapshot)], log, cwd=folder)
+            _run_with_snapshot(argv, snapshot, folder, log, progress)
             return
         except NodeError:
             progress(f"the Debian snapshot with the tested packages failed; using the current archive (log: {log})")
     run_tool([*argv, format_source(current)], log, cwd=folder)
+
+
+def _run_with_snapshot(
+    argv: Sequence[str], snapshot: str, folder: Path, log: Path, progress: Callable[[str], None]
+) -> None:
+    """The snapshot server limits request rates, so it can also fail after it has answered the probe."""
+    release = folder.absolute() / "Release"
+    run_tool([*PROBE, f"{snapshot}/dists/{SUITE}/Release", str(release)], log)
+    command = [*argv, format_source(snapshot)]
+    try:
+        run_tool(command, log, cwd=folder)
+    except NodeError:
+        progress(f"the download from the Debian snapshot failed; retrying in {SNAPSHOT_RETRY_S:g} s")
+        time.sleep(SNAPSHOT_RETRY_S)
+        run_tool(command, log, cwd=folder)
 
 
 def fetch_package(name: str, folder: Path, log: Path, progress: Callable[[str], None] = lambda _: None) -> Path:

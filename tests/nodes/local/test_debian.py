@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import re
 import shutil
 import subprocess
 import threading
@@ -130,25 +131,54 @@ def test_the_snapshot_is_preferred_and_the_mirror_is_the_fallback(tmp_path, monk
     write_archive(tmp_path / "mirror", "2")
     if missing:
         (tmp_path / "snapshot" / missing).unlink()
-    monkeypatch.setattr(debian, "format_source", lambda url: f"deb [trusted=yes] {url} {debian.SUITE} main")
     messages = []
 
-    with ThreadingHTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=tmp_path)) as server:
+    package = fetch_from_server(SimpleHTTPRequestHandler, tmp_path, monkeypatch, messages.append)
+
+    assert package.name == f"demo_{version}_all.deb"
+    if missing:
+        assert "using the current archive" in messages[-1]
+    else:
+        assert messages == []
+
+
+@pytest.mark.skipif(not shutil.which("apt-get"), reason="needs APT")
+@pytest.mark.parametrize(
+    ("file", "faults"), [("/Release", [429]), ("/Release", [503, 502]), ("/Release", ["slow"]), ("/demo.deb", [403])]
+)
+def test_a_busy_snapshot_server_is_tried_again(tmp_path, monkeypatch, file, faults):
+    write_archive(tmp_path / "snapshot", "1")
+    write_archive(tmp_path / "mirror", "2")
+    monkeypatch.setattr(debian, "PROBE", [re.sub(r"Timeout=\d+", "Timeout=1", word) for word in debian.PROBE])
+    # APT itself reconnects once after a timeout.
+    pending = faults * 2 if faults == ["slow"] else list(faults)
+
+    class Busy(SimpleHTTPRequestHandler):
+        def do_GET(self):
+            if not (pending and self.path.endswith(file)):
+                super().do_GET()
+            elif (fault := pending.pop()) == "slow":
+                self.rfile.read()
+            else:
+                self.send_error(fault)
+
+    package = fetch_from_server(Busy, tmp_path, monkeypatch, print)
+
+    assert (package.name, pending) == ("demo_1_all.deb", [])
+
+
+def fetch_from_server(handler, tmp_path, monkeypatch, progress):
+    monkeypatch.setattr(debian, "format_source", lambda url: f"deb [trusted=yes] {url} {debian.SUITE} main")
+    monkeypatch.setattr(debian, "SNAPSHOT_RETRY_S", 0)
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(handler, directory=tmp_path)) as server:
         threading.Thread(target=server.serve_forever).start()
         for name in ("snapshot", "mirror"):
             monkeypatch.setenv(f"LAB_DEBIAN_{name.upper()}", f"http://127.0.0.1:{server.server_port}/{name}")
         monkeypatch.setenv("no_proxy", "127.0.0.1")
         try:
-            package = debian.fetch_package("demo", tmp_path, tmp_path / "log", messages.append)
+            return debian.fetch_package("demo", tmp_path, tmp_path / "log", progress)
         finally:
             server.shutdown()
-
-    assert package.name == f"demo_{version}_all.deb"
-    if missing:
-        (message,) = messages
-        assert "using the current archive" in message
-    else:
-        assert messages == []
 
 
 def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
