@@ -39,6 +39,7 @@ def fetch(
     if to:
         _create_folder(to)
     kubernetes = Kubernetes(cache=get_cache_folder(), artifacts=artifacts, node_scripts={}, progress=console.say)
+    provider.replace_unpatched_kernel()
     with console.progress_display.live(fork=True):
         build_missing(cells, kubernetes, provider, console.say, console.progress_display, with_addons=True)
     for cell in cells:

@@ -42,6 +42,8 @@ KERNEL_BUILD_CPU_S = 430.0
 PROGRESS_S = 30.0
 KUBE_PROXY_MODULES = "the netfilter modules of kube-proxy"
 """One of the features in ``node.config``."""
+UNPATCHED_SUFFIX = "-unpatched"
+UNPATCHED_EFFECT = "nodes use up to twice the CPU time, and large programs can hang or crash"
 
 
 def describe_build_time() -> str:
@@ -100,7 +102,7 @@ def predict_release() -> str:
 def _name_build(*, is_patched: bool) -> str:
     """Return the suffix of the kernel's release."""
     name = f"-node-lab-{_hash_recipe()[:8]}"
-    return name if is_patched else f"{name}-unpatched"
+    return name if is_patched else name + UNPATCHED_SUFFIX
 
 
 def _hash_recipe() -> str:
@@ -133,23 +135,52 @@ def ensure(cache: Path, artifacts: Path | None, progress: Callable[[str], None])
     target.parent.mkdir(parents=True, exist_ok=True)
     with filelock.FileLock(f"{target}.lock"):
         integrity.discard_if_damaged(target, progress)
-        if target.exists():
-            return target
-        with tempfile.TemporaryDirectory(dir=target.parent) as name:
-            binary = Path(name, "linux")
-            if source is None:
-                version = _build(binary, target.with_name(f"{target.name}.log"), progress)
-                locate_packages(target).write_text(f"linux-source\t{version}\n")
-            else:
-                with lzma.open(source) as archive, binary.open("wb") as out:
-                    shutil.copyfileobj(archive, out)
-            binary.chmod(0o755)
-            binary.rename(target)
-        integrity.record_checksums(target)
+        if not target.exists():
+            _store(target, source, progress, needs_patch=False)
     return target
 
 
-def _build(target: Path, log: Path, progress: Callable[[str], None]) -> str:
+def is_built_unpatched(cache: Path) -> bool:
+    """Report whether this version of the lab has built a kernel without ``kernel.patch`` into the cache."""
+    built, _ = find(cache, None)
+    return integrity.is_usable(built) and read_release(built).endswith(UNPATCHED_SUFFIX)
+
+
+def replace_unpatched(cache: Path, progress: Callable[[str], None]) -> None:
+    """Build an unpatched kernel again. It stays in the cache unless the new one has the patch."""
+    import filelock
+
+    if not is_built_unpatched(cache):
+        return
+    target, _ = find(cache, None)
+    with filelock.FileLock(f"{target}.lock"):
+        # Another process may have replaced it while this one waited for the lock.
+        if not is_built_unpatched(cache):
+            return
+        progress("the cached kernel lacks kernel.patch; building it again")
+        try:
+            _store(target, None, progress, needs_patch=True)
+        except (NodeError, UsageError) as error:
+            progress(f"warning: the unpatched kernel stays in use: {error}")
+
+
+def _store(target: Path, source: Path | None, progress: Callable[[str], None], *, needs_patch: bool) -> None:
+    """Unpack or build a kernel, and move it to ``target`` once it is complete. Nodes that run keep the previous one."""
+    with tempfile.TemporaryDirectory(dir=target.parent) as name:
+        binary = Path(name, "linux")
+        if source is None:
+            log = target.with_name(f"{target.name}.log")
+            version = _build(binary, log, progress, needs_patch=needs_patch)
+            locate_packages(target).write_text(f"linux-source\t{version}\n")
+        else:
+            with lzma.open(source) as archive, binary.open("wb") as out:
+                shutil.copyfileobj(archive, out)
+        binary.chmod(0o755)
+        binary.rename(target)
+    integrity.record_checksums(target)
+
+
+def _build(target: Path, log: Path, progress: Callable[[str], None], *, needs_patch: bool) -> str:
     """Build the kernel and return the version of its source package."""
     if missing := find_missing_packages(TOOLS):
         raise UsageError(
@@ -166,10 +197,12 @@ def _build(target: Path, log: Path, progress: Callable[[str], None]) -> str:
         package = fetch_package("linux-source", folder, log, progress)
         _run_step(folder, log, "unpack", package)
         if problem := _prepare_patched(folder, log):
+            if needs_patch:
+                advice = "set LAB_DEBIAN_SNAPSHOT to an archive with the tested source, or update the lab"
+                raise NodeError(f"kernel.patch {problem} ({package.name}); {advice} (log: {log})")
             _configure(folder, log, is_patched=False)
             _run_step(folder, log, "prepare")
-            effect = "nodes use up to twice the CPU time, and large programs can hang or crash"
-            progress(f"warning: kernel.patch {problem}; without it, {effect} (log: {log})")
+            progress(f"warning: kernel.patch {problem}; without it, {UNPATCHED_EFFECT} (log: {log})")
         with _report_progress(log, progress):
             _run_step(folder, log, "compile", target.absolute())
     # APT names the file NAME_VERSION_ARCHITECTURE.deb.

@@ -134,8 +134,16 @@ class LocalProvider(folders.FolderProvider):
             self._ensure_kernel()
         self._warn([*self._check_versions(), *self._check_kernel()])
 
+    def replace_unpatched_kernel(self) -> None:
+        """Build the kernel again if its last build had to leave out the patch."""
+        if self._uses_user_mode():
+            kernel.replace_unpatched(self._cache, self._progress)
+
     def _check_kernel(self) -> list[Check]:
-        """Return a warning if a kernel from the artifacts is older than this version's recipe."""
+        """Return a warning if the kernel is unpatched, or is from the artifacts and older than the recipe."""
+        if self._uses_user_mode() and kernel.is_built_unpatched(self._cache):
+            state = f"it lacks kernel.patch, so {kernel.UNPATCHED_EFFECT}; `lab fetch VERSIONS` builds it again"
+            return [Check("kernel", state, is_warning=True)]
         missing = self.list_missing_features()
         if not missing:
             return []

@@ -3,11 +3,16 @@
 import re
 import shutil
 import subprocess
+from unittest.mock import Mock
 
 import pytest
 
+from lab.cli.main import main
 from lab.core.model import NodeError, UsageError
+from lab.nodes import integrity
+from lab.nodes.contract import NodeOptions
 from lab.nodes.local import debian, kernel
+from lab.nodes.local.provider import LocalProvider
 
 needs_tools = pytest.mark.skipif(
     not all(map(shutil.which, ["dpkg-deb", "gcc", "make", "patch", "xz"])), reason="needs the kernel's build tools"
@@ -161,3 +166,60 @@ def test_a_build_starts_a_new_log(tmp_path, monkeypatch):
     with pytest.raises(NodeError, match="no mirror"):
         kernel.ensure(tmp_path, None, print)
     assert not log.exists()
+
+
+def cache_kernel(cache, release):
+    binary, _ = kernel.find(cache, None)
+    write_files(binary.parent, {binary.name: f"#!/bin/sh\necho {release}\n"})
+    binary.chmod(0o755)
+    integrity.record_checksums(binary)
+    return binary
+
+
+@pytest.fixture
+def fetch(tmp_path, monkeypatch):
+    """Run `lab fetch` for the kernel alone."""
+    monkeypatch.setenv("LAB_CACHE", str(tmp_path))
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setattr("lab.runner.cells.make_cells", lambda *_: ())
+    monkeypatch.setattr("lab.runner.prebuild.build_missing", Mock())
+    monkeypatch.setattr(LocalProvider, "require_ready", Mock())
+    monkeypatch.setattr(LocalProvider, "prepare", Mock())
+    return lambda: main(["fetch", "v1.37.1"])
+
+
+@needs_tools
+def test_fetch_replaces_an_unpatched_kernel(tmp_path, recipe, fetch):
+    (recipe / "kernel.patch").write_text(f"--- a/main.c\n+++ b/main.c\n@@ -1 +1 @@\n-{ORIGINAL}\n+{PATCHED}\n")
+    binary = cache_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched")
+
+    assert fetch() == 0
+
+    assert subprocess.run([binary], check=False).returncode == 2
+    assert integrity.is_usable(binary)
+
+
+@needs_tools
+@pytest.mark.parametrize("cause", ["no longer applies", "no mirror"])
+def test_fetch_keeps_an_unpatched_kernel_that_it_cannot_improve(tmp_path, recipe, fetch, monkeypatch, capsys, cause):
+    if cause == "no mirror":
+        monkeypatch.setattr(kernel, "fetch_package", Mock(side_effect=NodeError(cause)))
+    cache_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched")
+
+    assert fetch() == 0
+
+    assert re.search(f"the unpatched kernel stays in use: .*{cause}", capsys.readouterr().err)
+    assert kernel.is_built_unpatched(tmp_path)
+
+
+def test_fetch_does_not_build_a_patched_kernel_again(tmp_path, fetch, monkeypatch):
+    monkeypatch.setattr(kernel, "fetch_package", lambda *_: pytest.fail("the source was downloaded"))
+    cache_kernel(tmp_path, kernel.predict_release())
+    assert fetch() == 0
+
+
+def test_the_checks_say_how_to_replace_an_unpatched_kernel(tmp_path, monkeypatch):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    cache_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched")
+    checks = LocalProvider(tmp_path, None, NodeOptions(), print).checks()
+    assert any(check.is_warning and "`lab fetch VERSIONS`" in check.state for check in checks)
