@@ -112,6 +112,10 @@ class TerminalDisplay(Display):
         """See :class:`lab.core.progress.Display`."""
         self._print_line(f"error: {text}")
 
+    def notify(self, text: str) -> None:
+        """See :class:`lab.core.progress.Display`."""
+        self._print_line(text)
+
     def end_with(self, text: str) -> None:
         """See :class:`lab.core.progress.Display`."""
         self._closing_line = text

@@ -27,6 +27,10 @@ class Display:
         """Show an error after which the run continues, even if progress is switched off."""
         print(text, file=sys.stderr)
 
+    def notify(self, text: str) -> None:
+        """Answer an action of the user, even if progress is switched off."""
+        print(text, file=sys.stderr)
+
     def end_with(self, text: str) -> None:
         """Show a line after all other output of the command. Only the main process may call this."""
 

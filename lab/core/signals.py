@@ -1,12 +1,19 @@
-"""Signal handling: the first signal raises an exception, and later ones are ignored so that cleanup can finish."""
+"""Signal handling: the first signal raises an exception, and later ones cannot abort the cleanup.
+
+The first signal also starts a grace period. When it is over, commands on nodes fail at once, so that no ``finally``
+block waits for a silent node. It does not limit an :func:`uninterrupted` block, such as the deletion of that node.
+"""
 
 from __future__ import annotations
 
+import math
 import signal
 import threading
+import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, wait
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
 
@@ -14,8 +21,24 @@ from lab.core.model import Interrupted
 
 SIGNALS = tuple(getattr(signal, name) for name in ("SIGINT", "SIGTERM", "SIGHUP") if hasattr(signal, name))
 WAKE_UP_S = 0.2
+GRACE_S = 3.0
 
 T = TypeVar("T")
+
+
+@dataclass(slots=True)
+class _Grace:
+    """``end_s`` is on the monotonic clock, and infinite unless a signal has interrupted this process."""
+
+    end_s: float = math.inf
+
+
+_grace = _Grace()
+
+
+def compute_grace_s() -> float:
+    """Return the seconds that are left of the grace period: 0 if it is over, and infinity if none has begun."""
+    return max(0.0, _grace.end_s - time.monotonic())
 
 
 @contextmanager
@@ -24,6 +47,7 @@ def interrupt_on_signal() -> Iterator[None]:
 
     def stop(number: int, _frame: FrameType | None) -> None:
         ignore_signals()
+        _grace.end_s = time.monotonic() + GRACE_S
         raise Interrupted(f"stopped by {signal.Signals(number).name}")
 
     previous = {number: signal.signal(number, stop) for number in _list_handled()}
@@ -32,6 +56,7 @@ def interrupt_on_signal() -> Iterator[None]:
             signal.pthread_sigmask(signal.SIG_UNBLOCK, SIGNALS)
         yield
     finally:
+        _grace.end_s = math.inf
         for number, handler in previous.items():
             signal.signal(number, handler)
 
@@ -70,12 +95,28 @@ def defer_signals() -> Iterator[None]:
 
 @contextmanager
 def uninterrupted(progress: Callable[[str], None]) -> Iterator[None]:
-    """Protect a cleanup: SIGINT, SIGTERM and SIGHUP only print a notice, and a failure to print it is ignored."""
+    """Protect a cleanup from signals and from the grace period.
+
+    After an interruption, signals print nothing here: the main process of a run sends one itself, and answers the user.
+    """
+    grace_end_s = _grace.end_s
+    is_interrupted = grace_end_s < math.inf
+    with nullcontext() if is_interrupted else answer_signals(progress, "waiting for cleanup to finish"):
+        _grace.end_s = math.inf
+        try:
+            yield
+        finally:
+            _grace.end_s = grace_end_s
+
+
+@contextmanager
+def answer_signals(progress: Callable[[str], None], reason: str) -> Iterator[None]:
+    """During the block, SIGINT, SIGTERM and SIGHUP only print the reason, and a failure to print it is ignored."""
 
     def notify(number: int, _frame: FrameType | None) -> None:
         # An exception here would be raised inside the cleanup. rich turns a broken pipe into SystemExit.
         with suppress(BaseException):
-            progress(f"{signal.Signals(number).name}: waiting for cleanup to finish")
+            progress(f"{signal.Signals(number).name}: {reason}")
 
     # Signals interrupt only the main thread, and only it may set handlers.
     signals = SIGNALS if threading.current_thread() is threading.main_thread() else ()

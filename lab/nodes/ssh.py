@@ -13,14 +13,14 @@ import shlex
 import socket
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from lab.core.model import NodeError, TransportError, WaitTimeout, register_secret
-from lab.core.signals import wait_for_result
+from lab.core.signals import WAKE_UP_S, compute_grace_s, wait_for_result
 from lab.nodes.host import UNPACK, Command, Completed, Deadline, compute_sha256, finish_command, pack, wait_until
 
 if TYPE_CHECKING:
@@ -129,11 +129,16 @@ def _build_client(address: Address) -> paramiko.SSHClient:
     return client
 
 
-def _log_in(client: paramiko.SSHClient, address: Address) -> None:
-    keys = [str(address.identity)] if address.identity else address.other_identities
-    sock = socket.create_connection((address.host, address.port), CONNECT_S)
+def _open_socket(address: Address) -> socket.socket:
+    timeout_s = min(CONNECT_S, compute_grace_s())
+    sock = socket.create_connection((address.host, address.port), timeout_s)
     if hasattr(socket, "TCP_USER_TIMEOUT"):
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, TCP_TIMEOUT_S * 1000)
+    return sock
+
+
+def _log_in(client: paramiko.SSHClient, address: Address, sock: socket.socket) -> None:
+    keys = [str(address.identity)] if address.identity else address.other_identities
     client.connect(
         # With a socket, the name and port only select the host key.
         address.host_key_alias or address.host,
@@ -178,6 +183,7 @@ class SshHost:
         self._sudo = ("sudo", "-n", "--") if become else ()
         self._wait_booted = wait_booted
         self._client: paramiko.SSHClient | None = None
+        self._socket: socket.socket | None = None
         self._connecting = threading.Lock()
 
     def connect(self) -> None:
@@ -191,7 +197,8 @@ class SshHost:
         address = self.address
         client = _build_client(address)
         try:
-            _log_in(client, address)
+            self._socket = _open_socket(address)
+            _log_in(client, address, self._socket)
             self._client = client
             self._get_transport().set_keepalive(10)
         except paramiko.BadHostKeyException as error:
@@ -224,9 +231,13 @@ class SshHost:
             self._client = None
 
     def run(self, command: Command) -> Completed:
-        """Run a command. A ``repeatable`` command is retried after a lost connection."""
+        """Run a command. A ``repeatable`` command is retried after a lost connection.
+
+        After Ctrl-C, nothing is retried, and every command ends with the grace period of :mod:`lab.core.signals`.
+        """
         started = time.monotonic()
-        status, out, err = self._run_with_retries(command)
+        with self._disconnect_after_grace():
+            status, out, err = self._run_with_retries(command)
         return finish_command(self.name, command, started, status, out, err)
 
     def put(self, files: Mapping[str, Path], *, mode: int = 0o644, timeout_s: float = 300.0) -> None:
@@ -250,6 +261,25 @@ class SshHost:
             digests[target] = digest
         return digests
 
+    @contextlib.contextmanager
+    def _disconnect_after_grace(self) -> Iterator[None]:
+        """Shut the socket down once the grace period is over. That ends every wait of paramiko, even a write."""
+        if compute_grace_s() == 0:
+            raise TransportError(f"{self.name}: no further commands are sent, because the run was interrupted")
+        done = threading.Event()
+
+        def watch() -> None:
+            while not done.wait(WAKE_UP_S):
+                if compute_grace_s() == 0 and self._socket is not None:
+                    with contextlib.suppress(OSError):
+                        self._socket.shutdown(socket.SHUT_RDWR)
+
+        try:
+            threading.Thread(target=watch, daemon=True).start()
+            yield
+        finally:
+            done.set()
+
     def _run_with_retries(self, command: Command) -> tuple[int, bytes, bytes]:
         if not command.repeatable:
             return self._run_once(command)
@@ -257,6 +287,8 @@ class SshHost:
             try:
                 return self._run_once(command)
             except TransportError as error:
+                if compute_grace_s() < math.inf:
+                    raise
                 log.info("%s; retrying", error)
                 time.sleep(delay_s)
         return self._run_once(command)
@@ -329,12 +361,13 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, byte
     Uses threads because select() on a channel can hang: paramiko 5.1 loses wake-ups when both streams are busy.
     """
     # The channel closes first, which always unblocks the reader threads.
-    with ThreadPoolExecutor(2) as readers, contextlib.closing(channel):
+    with ThreadPoolExecutor(2) as readers, _closing(channel):
         out = readers.submit(channel.makefile("rb").read)
         err = readers.submit(channel.makefile_stderr("rb").read)
         # A command may exit without reading all of its input.
-        with contextlib.suppress(OSError), channel.makefile_stdin("wb") as file:
-            file.write(stdin)
+        with contextlib.suppress(OSError):
+            channel.sendall(stdin)
+            channel.shutdown_write()
         stdout = wait_for_result(out)
         stderr = wait_for_result(err)
         status = channel.recv_exit_status()
@@ -342,3 +375,15 @@ def _exchange(channel: paramiko.Channel, stdin: bytes) -> tuple[int, bytes, byte
             # The connection was lost after the exit status arrived.
             status = -1
         return status, stdout, stderr
+
+
+@contextlib.contextmanager
+def _closing(channel: paramiko.Channel) -> Iterator[None]:
+    """Close a channel after the block. A lost connection must not replace the interruption that ended the block."""
+    import paramiko
+
+    try:
+        yield
+    finally:
+        with contextlib.suppress(paramiko.SSHException, OSError, EOFError):
+            channel.close()

@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.core.model import Cell, LabError, NodeError, NodeFault, TransportError
-from lab.core.signals import ignore_signals
+from lab.core.signals import ignore_signals, uninterrupted
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
@@ -55,7 +55,8 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
             # Nothing may interrupt the hand-over or the deletion.
             ignore_signals()
             if run.should_keep_node():
-                _keep_node(node, run, on_kept)
+                with uninterrupted(run.log):
+                    _keep_node(node, run, on_kept)
 
 
 @contextmanager

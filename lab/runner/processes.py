@@ -12,7 +12,7 @@ from multiprocessing import connection
 from lab.core.children import Child
 from lab.core.files import explain_os_error
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, Interrupted, LabError, NodeError, ProviderRefusal
-from lab.core.signals import interrupt_on_signal
+from lab.core.signals import answer_signals, interrupt_on_signal
 from lab.runner import cores, keeping
 from lab.runner.lab import Lab
 from lab.runner.lifecycle import measure_cell
@@ -60,7 +60,8 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
                 if result.refusal:
                     waiting.clear()
     except BaseException:
-        exits += _stop_all(running)
+        with answer_signals(lab.display.notify, _explain_waiting(plan, lab)):
+            exits += _stop_all(running)
         # A leaked node may cost money, so this error takes precedence over the interruption.
         if any(_has_leaked(result) for result in exits):
             raise CleanupError("some resources were left behind (see above); run `lab gc` to delete them") from None
@@ -130,6 +131,14 @@ def _read_exit(child: Child[CellExit], cell: Cell, lab: Lab) -> CellExit:
     _report_leak(cell, "its process ended unexpectedly; run `lab gc` to delete its node", lab)
     was_killed = (child.process.exitcode or 0) < 0
     return CellExit(NodeError.exit_code if was_killed else EXIT_BUG)
+
+
+def _explain_waiting(plan: Plan, lab: Lab) -> str:
+    """Return the answer to a second Ctrl-C."""
+    goal = "deleted" if plan.keep == "never" else "deleted or handed over"
+    price = lab.provider.hourly_price()
+    harm = f"each would go on costing ${price:.3f} an hour" if price else "they would go on running"
+    return f"the lab continues until its nodes are {goal}, because {harm}. If you kill it, run `lab gc`"
 
 
 def _stop_all(children: Collection[Child[CellExit]]) -> list[CellExit]:

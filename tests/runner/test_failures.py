@@ -2,6 +2,7 @@
 
 import os
 import signal
+import time
 from dataclasses import replace
 from decimal import Decimal
 from unittest.mock import Mock
@@ -15,10 +16,12 @@ from lab.core.model import (
     EXIT_NODE,
     EXIT_OK,
     CleanupError,
+    Interrupted,
     NodeError,
     NodeFault,
     TransportError,
 )
+from lab.core.signals import compute_grace_s, interrupt_on_signal
 from lab.kubernetes.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
@@ -241,3 +244,42 @@ def test_a_stage_that_has_passed_its_checkpoint_is_stored_as_failed(lab, end, sa
 def test_an_attempt_records_the_revision_that_measured_it(lab):
     run(plan(replaying("class")), lab)
     assert [find_revision(attempt) for attempt in lab.store.attempts()] == [CURRENT]
+
+
+@pytest.mark.parametrize(("price", "reason"), [("0", "go on running"), ("0.03571", "$0.036 an hour")])
+def test_a_second_ctrl_c_says_why_the_lab_goes_on(lab, notes, price, reason):
+    answers = []
+
+    def answer(text):
+        answers.append(text)
+        notes.add("answered")
+
+    def interrupt_the_run():
+        os.kill(os.getppid(), signal.SIGINT)
+        time.sleep(20)
+
+    def interrupt_again():
+        os.kill(os.getppid(), signal.SIGINT)
+        notes.wait_for("answered", 1)
+
+    lab.provider.price = Decimal(price)
+    lab.provider.removing = interrupt_again
+    lab.display.notify = answer
+
+    with pytest.raises(Interrupted), interrupt_on_signal():
+        run(plan(replaying("class", interrupt_the_run)), lab)
+
+    assert notes.read() == ["made", "answered", "gone"]
+    assert reason in answers[0]
+    assert "`lab gc`" in answers[0]
+
+
+def test_the_grace_period_after_ctrl_c_does_not_limit_the_hand_over(lab, notes):
+    install = lab.kubernetes.install
+
+    def extend(**_):
+        notes.add(str(compute_grace_s()))
+
+    lab.kubernetes.install = lambda *args, **kwargs: replace(install(*args, **kwargs), extend=extend)
+    run(plan(replaying("class", interrupt), keep="always"), lab)
+    assert notes.read() == ["made", "inf", "kept"]
