@@ -22,13 +22,18 @@ def find_delays(pod: ListedPod, events: Sequence[Event], waits: Waits, now_s: fl
     delays: dict[str, Starvation] = {}
     for container in pod.containers:
         own = [event for event in events if event.uid == pod.uid and event.container == container.name]
-        moments = _list_kill_times(own, container.status, now_s)[-1:]
-        if _is_late(pod, container.status):
-            moments.append(now_s)
-        for moment_s in moments:
-            if starvation := _find_before(pod, own, waits, moment_s):
-                delays.setdefault(container.name, starvation)
+        kills = _list_kill_times(own, container.status, now_s)
+        if not kills and not _is_late(pod, container.status):
+            continue
+        if starvation := _find_before(pod, own, waits, kills[-1] if kills else now_s):
+            delays[container.name] = starvation
     return delays
+
+
+def was_killed_by_probe(events: Sequence[Event]) -> bool:
+    """Return whether a container's events have such a kill. Without one, its exits are its own."""
+    kinds = {event.kind for event in events}
+    return Kind.PROBE_KILL in kinds or {Kind.PROBE_FAILED, Kind.SIGNALLED} <= kinds
 
 
 def _list_kill_times(events: Sequence[Event], status: ContainerStatus, now_s: float) -> list[float]:
@@ -56,4 +61,7 @@ def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s
     # The times of events are rounded down to seconds.
     end_s = moment_s + 1
     recent_s = max(started_s, end_s - PROBE_KILL_S)
-    return waits.find(started_s, end_s, pod.uid) or waits.find(recent_s, end_s, pod.uid)
+    # A program that catches up afterwards would hide a starved start in the figures of its whole life.
+    middle_s = (started_s + end_s) / 2
+    whole = waits.find(started_s, end_s, pod.uid)
+    return whole or waits.find(recent_s, end_s, pod.uid) or waits.find_outside(started_s, middle_s)

@@ -30,6 +30,8 @@ SERVICES_SHARE = 0.5
 """The kubelet and the runtime always wait a little for each other, so they must wait for this share of a period."""
 MOST_IDLE = 0.1
 """A node whose CPUs are idle for a larger share has room for its pods."""
+LEAST_OTHER_CORES = 0.1
+"""Less other work than this does not explain the waits of a local node."""
 PERIOD_S = 0.1
 """The period of a CPU limit."""
 
@@ -84,6 +86,8 @@ class Starvation:
             return "run fewer pods, or give the node more CPUs with --node-cpus or `cpus` under [node]"
         if self.cause is Cause.HYPERVISOR:
             return "measure again, or use a machine with dedicated CPUs"
+        if self.other_cores < LEAST_OTHER_CORES:
+            return "this machine has too few CPUs for the node, so run fewer pods or give the node fewer CPUs"
         return "measure again when this machine is quieter, or one version at a time"
 
     def explain(self) -> str:

@@ -106,3 +106,8 @@ def test_damaged_samples_are_read_or_refused(data):
         return
     starvation = waits.find(0, 3, "web")
     assert starvation is None or starvation.explain().startswith("the node was starved")
+
+
+def test_a_node_that_starves_itself_is_not_told_to_wait_for_other_work():
+    records = [record | {"own_s": 2.0 * record["t"]} for record in sample_machine(0, 30)]
+    assert "too few CPUs for the node" in read(records).find(0, 30).advise()

@@ -6,13 +6,13 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
-from lab.observe.delays import find_delays
+from lab.observe.delays import find_delays, was_killed_by_probe
 from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
@@ -70,6 +70,8 @@ class PodSnapshot:
     """That of its status, with its gaps."""
     delays: Mapping[str, Starvation] = field(default_factory=dict)
     """The containers that the node may have made fail a probe, or kept from becoming ready."""
+    probe_killed: frozenset[str] = frozenset()
+    """The containers that a probe has killed so far."""
     slowdowns: Mapping[str, Starvation] = field(default_factory=dict)
     """The containers whose last run time work outside the node has distorted."""
 
@@ -287,6 +289,7 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, waits: Waits) -
             ending=endings[name],
             message=reader.read_message(pod.status.message),
             delays=find_delays(pod, timeline.events, waits, time_s),
+            probe_killed=_find_probe_killed(pod, timeline.events),
             slowdowns=_find_slowdowns(pod, waits),
         )
     ranking = None
@@ -312,6 +315,11 @@ def _read_time_s(files: Raw) -> float:
     """Return when the node began to read the cgroups of a snapshot."""
     start, _, _ = files["cgroups.jsonl"].partition("\n")
     return float(json.loads(start).get("t", 0.0))
+
+
+def _find_probe_killed(pod: ListedPod, events: Sequence[Event]) -> frozenset[str]:
+    by_container = group_pairs((event.container, event) for event in events if event.uid == pod.uid)
+    return frozenset(name for name, own in by_container.items() if was_killed_by_probe(own))
 
 
 def _find_slowdowns(pod: ListedPod, waits: Waits) -> dict[str, Starvation]:

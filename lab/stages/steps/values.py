@@ -90,7 +90,8 @@ def _find_late_kill(ending: Ending, event: Event) -> Starvation | None:
 
 def _find_delayed_end(item: StepContainer) -> Starvation | None:
     is_oom_kill = item.listed.status.last_termination.reason == OOM_KILLED
-    return None if is_oom_kill else item.pod.delays.get(item.listed.name)
+    is_own = is_oom_kill or item.listed.name not in item.pod.probe_killed
+    return None if is_own else item.pod.delays.get(item.listed.name)
 
 
 def _doubt_state(item: StepContainer) -> Gap | None:

@@ -10,6 +10,7 @@ from typing import Any
 
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, Gap, find_gap
+from lab.observe.delays import was_killed_by_probe
 from lab.observe.inside import Sourced
 from lab.observe.starvation import to_gap
 from lab.rules.statuses import OOM_KILLED
@@ -71,8 +72,9 @@ def _doubt_state(item: WatchedPodContainer) -> Gap | None:
 
 
 def _doubt_end(item: WatchedPodContainer) -> Gap | None:
-    """An OOM kill stands."""
-    return None if item.watched.reason == OOM_KILLED else _doubt_state(item)
+    """An OOM kill stands, and so does a program's own exit."""
+    is_own = item.watched.reason == OOM_KILLED or not was_killed_by_probe(item.watched.events)
+    return None if is_own else _doubt_state(item)
 
 
 def _doubt_run_time(item: WatchedPodContainer) -> Gap | None:

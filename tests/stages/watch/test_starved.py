@@ -11,7 +11,7 @@ from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
 from lab.stages.watch import stage
 from tests.load_helper import format_load, starve
-from tests.raw_helper import decide, read_raw
+from tests.raw_helper import decide, edit_pod, read_raw
 
 WATCH = read_raw("tests/captures/watch/raw")
 LIFE = read_raw("tests/captures/life/raw")
@@ -51,9 +51,7 @@ def test_a_quiet_machine_changes_nothing():
 
 
 def test_a_probe_that_still_kills_after_the_disturbance_is_named():
-    events = read_pod(WATCH, "probe-5").containers["app"].events
-    kill_s = max(event.time_s for event in events if event.kind is Kind.PROBE_KILL)
-    start_s = max(event.time_s for event in events if event.kind is Kind.RESTARTED and event.time_s < kill_s)
+    start_s, _ = find_last_kill()
 
     assert read_outcome(starve_watch(WATCH, lambda time_s: time_s < start_s), "probe-5") == read_outcome(
         WATCH, "probe-5"
@@ -134,3 +132,32 @@ def test_the_watch_has_its_real_duration():
     first, *_, last = json.loads(LIFE["controller-1.json"])["snapshots"]
     watched = stage.parse(LIFE)
     assert watched.watched_s == last["wall"] - first["wall"] > watched.duration_s
+
+
+def make_unready(name):
+    raw = dict(WATCH)
+    edit_pod(raw, "pods-1.json", name, {"status.containerStatuses.0.ready": False})
+    return raw
+
+
+def find_last_kill():
+    """Return when the instance that a probe killed last was started, and when it was killed."""
+    events = read_pod(WATCH, "probe-5").containers["app"].events
+    kill_s = max(event.time_s for event in events if event.kind is Kind.PROBE_KILL)
+    return max(event.time_s for event in events if event.kind is Kind.RESTARTED and event.time_s < kill_s), kill_s
+
+
+def test_starvation_after_a_kill_does_not_excuse_it():
+    _, kill_s = find_last_kill()
+    assert read_outcome(starve_watch(make_unready("probe-5"), lambda time_s: time_s > kill_s + 2), "probe-5")[1] == 1
+
+
+def test_a_starved_start_is_not_blamed_although_the_node_recovered():
+    start_s, kill_s = find_last_kill()
+    raw = starve_watch(WATCH, lambda time_s: time_s < (start_s + kill_s) / 2 - 2)
+    assert read_outcome(raw, "probe-5")[1] == 3
+
+
+def test_the_own_exit_of_a_container_that_is_late_stands():
+    expression = "pods['restarted-2'].containers.app.exit_code == 0"
+    assert decide(stage.STAGE, starve_watch(make_unready("restarted-2")), expression)[0].outcome is Outcome.HELD
