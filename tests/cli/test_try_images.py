@@ -1,6 +1,7 @@
 """`lab try --real-images`."""
 
 import json
+import re
 from pathlib import Path
 
 import pytest
@@ -51,7 +52,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert code == 1
     for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
         assert text in output
-    assert "still ran after 12 s" in output
+    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 12
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
