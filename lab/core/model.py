@@ -92,6 +92,10 @@ class NodeFault(NodeError):
     """A node does not meet an assumption of the lab. This ends its cell, and the current stage stores no attempt."""
 
 
+class DiskFull(NodeFault):
+    """A disk of this machine ran full. That would fail every cell, so the run starts no further one."""
+
+
 class ComponentRefusal(NodeFault):
     """A component exited with an ``error`` of its own that names no fault of the node, as for an invalid setting."""
 

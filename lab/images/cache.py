@@ -13,7 +13,8 @@ from typing import Any
 
 from filelock import FileLock
 
-from lab.core.model import JSON, UsageError
+from lab.core import disks
+from lab.core.model import JSON, DiskFull, UsageError
 from lab.images import skopeo
 from lab.images.reference import Reference
 
@@ -65,9 +66,15 @@ class ImageCache:
             # Images can be private.
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             try:
-                with tempfile.TemporaryDirectory(dir=self._folder) as scratch:
+                with (
+                    disks.name_full_disk(self._folder),
+                    tempfile.TemporaryDirectory(dir=self._folder) as scratch,
+                    disks.watch(disks.locate_cache(self._folder)) as watch,
+                ):
                     self._resolved[reference, archive] = self._ensure(reference, archive, Path(scratch))
             except skopeo.SkopeoError as error:
+                if cause := watch.explain():
+                    raise DiskFull(cause) from error
                 if archive:
                     fix = f"Create {archive} again"
                 else:

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from lab.core.model import Cell, NodeError
+from lab.core.model import Cell, DiskFull, NodeError
 from lab.kubernetes.contract import PROJECT_FOLDER
 from lab.kubernetes.download import ChecksumError
 from lab.kubernetes.releases import COREDNS, KNOWN, KUBE_PROXY, Product, Releases
@@ -36,7 +36,7 @@ def obtain(releases: Releases, cell: Cell) -> tuple[Addons, str]:
     for product, version in list_products(cell):
         try:
             binaries = releases.get(product, version)
-        except ChecksumError:
+        except (ChecksumError, DiskFull):
             raise
         except NodeError as error:
             problem = f"{product.name} {version} could not be downloaded or built"

@@ -110,7 +110,7 @@ class K3s(Distro):
             argv=(f"{BIN}/k3s", "kubectl", "--cache-dir=/run/lab/kubectl"),
             kubeconfig="/etc/rancher/k3s/k3s.yaml",
         )
-        check = NodeCheck(host, kubectl, (UNIT,))
+        check = NodeCheck(host, kubectl, (UNIT,), node.check_disks)
         with pressure.prevent(node):
             _start_with_retry(node, check)
             _import_lab_images(host)

@@ -22,6 +22,7 @@ import requests
 from filelock import FileLock
 
 from lab import kubernetes
+from lab.core import disks
 from lab.core.files import write_atomically
 from lab.core.model import VERSION_PATTERN, NodeError, UsageError
 from lab.core.version import MINOR, RELEASE, RELEASE_OR_PRERELEASE
@@ -210,7 +211,8 @@ class Releases:
             if damaged := _find_damaged(entry):
                 if (entry / "origin.json").exists():
                     self._progress(f"warning: {damaged} is damaged and will be replaced")
-                self._populate(entry, product, version)
+                with disks.name_full_disk(entry.parent):
+                    self._populate(entry, product, version)
             record = json.loads((entry / "origin.json").read_text())
             if product is ETCD and record["origin"] == "build":
                 entry = self._rename_debian_etcd(entry)
@@ -298,6 +300,10 @@ class Releases:
             except ChecksumError:
                 raise
             except (NodeError, OSError, ValueError, EOFError, lzma.LZMAError, tarfile.TarError) as error:
+                if disks.is_out_of_space(error):
+                    # No other source would fit either.
+                    shutil.rmtree(entry, ignore_errors=True)
+                    raise
                 reasons.append(f"  {origin}: {error}")
                 is_expected = origin == "artifacts" and self._artifacts is None
                 if origin != last_origin and not is_expected:
@@ -347,7 +353,8 @@ class Releases:
 
     def _compile(self, entry: Path, product: Product, version: str) -> None:
         builder = _list_builders()[product.name]
-        builder(version, entry / product.binary, self._cache, self._progress)
+        with disks.watch(disks.locate_cache(self._cache), disks.locate_temporary()):
+            builder(version, entry / product.binary, self._cache, self._progress)
 
 
 def _list_builders() -> dict[str, Callable[[str, Path, Path, Progress], None]]:

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from lab.core.disks import name_full_disk
 from lab.core.files import write_atomically
 from lab.core.model import UsageError
 from lab.nodes.host import compute_sha256
@@ -57,7 +58,7 @@ def add(folder: Path, name: str) -> Iterator[Path]:
     """Yield a temporary path to write to, then move the file into the folder and record its checksum."""
     target = folder / name
     target.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=folder) as scratch:
+    with name_full_disk(folder), tempfile.TemporaryDirectory(dir=folder) as scratch:
         partial = Path(scratch, target.name)
         yield partial
         checksums = read_checksums(folder) | {name: compute_sha256(partial)}
@@ -70,7 +71,11 @@ def add(folder: Path, name: str) -> Iterator[Path]:
 def unpack(archive: Path, target: Path) -> None:
     """Verify an exported archive and extract its files. The folder ``target`` appears only when it is complete."""
     verify(archive.parent, archive, required=True)
-    with tempfile.TemporaryDirectory(dir=target.parent) as scratch, tarfile.open(archive) as tar:
+    with (
+        name_full_disk(target.parent),
+        tempfile.TemporaryDirectory(dir=target.parent) as scratch,
+        tarfile.open(archive) as tar,
+    ):
         partial = Path(scratch, target.name)
         for member in tar:
             # Extraction filters need Python 3.11.4, which Debian 12 lacks.

@@ -10,6 +10,7 @@ from decimal import Decimal
 from pathlib import Path
 from typing import ClassVar
 
+from lab.core.model import DiskFull
 from lab.nodes.preflight import BUILD_GIB, RUN_GIB, Check, check_disk, check_system, require
 from lab.nodes.ssh import SshHost
 
@@ -66,10 +67,17 @@ class Node:
     read_scheduler_times: Callable[[], SchedulerTimes | None] = lambda: None
     set_up: Callable[[], None] = lambda: None
     explain_exit: Callable[[], str] = lambda: ""
+    explain_full_disk: Callable[[], str] = lambda: ""
+    """Returns the error message if a disk of this machine that holds the node has been full since the boot."""
     explain_hang: Callable[[], str] | None = None
     """Set if the engine can make a program hang. Returns the cause while one does."""
     kernel_lacks: tuple[str, ...] = ()
     """The features of the lab's own kernel that this one lacks, if it is from an older exported folder."""
+
+    def check_disks(self) -> None:
+        """Raise DiskFull if writes of the node may have been lost, so that nothing that it reports can be trusted."""
+        if cause := self.explain_full_disk():
+            raise DiskFull(cause)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import platform
-import shutil
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.core.disks import find_existing, read_free_mib
 from lab.core.model import LabError, NodeError, UsageError
 
 WITHOUT_NODES = "`lab scan`, `lab why`, `lab cure`, `lab new` and reading results"
@@ -47,8 +47,8 @@ def check_system(is_local: bool) -> Check:
 
 def check_disk(cache: Path, required_gib: int) -> Check:
     """Check the free space for the cache, which may not exist yet."""
-    existing = next(folder for folder in (cache, *cache.parents) if folder.exists())
-    free_gib = shutil.disk_usage(existing).free >> 30
+    existing = find_existing(cache)
+    free_gib = read_free_mib(existing) >> 10
     fix = "" if free_gib >= required_gib else f"free {required_gib} GiB, or set LAB_CACHE"
     return Check("disk", f"{free_gib} GiB free at {existing}", fix, NodeError)
 

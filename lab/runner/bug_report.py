@@ -9,6 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from lab import __version__
+from lab.core.files import write_atomically
 from lab.core.model import Cell, mask_secrets
 from lab.kubernetes.contract import Cluster
 from lab.nodes.contract import Node
@@ -71,5 +72,11 @@ class BugReport:
                 text = masker.mask_json(text, "message")
         masked = CREDENTIAL_PATTERN.sub("***", masker.mask(mask_secrets(text), may_be_cut=True))
         file = self._folder / name
-        file.parent.mkdir(parents=True, exist_ok=True)
-        file.write_text(masked, encoding="utf-8", errors="replace")
+        try:
+            write_atomically(file, masked.encode(errors="replace"))
+        except OSError:
+            # The run would ask the user to attach an empty folder.
+            for folder in (self._folder, self._folder.parent):
+                with suppress(OSError):
+                    folder.rmdir()
+            raise

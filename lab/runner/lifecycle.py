@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from lab.core.model import Cell, LabError, NodeError, NodeFault, TransportError
+from lab.core.files import explain_os_error
+from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError
 from lab.core.signals import ignore_signals, uninterrupted
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
@@ -114,6 +115,8 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
         raise
     except LabError as error:
         run.has_aborted = True
+        if isinstance(error, NodeError) and (cause := node.explain_full_disk()):
+            raise DiskFull(cause) from error
         if isinstance(error, NodeError) and (cause := node.explain_exit()):
             errors.append(cause)
             raise NodeFault(cause) from error
@@ -124,8 +127,15 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
         raise
     finally:
         if errors:
-            with suppress(OSError):
-                run.bug_report.save(node, run.cluster)
+            _save_bug_report(node, run)
+
+
+def _save_bug_report(node: Node, run: CellRun) -> None:
+    """A failure to write the report must not replace the error that it is about."""
+    try:
+        run.bug_report.save(node, run.cluster)
+    except OSError as error:
+        run.log(f"warning: the logs of the failure could not be saved: {explain_os_error(error)}")
 
 
 def _finish_boot(node: Node, run: CellRun) -> None:
@@ -189,6 +199,11 @@ def _check_node(node: Node, run: CellRun) -> None:
 def _keep_node(node: Node, run: CellRun, on_kept: Callable[[str], None]) -> None:
     """Hand the cluster over and announce the node, unless its machine has exited. Only an announced node is kept."""
     lab = run.lab
+    if cause := node.explain_full_disk():
+        run.log("the node is not kept, because a full disk may have damaged it")
+        if run.has_aborted:
+            return
+        raise DiskFull(cause)
     if cause := node.explain_exit():
         _give_up_node(cause, run)
         return

@@ -11,9 +11,19 @@ from multiprocessing import connection
 
 from lab.core.children import Child
 from lab.core.files import explain_os_error
-from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, Interrupted, LabError, NodeError, ProviderRefusal
+from lab.core.model import (
+    EXIT_BUG,
+    EXIT_OK,
+    Cell,
+    CleanupError,
+    DiskFull,
+    Interrupted,
+    LabError,
+    NodeError,
+    ProviderRefusal,
+)
 from lab.core.signals import answer_signals, interrupt_on_signal
-from lab.runner import cores, keeping
+from lab.runner import cores, disk_space, keeping
 from lab.runner.lab import Lab
 from lab.runner.lifecycle import measure_cell
 from lab.runner.plan import Plan
@@ -32,6 +42,7 @@ class CellExit:
 
 def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> list[CellExit]:
     """Run every cell in its own process. On a signal, terminate the processes and wait for their cleanup."""
+    plan = disk_space.fit(plan, lab)
     waiting = list(plan.cells)
     running: dict[Child[CellExit], Cell] = {}
     exits: list[CellExit] = []
@@ -95,7 +106,7 @@ def _run_cell(cell: Cell, plan: Plan, lab: Lab, cpus: cores.Cpus | None) -> Cell
 
 def _report_error(error: BaseException, cell: Cell, lab: Lab) -> CellExit:
     """Report the error that is being handled, unless the parent does, and choose its exit code."""
-    if isinstance(error, ProviderRefusal):
+    if isinstance(error, ProviderRefusal | DiskFull):
         return CellExit(error.exit_code, refusal=str(error))
     if isinstance(error, OSError):
         # A full or read-only disk would fail every further cell.

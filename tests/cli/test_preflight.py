@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
@@ -71,7 +72,7 @@ def test_a_run_stops_at_problems_that_doctor_reports(tmp_path, cloud, monkeypatc
         "size": (mock, "SIZES", mock.SIZES[:1]),
         "scope": (cloud, "missing_scopes", {"firewall:read", "tag:read"}),
         "limit": (cloud, "limit", 0),
-        "disk": (preflight.shutil, "disk_usage", lambda _: SimpleNamespace(free=1000)),
+        "disk": (shutil, "disk_usage", lambda _: SimpleNamespace(free=1000)),
     }
     monkeypatch.setattr(*problems[problem])
     assert main(["doctor", "--json", *ALLOW]) == 5

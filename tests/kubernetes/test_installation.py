@@ -6,7 +6,17 @@ import stat
 
 import pytest
 
-from lab.core.model import GATED_COMPONENTS, Cell, Gate, NodeError, NodeFault, UsageError, WaitTimeout, mask_secrets
+from lab.core.model import (
+    GATED_COMPONENTS,
+    Cell,
+    DiskFull,
+    Gate,
+    NodeError,
+    NodeFault,
+    UsageError,
+    WaitTimeout,
+    mask_secrets,
+)
 from lab.experiment.program import Program
 from lab.kubernetes import Kubernetes, pod_network, upstream
 from lab.kubernetes.kubelet_fields import LAST_LISTED_MINOR, LENIENT_DECODING
@@ -303,3 +313,21 @@ def test_a_program_that_does_not_become_ready_is_an_error(installer, install, ma
     machine.journal = "no device"
     with pytest.raises(NodeError, match=r"(?s)driver did not become ready.*no device"):
         installer.start_program(Program(name="driver", path=tmp_path), cluster)
+
+
+@each_distro
+def test_the_node_check_fails_once_the_disk_of_a_local_node_was_full(installer, machine, tmp_path, cell):
+    causes = [""]
+    node = Node(
+        id="node",
+        provider="local",
+        host=machine,
+        folder=tmp_path,
+        facts={},
+        controller_address="192.0.2.1",
+        explain_full_disk=lambda: causes[-1],
+    )
+    cluster = installer.install(node, cell, {})
+    causes.append("the disk ran full")
+    with pytest.raises(DiskFull):
+        cluster.check_node(EXPERIMENT)

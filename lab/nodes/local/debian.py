@@ -11,7 +11,8 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-from lab.core.model import NodeError, UsageError
+from lab.core import disks
+from lab.core.model import DiskFull, NodeError, UsageError
 
 SUITE = "forky"
 """The previous Debian release has containerd 1.7, which recent kubelets deprecate."""
@@ -116,6 +117,8 @@ def run_with_source(argv: Sequence[str], folder: Path, log: Path, progress: Call
         try:
             _run_with_snapshot(argv, snapshot, folder, log, progress)
             return
+        except DiskFull:
+            raise
         except NodeError:
             progress(f"the Debian snapshot with the tested packages failed; using the current archive (log: {log})")
     run_tool([*argv, format_source(current)], log, cwd=folder)
@@ -130,6 +133,8 @@ def _run_with_snapshot(
     command = [*argv, format_source(snapshot)]
     try:
         run_tool(command, log, cwd=folder)
+    except DiskFull:
+        raise
     except NodeError:
         progress(f"the download from the Debian snapshot failed; retrying in {SNAPSHOT_RETRY_S:g} s")
         time.sleep(SNAPSHOT_RETRY_S)
@@ -166,6 +171,11 @@ def find_missing_packages(tools: Mapping[str, str]) -> list[str]:
 
 def run_tool(argv: Sequence[str], log: Path, *, cwd: Path | None = None) -> None:
     """Run a build tool and append its output to ``log``. On failure, raise NodeError with the log tail."""
+    with disks.watch(disks.locate_cache(log.parent), disks.locate_temporary()):
+        _run_and_log(argv, log, cwd)
+
+
+def _run_and_log(argv: Sequence[str], log: Path, cwd: Path | None) -> None:
     env = {**os.environ, "PATH": os.environ.get("PATH", "") + ":/usr/sbin:/sbin"}
     with (
         log.open("a") as out,

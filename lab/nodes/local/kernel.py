@@ -19,7 +19,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from lab.core.model import NodeError, UsageError
+from lab.core.disks import name_full_disk
+from lab.core.model import DiskFull, NodeError, UsageError
 from lab.nodes import integrity
 from lab.nodes.local.debian import APT_TOOLS, TESTED, fetch_package, find_missing_packages, run_tool
 from lab.nodes.local.image import HERE
@@ -173,7 +174,7 @@ def _store(target: Path, source: Path | None, progress: Callable[[str], None], *
             version = _build(binary, log, progress, needs_patch=needs_patch)
             locate_packages(target).write_text(f"linux-source\t{version}\n")
         else:
-            with lzma.open(source) as archive, binary.open("wb") as out:
+            with name_full_disk(target.parent), lzma.open(source) as archive, binary.open("wb") as out:
                 shutil.copyfileobj(archive, out)
         binary.chmod(0o755)
         binary.rename(target)
@@ -218,12 +219,16 @@ def _prepare_patched(folder: Path, log: Path) -> str | None:
     patch = ["patch", f"--directory={folder / 'src'}", "--strip=1", "--force", f"--input={HERE / 'kernel.patch'}"]
     try:
         run_tool([*patch, "--dry-run"], log)
+    except DiskFull:
+        raise
     except NodeError:
         return "no longer applies to Debian's kernel source"
     run_tool(patch, log)
     _configure(folder, log, is_patched=True)
     try:
         _run_step(folder, log, "prepare")
+    except DiskFull:
+        raise
     except NodeError:
         run_tool([*patch, "--reverse"], log)
         return "no longer compiles with Debian's kernel source"

@@ -11,6 +11,7 @@ from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 
+from lab.core import disks
 from lab.core.formatting import count
 from lab.core.model import UsageError
 from lab.core.signals import uninterrupted
@@ -32,6 +33,7 @@ TOOLS = {
 }
 ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swapon /swap"
 BOOT_S = 180.0
+SHARED_MEMORY = Path("/dev/shm")
 
 
 class LocalProvider(folders.FolderProvider):
@@ -193,8 +195,9 @@ class LocalProvider(folders.FolderProvider):
         with folders.create_locked(self._folders, folders.generate_id(name)) as folder:
             node = None
             try:
-                node = self._boot(folder, disk, files)
-                yield node
+                with disks.watch(disks.locate_cache(self._cache)) as watch:
+                    node = self._boot(folder, disk, files, watch)
+                    yield node
             finally:
                 with uninterrupted(self._progress):
                     if node is not None:
@@ -204,7 +207,7 @@ class LocalProvider(folders.FolderProvider):
                     else:
                         _remove(folder)
 
-    def _boot(self, folder: Path, disk: NodeImage, files: Mapping[str, Path]) -> Node:
+    def _boot(self, folder: Path, disk: NodeImage, files: Mapping[str, Path], watch: disks.Watch) -> Node:
         engine = self.engine()
         options = self._options
         host_key = KeyPair.make()
@@ -214,6 +217,8 @@ class LocalProvider(folders.FolderProvider):
         size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
         running = self._start_machine(engine, folder, disk, port)
+        if engine == USER_MODE:
+            _watch_memory_folder(running[0].pid, watch)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -231,6 +236,7 @@ class LocalProvider(folders.FolderProvider):
             read_scheduler_times=processes.SchedulerClock(running[0].pid).read,
             set_up=partial(_add_swap, host, options.swap_mib),
             explain_exit=partial(explain_exit, folder, running),
+            explain_full_disk=watch.explain,
             explain_hang=self._build_hang_check(running[0].pid),
             kernel_lacks=self.list_missing_features(),
         )
@@ -322,6 +328,12 @@ class LocalProvider(folders.FolderProvider):
         if image_packages.exists():
             return [Check("versions", "the image has the tested packages")]
         return []
+
+
+def _watch_memory_folder(kernel_pid: int, watch: disks.Watch) -> None:
+    """User-Mode Linux keeps the node's memory in a file that grows with its use."""
+    if processes.read_variable(kernel_pid, "TMPDIR") == str(SHARED_MEMORY):
+        watch.add(disks.Disk(folder=SHARED_MEMORY, remedy="run fewer nodes at a time"))
 
 
 def _add_swap(host: SshHost, swap_mib: int) -> None:

@@ -14,7 +14,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.core.model import NodeError, UsageError
+from lab.core.model import DiskFull, NodeError, UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.nodes import artifacts
 from lab.nodes.contract import NodeOptions
@@ -92,7 +92,7 @@ def make_provider(tmp_path, monkeypatch, engine, exported, started):
     disk = image.cached(tmp_path / "cache")
     disk.folder.mkdir(parents=True)
     for name in ("disk.raw", "packages", "vmlinuz", "initrd"):
-        (disk.folder / name).touch()
+        (disk.folder / name).write_text(name)
     return lambda **options: local.LocalProvider(tmp_path / "cache", exported, NodeOptions(**options), print)
 
 
@@ -217,3 +217,23 @@ def test_an_export_replaces_the_previous_kernel(make_provider, tmp_path):
     make_provider().export(previous.parent)
     (kernel,) = previous.parent.glob("uml-*")
     assert kernel.name.startswith("uml-v7.0+lab.")
+
+
+@pytest.mark.parametrize(
+    ("engine", "is_memory"), [(local.KVM, False), (local.USER_MODE, False), (local.USER_MODE, True)]
+)
+def test_a_node_knows_that_its_disk_or_its_memory_folder_was_full(make_provider, tmp_path, monkeypatch, is_memory):
+    full = local.SHARED_MEMORY if is_memory else tmp_path / "cache"
+    free_bytes = {}
+    monkeypatch.setattr(shutil, "disk_usage", lambda path: SimpleNamespace(free=free_bytes.get(path, 1 << 40)))
+    monkeypatch.setattr(system, "allows_execution", lambda _: True)
+
+    def fill_and_fail(node):
+        node.check_disks()
+        free_bytes[full] = 0
+        assert node.explain_full_disk()
+        free_bytes.clear()
+        raise NodeError("etcd exited")
+
+    with pytest.raises(DiskFull, match=f"{full} ran full"), open_node(make_provider()) as node:
+        fill_and_fail(node)

@@ -148,6 +148,7 @@ def test_little_memory_is_a_warning(laptop, tmp_path, monkeypatch, capsys, avail
 
 def test_noexec_rules_out_shared_memory_and_the_cache(fedora, tmp_path, monkeypatch):
     stats = SimpleNamespace(f_flag=os.ST_NOEXEC, f_bavail=1 << 30, f_blocks=1 << 30, f_bfree=1 << 30, f_frsize=4096)
+    stats.f_files = 0
     monkeypatch.setattr(os, "statvfs", lambda _: stats)
     assert machine._choose_memory_folder(tmp_path, 1) == tmp_path
     with pytest.raises(UsageError, match="noexec; set LAB_CACHE"):

@@ -1,0 +1,47 @@
+"""The space that the local nodes of a run take on the disk of the cache."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from lab.core.disks import find_existing, read_free_mib
+from lab.core.formatting import MIB, count
+from lab.core.model import NodeError
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan
+
+NODE_MIB = 600
+"""A node's copy of the binaries, the changes to its disk and the data of etcd."""
+SPARE_MIB = 300
+"""For logs, raw output and the binaries that are not unpacked yet."""
+
+
+def fit(plan: Plan, lab: Lab) -> Plan:
+    """Return the plan with no more nodes at a time than have room. Raise NodeError if it cannot run at all."""
+    if not lab.provider.is_local:
+        return plan
+    # The logs are in the cache, like the folders of the nodes.
+    cache = find_existing(lab.logs.parent)
+    free_mib = read_free_mib(cache)
+    node_mib = NODE_MIB + _measure_images_mib(plan, lab)
+    fitting = (free_mib - SPARE_MIB) // node_mib
+
+    def describe_need(nodes: int) -> str:
+        needed_mib = SPARE_MIB + nodes * node_mib
+        return f"{free_mib} MiB free at {cache}, but {needed_mib} MiB are needed for {count(nodes, 'node')}"
+
+    least = len(plan.cells) if plan.keep == "always" else 1
+    if fitting < least:
+        raise NodeError(f"disk: {describe_need(least)}; free space, or set LAB_CACHE")
+    wanted = min(plan.parallel, len(plan.cells))
+    if fitting >= wanted:
+        return plan
+    lab.log(f"warning: disk: {describe_need(wanted)}; running {count(fitting, 'node')} at a time")
+    return replace(plan, parallel=fitting)
+
+
+def _measure_images_mib(plan: Plan, lab: Lab) -> int:
+    layer_sizes: dict[str, int] = {}
+    for image in lab.fetch_all_images(plan):
+        layer_sizes.update(image.read_layer_sizes())
+    return sum(layer_sizes.values()) // MIB
