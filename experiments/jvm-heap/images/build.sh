@@ -11,7 +11,7 @@ for version in 17.0.15 25.0.2; do
     micromamba create --yes --quiet --no-deps --prefix "$work/$version" --channel conda-forge "openjdk=$version"
     # Only the files that a console program loads. This build of Java 25 does not support jlink.
     mkdir -p "$root/java"
-    (cd "$jdk" && cp -rL --parents bin/java conf lib/jvm.cfg lib/modules lib/server/libjvm.so lib/server/classes.jsa \
+    (cd "$jdk" && cp -RL --parents bin/java conf lib/jvm.cfg lib/modules lib/server/libjvm.so lib/server/classes.jsa \
         lib/libjava.so lib/libjimage.so lib/libjli.so lib/libnet.so lib/libnio.so "$root/java")
     "$jdk/bin/javac" -d "$root/app" Heap.java
     sh ../../pack-image.sh "$root" "$name.tar"
