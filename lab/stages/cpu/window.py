@@ -16,7 +16,7 @@ from lab.stages.common.contention import NEIGHBOURS, MachineLoad, compute_load, 
 from lab.stages.common.contract import MAX_OTHER_WORK
 
 MAX_OTHER_CORES = 0.1
-"""The cores that other work on this machine may use. Each window records it. See benchmarks/cpu_threshold.py."""
+"""The cores that other work on this machine may use. Each window records the limit that applied."""
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""
 MIN_RUNNING = 0.95
