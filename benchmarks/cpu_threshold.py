@@ -5,6 +5,7 @@ cores, a filled cache, and 14 minutes for each repetition. With an existing FOLD
 """
 
 import json
+import os
 import random
 import statistics
 import subprocess
@@ -68,6 +69,8 @@ def collect(ctx):
 def measure(folder, repetitions):
     cpu.MAX_OTHER_CORES = 99
     flags = Flags(versions=[VERSIONS], stages=["cpu"], reps=repetitions, parallel=1, results=folder)
+    if artifacts := os.environ.get("LAB_ARTIFACTS"):
+        flags = replace(flags, artifacts=Path(artifacts))
     plan, lab = make_plan(flags, NodeFlags(provider="local", given={}))
     run_plan(replace(plan, stages=(replace(cpu.STAGE, collect=collect),)), lab, print)
 
