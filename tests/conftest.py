@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import hypothesis
@@ -11,6 +12,7 @@ import psutil
 import pytest
 
 from lab.explain.why import list_known_minors
+from tests.engines import Engine, select_qemu
 
 ROOT = Path(__file__).resolve().parent.parent
 USER_CACHE = Path(os.environ.get("LAB_CACHE") or platformdirs.user_cache_dir("node-lab"))
@@ -97,3 +99,20 @@ def cache(artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
         (USER_CACHE / name).mkdir(parents=True, exist_ok=True)
         (own / name).symlink_to((USER_CACHE / name).resolve())
     return own
+
+
+@pytest.fixture(scope="module")
+def qemu(cache: Path, artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
+    """QEMU as the engine of all nodes of a file."""
+    with select_qemu(cache, artifacts, tmp_path_factory.mktemp("qemu")) as selected:
+        yield selected
+
+
+@pytest.fixture(scope="module", params=["default", pytest.param("qemu", marks=pytest.mark.e2e)])
+def engine(request, cache: Path, artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Engine]:
+    """The engine that this machine gets in `make test`, and QEMU in `make e2e`."""
+    if request.param == "default":
+        yield Engine()
+        return
+    with select_qemu(cache, artifacts, tmp_path_factory.mktemp("qemu")) as selected:
+        yield selected

@@ -1,0 +1,68 @@
+"""Stages and the search for a limit on Debian's kernel. Tests with the ``engine`` fixture cover the other features."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+
+import pytest
+
+from lab.claims import history
+from lab.results.reading import read
+from lab.results.store import Store
+from tests.conftest import NEWEST, ROOT
+from tests.kubernetes.kept import build_pod
+
+pytestmark = pytest.mark.e2e
+
+STAGES = ("kernel", "quota", "eviction")
+PROGRAMS = {
+    "buffer": "dd if=/dev/zero bs=70M count=1 | sleep 9999",
+    # The kernel never kills it: under a low limit, it reads the file from disk again and again.
+    "files": "dd if=/dev/zero of=/a bs=1M count=60 conv=fsync; while dd if=/a of=/dev/null bs=1M; do sleep 2; done",
+}
+
+
+@pytest.fixture(scope="module")
+def run_lab(qemu, cache, artifacts):
+    """Return a function that runs a command of the lab on a new node."""
+    environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts)}
+
+    def run(*args):
+        argv = [*qemu.lab, *args, f"--versions={NEWEST}", "--provider=local"]
+        return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=900 * qemu.slowdown)
+
+    return run
+
+
+@pytest.fixture(scope="module")
+def attempts(run_lab, tmp_path_factory):
+    results = tmp_path_factory.mktemp("results")
+    result = run_lab("run", str(ROOT), "--quick", f"--stages={','.join(STAGES)}", f"--results={results}")
+    print(result.stdout, result.stderr)
+    return {attempt.stage: attempt for attempt in Store(results).attempts(quick=True)}
+
+
+@pytest.mark.parametrize("stage", STAGES)
+def test_the_claims_of_a_stage_hold(attempts, stage):
+    verdicts = read(attempts[stage], history.read(ROOT / "CLAIM.md")).verdicts
+    assert {verdict.outcome for verdict in verdicts} == {"HELD"}, verdicts
+
+
+def test_a_search_finds_the_limits_of_a_killed_and_of_a_thrashing_container(run_lab, tmp_path):
+    resources = {"requests": {"memory": "16Mi"}, "limits": {"memory": "48Mi"}}
+    for name, program in PROGRAMS.items():
+        pod = build_pod(name, {"command": ["sh", "-c", program], "resources": resources})
+        (tmp_path / f"{name}.json").write_text(json.dumps(pod))
+
+    manifests = [str(path) for path in tmp_path.iterdir()]
+    result = run_lab("try", *manifests, "--real-images", "--find-limit", "--duration=20")
+
+    print(result.stdout, result.stderr)
+    assert result.returncode == 0
+    output = " ".join(result.stdout.split())
+    limits_mib = dict(re.findall(r"Pod (\w+): container app survived \d+ s with a memory limit of (\d+)Mi", output))
+    assert 88 <= int(limits_mib["buffer"]) <= 104
+    assert 76 <= int(limits_mib["files"]) <= 96

@@ -1,0 +1,68 @@
+"""The engine of machines with KVM, QEMU with Debian's kernel, on any machine. Without KVM, QEMU emulates the CPUs."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import shutil
+import sys
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+import pytest
+
+from lab.nodes.local import image, kvm, system
+
+EMULATOR = """\
+#!/bin/sh
+for argument; do
+    shift
+    case $argument in
+    # With a thread per emulated CPU, the guest panicked with "Oops: int3" while it patched its scheduler's code.
+    kvm) argument=tcg,thread=single ;;
+    esac
+    set -- "$@" "$argument"
+done
+exec {qemu} "$@"
+"""
+PATIENT_LAB = """\
+from lab.cli.main import start
+from lab.kubernetes import services, upstream
+from lab.nodes.local import provider
+from lab.stages.common import context
+
+provider.BOOT_S *= {slowdown}
+upstream.START_S *= {slowdown}
+services.SERVICES_START_S *= {slowdown}
+context.POD_STOP_S *= {slowdown}
+start()
+"""
+"""The lab with more time to start a node and to delete pods. Emulated on a busy machine, a deletion took over 240 s."""
+SLOWDOWN = 4
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Engine:
+    """How a test starts the lab, and the factor by which it extends its own time limits."""
+
+    lab: tuple[str, ...] = (sys.executable, "-m", "lab")
+    slowdown: int = 1
+
+
+@contextmanager
+def select_qemu(cache, artifacts, folder):
+    """Make the nodes of this process and its children boot under QEMU. ``folder`` receives the emulator's wrapper."""
+    qemu = shutil.which("qemu-system-x86_64")
+    assert qemu, "QEMU is not installed: run `make setup`"
+    disk = image.ensure(cache, print, artifacts)
+    has_kvm = not system.explain_missing_kvm() and not kvm.find_boot_error(disk)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("LAB_ACCEL", "kvm")
+        if has_kvm:
+            yield Engine()
+            return
+        wrapper = folder / "qemu-system-x86_64"
+        wrapper.write_text(EMULATOR.format(qemu=shlex.quote(qemu)))
+        wrapper.chmod(0o755)
+        patch.setenv("PATH", str(folder), prepend=os.pathsep)
+        yield Engine(lab=(sys.executable, "-c", PATIENT_LAB.format(slowdown=SLOWDOWN)), slowdown=SLOWDOWN)
