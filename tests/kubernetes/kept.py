@@ -4,7 +4,6 @@ import json
 import os
 import re
 import subprocess
-import sys
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 from lab.kubernetes.releases import KNOWN
 from lab.nodes.host import Deadline, wait_until
 from tests.conftest import ARTIFACTS, NEWEST, NO_BINARIES, USER_CACHE
+from tests.engines import Engine
 from tests.kubernetes.conftest import PATIENCE_S
 
 IMAGE = "lab.local/busybox:1"
@@ -46,9 +46,10 @@ class KeptCluster:
     node: str
     kubeconfig: str
     cache: Path
+    engine: Engine
 
     def lab(self, *args, stdin=None):
-        return run_lab(self.cache, *args, stdin=stdin)
+        return run_lab(self.engine, self.cache, *args, stdin=stdin)
 
     def run_on_node(self, script, stdin=None):
         result = self.lab("ssh", self.node, "--", script, stdin=stdin)
@@ -81,28 +82,29 @@ class KeptCluster:
         return wait_until(" ".join(args), probe, Deadline.after(PATIENCE_S), interval_s=1).stdout
 
 
-def run_lab(cache, *args, stdin=None):
+def run_lab(engine, cache, *args, stdin=None):
     env = {**os.environ, "LAB_CACHE": str(cache)}
-    argv = [sys.executable, "-m", "lab", *args]
     streams = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-    return subprocess.run(argv, env=env, input=stdin, text=True, timeout=3 * PATIENCE_S, **streams)
+    timeout_s = 3 * PATIENCE_S * engine.slowdown
+    return subprocess.run([*engine.lab, *args], env=env, input=stdin, text=True, timeout=timeout_s, **streams)
 
 
 @contextmanager
-def keep_cluster(cache, artifacts, *args):
+def keep_cluster(engine, cache, artifacts, *args):
     require_addons()
-    result = run_lab(cache, "try", *args, "--keep", f"--versions={NEWEST}", f"--artifacts={artifacts}")
+    flags = ("--keep", "--provider=local", f"--versions={NEWEST}", f"--artifacts={artifacts}")
+    result = run_lab(engine, cache, "try", *args, *flags)
     node = re.search(r"lab down ([\w-]+)", result.stdout)
     assert node, result.stdout
     try:
         if "is outdated and lacks" in result.stdout:
             pytest.skip("the kernel in LAB_ARTIFACTS is outdated: run `env -u LAB_ARTIFACTS lab fetch 1.37`")
         kubeconfig = re.search(r"KUBECONFIG=(\S+)", result.stdout)[1]
-        cluster = KeptCluster(" ".join(result.stdout.split()), result.returncode, node[1], kubeconfig, cache)
+        cluster = KeptCluster(" ".join(result.stdout.split()), result.returncode, node[1], kubeconfig, cache, engine)
         cluster.run_on_node("nft -f -", stdin=FENCE)
         yield cluster
     finally:
-        run_lab(cache, "down", node[1])
+        run_lab(engine, cache, "down", node[1])
 
 
 def build_pod(name, container=None, **spec):

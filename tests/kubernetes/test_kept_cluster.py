@@ -38,12 +38,12 @@ server.serve_forever()
 
 
 @pytest.fixture(scope="module")
-def cluster(cache, artifacts, tmp_path_factory):
+def cluster(engine, cache, artifacts, tmp_path_factory):
     folder = tmp_path_factory.mktemp("kept")
     idle = build_pod("idle", {"ports": [{"containerPort": 80}]}, hostUsers=False, hostnameOverride="other.example")
     (folder / "idle.json").write_text(json.dumps(idle))
     archive = f"--image-archive=example.com/mine:1={build_shell_image(folder / 'mine.tar')}"
-    with keep_cluster(cache, artifacts, str(folder / "idle.json"), archive, "--node-memory=2Gi") as kept:
+    with keep_cluster(engine, cache, artifacts, str(folder / "idle.json"), archive, "--node-memory=2Gi") as kept:
         web = {"command": SERVE, "ports": [{"containerPort": 8080, "hostPort": 18080}]}
         client = {"image": "example.com/mine:1", "command": ["sleep", "9999"]}
         kept.apply(

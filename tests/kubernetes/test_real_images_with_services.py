@@ -93,8 +93,8 @@ CONNECTIONS = {
 
 
 @pytest.fixture(scope="module")
-def cluster(cache, artifacts):
-    with keep_cluster(cache, artifacts, MANIFEST, "--real-images", "--duration=15") as kept:
+def cluster(engine, cache, artifacts):
+    with keep_cluster(engine, cache, artifacts, MANIFEST, "--real-images", "--duration=15") as kept:
         yield kept
 
 
