@@ -1,7 +1,6 @@
 """Steps with real images on a real node, where exec needs the API server's connection to the kubelet."""
 
 import subprocess
-import sys
 
 from tests.conftest import NEWEST
 
@@ -15,6 +14,7 @@ spec:
     - name: app
       image: lab.local/busybox:1
       command: [sh, -c, "trap 'echo signal=TERM; exit 0' TERM; while :; do sleep 1; done"]
+      resources: {requests: {cpu: 100m}, limits: {cpu: 1, memory: 64Mi}}
       readinessProbe: {exec: {command: [cat, /tmp/ready]}, periodSeconds: 2, timeoutSeconds: 30}
 """
 CASES = """
@@ -22,6 +22,7 @@ node.real_images = true
 steps = [
   { name = "start", apply = "web", until = "pod web started" },
   { name = "ready", exec = { pod = "web", command = "touch /tmp/ready; echo done; exit 3" }, until = "pod web Ready" },
+  { name = "grow", resize = { pod = "web", limits = { cpu = "1500m", memory = "128Mi" } } },
   { name = "stop", delete = "web" },
 ]
 """
@@ -37,10 +38,22 @@ predict: >-
   and steps.stop.pods.web.containers.app.log.signal == 'TERM'
 falsify: not steps.ready.pods.web.ready
 ```
+
+```yaml
+id: resized
+stage: steps
+title: New limits reach the kernel without a restart
+when: "True"
+predict: >-
+  steps.ready.pods.web.containers.app.cpu_max == '100000 100000'
+  and steps.grow.pods.web.containers.app.cpu_max == '150000 100000'
+  and steps.grow.pods.web.containers.app.memory_max == '128Mi' and steps.grow.pods.web.restarts == 0
+falsify: steps.grow.pods.web.restarts > 0
+```
 """
 
 
-def test_a_pod_runs_as_written_and_a_command_changes_it(tmp_path, artifacts, cache, monkeypatch):
+def test_a_pod_runs_as_written_and_a_command_and_a_resize_change_it(engine, tmp_path, artifacts, cache, monkeypatch):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     (tmp_path / "manifests").mkdir()
     (tmp_path / "manifests/web.yaml").write_text(POD)
@@ -48,7 +61,7 @@ def test_a_pod_runs_as_written_and_a_command_changes_it(tmp_path, artifacts, cac
     (tmp_path / "CLAIM.md").write_text(CLAIM)
     flags = ["--versions", NEWEST, "--provider=local", "--quick", f"--artifacts={artifacts}"]
 
-    argv = [sys.executable, "-m", "lab", "run", str(tmp_path), *flags]
-    result = subprocess.run(argv, capture_output=True, text=True, timeout=600)
+    argv = [*engine.lab, "run", str(tmp_path), *flags]
+    result = subprocess.run(argv, capture_output=True, text=True, timeout=600 * engine.slowdown)
 
-    assert "1 claim: 1 held" in result.stdout, result.stdout + result.stderr[-3000:]
+    assert "2 claims: 2 held" in result.stdout, result.stdout + result.stderr[-3000:]
