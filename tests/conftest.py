@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -12,6 +13,7 @@ import psutil
 import pytest
 
 from lab.explain.why import list_known_minors
+from lab.observe import starvation
 from tests.engines import Engine, select_qemu
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -99,6 +101,13 @@ def cache(artifacts: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
         (USER_CACHE / name).mkdir(parents=True, exist_ok=True)
         (own / name).symlink_to((USER_CACHE / name).resolve())
     return own
+
+
+@pytest.fixture(autouse=True)
+def ignore_starvation(request, monkeypatch):
+    """Do for a test on a real node what tests/patient_lab.py does for a subprocess."""
+    if request.node.get_closest_marker("node") and not request.node.get_closest_marker("e2e"):
+        monkeypatch.setattr(starvation, "LEAST_WAIT_S", math.inf)
 
 
 @pytest.fixture(scope="module")

@@ -8,6 +8,7 @@ import shutil
 import sys
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 import pytest
 
@@ -25,28 +26,19 @@ for argument; do
 done
 exec {qemu} "$@"
 """
-PATIENT_LAB = """\
-from lab.cli.main import start
-from lab.kubernetes import services, upstream
-from lab.nodes.local import provider
-from lab.stages.common import context
-
-provider.BOOT_S *= {slowdown}
-upstream.START_S *= {slowdown}
-services.SERVICES_START_S *= {slowdown}
-context.POD_STOP_S *= {slowdown}
-start()
-"""
-"""The lab with more time to start a node and to delete pods. Emulated on a busy machine, a deletion took over 240 s."""
-SLOWDOWN = 4
+EMULATOR_SLOWDOWN = 4
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Engine:
-    """How a test starts the lab, and the factor by which it extends its own time limits."""
+    """The factor by which a test extends its own time limits, and those of the lab."""
 
-    lab: tuple[str, ...] = (sys.executable, "-m", "lab")
     slowdown: int = 1
+
+    @property
+    def lab(self):
+        """The command that starts the lab."""
+        return (sys.executable, "-P", str(Path(__file__).with_name("patient_lab.py")), str(self.slowdown))
 
 
 @contextmanager
@@ -65,4 +57,4 @@ def select_qemu(cache, artifacts, folder):
         wrapper.write_text(EMULATOR.format(qemu=shlex.quote(qemu)))
         wrapper.chmod(0o755)
         patch.setenv("PATH", str(folder), prepend=os.pathsep)
-        yield Engine(lab=(sys.executable, "-c", PATIENT_LAB.format(slowdown=SLOWDOWN)), slowdown=SLOWDOWN)
+        yield Engine(slowdown=EMULATOR_SLOWDOWN)

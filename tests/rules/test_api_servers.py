@@ -11,7 +11,6 @@ from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass
 from random import Random
-from types import SimpleNamespace
 from typing import Any
 
 import hypothesis
@@ -28,6 +27,7 @@ from lab.kubernetes.gates import resolve_gates
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.upstream import Installation
 from lab.manifest.workloads import drop_nulls
+from lab.nodes.contract import Node
 from lab.nodes.host import Deadline, wait_until
 from lab.nodes.local import processes
 from lab.rules import qos
@@ -169,8 +169,8 @@ def server(request, cache, artifacts, tmp_path_factory):
     cell = Cell(distro="upstream", version=version, gates=tuple(Gate.parse(gate) for gate in gates))
     folder = tmp_path_factory.mktemp("server")
     try:
-        fake_node = SimpleNamespace(folder=folder, controller_address="127.0.0.1")
-        plane = Installation(fake_node, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
+        node = Node(id="none", provider="local", host=None, folder=folder, facts={}, controller_address="127.0.0.1")
+        plane = Installation(node, Releases(cache=cache, artifacts=artifacts, progress=print), cell, {})
         plane.start_etcd()
         plane.start_apiserver()
         plane.start_controllers()

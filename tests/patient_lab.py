@@ -1,0 +1,23 @@
+"""The lab for tests on slow nodes: `patient_lab.py SLOWDOWN ARGUMENT...`.
+
+The nodes of parallel tests starve each other, and an emulated node starves its pods. The lab would rightly answer
+"cannot tell", so these tests switch that off and give their probes time. tests/e2e/test_busy_machine.py does not.
+"""
+
+import math
+import sys
+
+from lab.cli.main import start
+from lab.kubernetes import services, upstream
+from lab.nodes.local import provider
+from lab.observe import starvation
+from lab.stages.common import context
+
+if __name__ == "__main__":
+    slowdown = int(sys.argv.pop(1))
+    provider.BOOT_S *= slowdown
+    upstream.START_S *= slowdown
+    services.SERVICES_START_S *= slowdown
+    context.POD_STOP_S *= slowdown
+    starvation.LEAST_WAIT_S = math.inf
+    start()
