@@ -20,6 +20,7 @@ SYSTEM_NAMESPACE = "kube-system"
 NEEDS_SERVICES = "Services, DNS, webhooks and the API from pods"
 ALWAYS_LACKING = "a storage provisioner, load balancers, an ingress controller, NetworkPolicy and metrics-server"
 NO_APPARMOR = "AppArmor, so pods that ask for a profile do not start"
+"""The lab's kernel leaves it out. Debian's has it, but containerd needs apparmor_parser, which the image lacks."""
 LEFT_AS_IT_WAS = "it is left as it was after the failure"
 NOT_HANDED_OVER = "The cluster could not be prepared for your work: see the error above."
 NOT_ISOLATED = "Pods that you create may not be checked for access to the node."
@@ -47,9 +48,7 @@ def hand_over(cluster: Cluster, lab: Lab, *, is_for_work: bool, missing_services
         lacking.append(f"{NEEDS_SERVICES} ({missing_services or LEFT_AS_IT_WAS})")
     if is_isolated:
         lacking.append("access from pods to the node, the API and other networks")
-    if cluster.node.facts.get("engine") == "user-mode":
-        lacking.append(NO_APPARMOR)
-    lacking.append(ALWAYS_LACKING)
+    lacking += [NO_APPARMOR, ALWAYS_LACKING]
     return f"This cluster lacks {'; '.join(lacking)}."
 
 

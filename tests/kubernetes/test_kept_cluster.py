@@ -61,8 +61,7 @@ def cluster(engine, cache, artifacts, tmp_path_factory):
 def test_the_closing_lines_and_lab_nodes_say_how_to_use_it(cluster):
     assert cluster.exit_code == 0
     lacking = cluster.output.partition("This cluster lacks ")[2]
-    is_user_mode = "without KVM, a node is not" in cluster.output
-    assert lacking.startswith("AppArmor" if is_user_mode else "a storage provisioner,")
+    assert lacking.startswith("AppArmor, so pods that ask for a profile do not start; a storage provisioner,")
     assert f"export KUBECONFIG={cluster.kubeconfig}\n" in cluster.lab("nodes").stdout
     records = json.loads(cluster.lab("nodes", "--json").stdout)
     assert {record["id"]: record["kubeconfig"] for record in records}[cluster.node] == cluster.kubeconfig
@@ -190,6 +189,18 @@ def test_a_generic_ephemeral_volume_is_claimed_and_mounted(cluster):
     )
     cluster.wait_ready("pod/db")
     assert cluster.kubectl("get", "pvc/db-data", "-o", "jsonpath={.spec.volumeName}") == "disk"
+
+
+def test_a_pod_that_asks_for_an_apparmor_profile_does_not_start(cluster):
+    cluster.apply(build_pod("confined", securityContext={"appArmorProfile": {"type": "RuntimeDefault"}}))
+
+    def probe():
+        status = cluster.kubectl("get", "pod/confined", "-o", "jsonpath={.status}")
+        assert '"running"' not in status
+        return "apparmor" in status.lower(), status
+
+    wait_until("the refusal", probe, Deadline.after(PATIENCE_S), interval_s=1)
+    cluster.kubectl("delete", "pod/confined", "--wait=false")
 
 
 def test_the_kubelet_keeps_a_tenth_of_the_disk_free(cluster):
