@@ -17,6 +17,7 @@ from lab.core import disks
 from lab.core.model import JSON, DiskFull, UsageError
 from lab.images import skopeo
 from lab.images.reference import Reference
+from lab.nodes import integrity
 
 PLATFORM = "linux/amd64"
 MAX_BYTES = 5 << 30
@@ -95,10 +96,12 @@ class ImageCache:
             source = f"docker://{reference.repository}@{digest}"
         layout = self._folder / digest.replace(":", "-")
         with FileLock(f"{layout}.lock"):
+            integrity.discard_if_damaged(layout, self._progress)
             if not layout.exists():
                 _check_source(source, scratch)
                 self._progress(f"copying image {reference} ({digest[:19]})")
                 _copy(source, scratch).rename(layout)
+                integrity.record_checksums(layout)
         return Image(reference=reference, digest=digest, layout=layout)
 
 

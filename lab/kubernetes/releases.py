@@ -399,12 +399,11 @@ def _find_damaged(entry: Path) -> Path | None:
         record = json.loads(file.read_bytes())
         origin = record["origin"]
         sha256 = record["sha256"]
-        names = [path.name for path in entry.glob("[!.]*") if path != file]
-        if not integrity.is_complete(sha256, names):
+        if not integrity.is_record(sha256):
             return file
         # A custom build is linked, not copied. If it is rebuilt during a run, the node's readback says so.
         if origin == "own":
-            return None
+            return None if sha256.keys() >= set(KUBERNETES_COMPONENTS) else file
         return integrity.find_damaged(entry, sha256)
     except (OSError, ValueError, LookupError, TypeError):
         return file

@@ -6,7 +6,7 @@ import functools
 import hashlib
 import json
 import shutil
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TypeGuard
 
@@ -34,24 +34,24 @@ def _compute_checksum(file: Path, size: int, _modified_ns: int) -> str:
 
 
 def find_damaged(folder: Path, checksums: Mapping[str, str]) -> Path | None:
-    """Return a file that is missing or does not match its checksum, if any."""
+    """Return a file that is missing, empty or does not match its checksum, if any."""
     for name, checksum in checksums.items():
-        if not checksum or compute_checksum(folder / name) != checksum:
+        # A power cut leaves empty files, and the record may have been written afterwards.
+        if checksum in ("", EMPTY_SHA256) or compute_checksum(folder / name) != checksum:
             return folder / name
     return None
 
 
-def is_complete(checksums: object, names: Collection[str]) -> TypeGuard[dict[str, str]]:
-    """Report whether a decoded record has checksums, including one for each of these files."""
+def is_record(checksums: object) -> TypeGuard[dict[str, str]]:
+    """Report whether a decoded record has checksums. Files that it does not list are the user's."""
     if not isinstance(checksums, dict) or not checksums:
         return False
-    return all(isinstance(checksums.get(name), str) for name in {*names, *checksums})
+    return all(isinstance(checksum, str) for checksum in checksums.values())
 
 
 def record_checksums(entry: Path) -> None:
     """Store the checksums of a new entry, which is a file or a folder of files."""
-    checksums = {name: compute_checksum(entry.parent / name) for name in _list_files(entry)}
-    write_atomically(_locate_checksums(entry), json.dumps(checksums))
+    write_atomically(_locate_checksums(entry), json.dumps(_compute_checksums(entry)))
 
 
 def is_usable(entry: Path) -> bool:
@@ -84,29 +84,24 @@ def discard_if_damaged(entry: Path, progress: Callable[[str], None]) -> None:
 
 def _find_damage(entry: Path) -> Path | None:
     """Return a damaged file of an entry, or its record if that is damaged."""
-    names = _list_files(entry)
-    for name in names:
-        # A power cut leaves empty files, and the record may be missing or may have been written afterwards.
-        if compute_checksum(entry.parent / name) == EMPTY_SHA256:
-            return entry.parent / name
     record = _locate_checksums(entry)
     try:
         checksums = json.loads(record.read_bytes())
     except FileNotFoundError:
-        return None
+        return find_damaged(entry.parent, _compute_checksums(entry))
     except ValueError:
         return record
-    if not is_complete(checksums, names):
+    if not is_record(checksums):
         return record
     return find_damaged(entry.parent, checksums)
 
 
-def _list_files(entry: Path) -> list[str]:
-    """List the files of an entry, relative to the folder that contains it."""
-    if not entry.is_dir():
-        return [entry.name]
-    files = [file for file in entry.iterdir() if file.is_file() and not file.name.startswith(UNCHECKED_PREFIXES)]
-    return sorted(f"{entry.name}/{file.name}" for file in files)
+def _compute_checksums(entry: Path) -> dict[str, str]:
+    """Return the checksums of an entry's files, by their path in the folder that contains it."""
+    files = [entry]
+    if entry.is_dir():
+        files = [file for file in entry.rglob("*") if file.is_file() and not file.name.startswith(UNCHECKED_PREFIXES)]
+    return {str(file.relative_to(entry.parent)): compute_checksum(file) for file in sorted(files)}
 
 
 def _locate_checksums(entry: Path) -> Path:

@@ -135,6 +135,19 @@ def test_selects_an_image_of_a_compressed_docker_archive(tmp_path, fetch):
         fetch("lab.local/app:3", both)
 
 
+@pytest.mark.parametrize("pattern", ["sizes.json", "index.json", "blobs/*/*"])
+@pytest.mark.parametrize("content", [b"", b"{"])
+def test_a_damaged_image_is_copied_again(archive, fetch, pattern, content, capsys):
+    file = min(fetch(LOCAL, archive).layout.glob(pattern))
+    original = file.read_bytes()
+    file.write_bytes(content)
+
+    fetch(LOCAL, archive)
+
+    assert file.read_bytes() == original
+    assert f"{file.name} is damaged and will be replaced" in capsys.readouterr().out
+
+
 def test_a_corrupt_layer_is_not_cached(archive, fetch):
     original = archive.read_bytes()
     archive.write_bytes(original.replace(b"first content", b"wrong content"))

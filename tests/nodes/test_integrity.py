@@ -43,15 +43,18 @@ def test_a_damaged_record_certifies_nothing(tmp_path, file, record):
     assert "will be replaced" in messages[0]
 
 
-def test_a_record_must_cover_every_file_that_is_not_hidden(tmp_path):
-    image = tmp_path / "image"
-    image.mkdir()
-    (image / "disk").write_text("disk")
-    integrity.record_checksums(image)
-    (image / ".directory").touch()
-    assert integrity.is_usable(image)
-    (image / "initrd").write_text("unlisted")
-    assert not integrity.is_usable(image)
+@pytest.mark.parametrize("content", ["", "a copy"])
+def test_a_file_that_the_user_has_added_does_not_cost_the_entry(tmp_path, content):
+    (tmp_path / "hyperkube-v1.37.1-linux-amd64").write_text("whole")
+    releases = Releases(cache=tmp_path / "cache", artifacts=tmp_path, progress=print)
+    folder = releases.get(KUBERNETES, "v1.37.1").folder
+    integrity.record_checksums(folder)
+    (folder / "kubelet.bak").write_text(content)
+
+    releases.get(KUBERNETES, "v1.37.1")
+    integrity.discard_if_damaged(folder, print)
+
+    assert (folder / "kubelet.bak").exists()
 
 
 def test_the_entry_of_a_release_without_records_is_adopted(tmp_path):
@@ -77,6 +80,13 @@ def test_a_truncated_kernel_with_a_truncated_record_is_unpacked_again(tmp_path):
     binary.write_bytes(SCRIPT[:5])
     binary.with_name(f"{binary.name}.checksums").write_text("")
     assert kernel.read_release(kernel.ensure(tmp_path / "cache", tmp_path, print)) == "7.2.12"
+
+
+@pytest.mark.parametrize("content", [lzma.compress(SCRIPT)[:-9], b"not xz at all, but long"], ids=["cut", "other"])
+def test_a_damaged_kernel_archive_without_a_checksum_is_named(tmp_path, content):
+    (tmp_path / "uml-v7.2.12-linux-amd64.xz").write_bytes(content)
+    with pytest.raises(UsageError, match=r"amd64\.xz is damaged.*export it again"):
+        kernel.ensure(tmp_path / "cache", tmp_path, print)
 
 
 def test_the_checks_announce_the_build_of_a_damaged_kernel_and_do_not_start_it(tmp_path, monkeypatch):
