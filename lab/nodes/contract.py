@@ -142,6 +142,10 @@ class Provider(ABC):
         """Return how many more nodes the provider allows at the same time, or None if no limit is known."""
         return None
 
+    def count_memory_on_disk_mib(self) -> int:
+        """Return how much of a node's memory and swap can end up on the disk of the cache."""
+        return 0
+
     def builds(self) -> list[tuple[str, float]]:
         """Return the builds required before the first node, as (description, CPU seconds)."""
         return []

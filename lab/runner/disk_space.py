@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 from lab.core.disks import find_existing, read_free_mib
 from lab.core.formatting import MIB, count
@@ -24,20 +25,27 @@ def fit(plan: Plan, lab: Lab) -> Plan:
     cache = find_existing(lab.logs.parent)
     free_mib = read_free_mib(cache)
     node_mib = NODE_MIB + _measure_images_mib(plan, lab)
-    fitting = (free_mib - SPARE_MIB) // node_mib
-
-    def describe_need(nodes: int) -> str:
-        needed_mib = SPARE_MIB + nodes * node_mib
-        return f"{free_mib} MiB free at {cache}, but {needed_mib} MiB are needed for {count(nodes, 'node')}"
-
     least = len(plan.cells) if plan.keep == "always" else 1
-    if fitting < least:
-        raise NodeError(f"disk: {describe_need(least)}; free space, or set LAB_CACHE")
+    if free_mib < SPARE_MIB + least * node_mib:
+        need = _describe_need(cache, free_mib, least, node_mib)
+        raise NodeError(f"disk: {need}; free space, or set LAB_CACHE")
+    # Most runs use little of this memory, so it refuses none.
+    memory_mib = lab.provider.count_memory_on_disk_mib()
+    fitting = (free_mib - SPARE_MIB) // (node_mib + memory_mib)
     wanted = min(plan.parallel, len(plan.cells))
     if fitting >= wanted:
         return plan
-    lab.log(f"warning: disk: {describe_need(wanted)}; running {count(fitting, 'node')} at a time")
-    return replace(plan, parallel=fitting)
+    need = _describe_need(cache, free_mib, wanted, node_mib + memory_mib)
+    if memory_mib:
+        need += f", each with up to {memory_mib} MiB of memory and swap on disk"
+    parallel = max(1, fitting)
+    lab.log(f"warning: disk: {need}; running {count(parallel, 'node')} at a time")
+    return replace(plan, parallel=parallel)
+
+
+def _describe_need(cache: Path, free_mib: int, nodes: int, node_mib: int) -> str:
+    needed_mib = SPARE_MIB + nodes * node_mib
+    return f"{free_mib} MiB free at {cache}, but {needed_mib} MiB are needed for {count(nodes, 'node')}"
 
 
 def _measure_images_mib(plan: Plan, lab: Lab) -> int:

@@ -16,8 +16,10 @@ from lab.images import skopeo
 from lab.images.cache import ImageCache
 from lab.kubernetes import addons, build
 from lab.kubernetes.releases import KUBERNETES, Releases
+from lab.nodes.contract import NodeOptions
 from lab.nodes.host import Deadline, wait_until
-from lab.nodes.local import debian, kernel
+from lab.nodes.local import debian, image, kernel, machine, system
+from lab.nodes.local.provider import LocalProvider
 from lab.runner import disk_space
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 
@@ -109,9 +111,26 @@ def test_kept_nodes_need_room_together(lab, notes, tmp_path, free_mib):
 
 def test_images_need_room_on_every_node(tmp_path, free_mib):
     free_mib[tmp_path] = 2500
-    image = Mock(read_layer_sizes=lambda: {"layer": 1 << 30})
-    lab = Mock(logs=tmp_path / "logs", fetch_all_images=lambda _: [image])
+    large = Mock(read_layer_sizes=lambda: {"layer": 1 << 30})
+    lab = Mock(logs=tmp_path / "logs", fetch_all_images=lambda _: [large])
+    lab.provider.count_memory_on_disk_mib.return_value = 0
     assert disk_space.fit(plan(cells=(OLD, NEW), parallel=2), lab).parallel == 1
+
+
+@pytest.mark.parametrize(("shared_mib", "parallel"), [(64, 1), (8000, 2)])
+def test_memory_that_is_kept_on_disk_needs_room(tmp_path, free_mib, monkeypatch, shared_mib, parallel):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    monkeypatch.setattr(system, "allows_execution", lambda folder: True)
+    free_mib.update({tmp_path: 3000, machine.SHARED_MEMORY: shared_mib})
+    provider = LocalProvider(tmp_path, None, NodeOptions(), print)
+    lab = Mock(logs=tmp_path / "logs", fetch_all_images=lambda _: [], provider=provider)
+    assert disk_space.fit(plan(cells=(OLD, NEW), parallel=2), lab).parallel == parallel
+
+
+def test_the_full_disk_of_an_export_is_not_taken_for_the_cache(tmp_path, free_mib):
+    free_mib[tmp_path] = 0
+    with pytest.raises(DiskFull, match=r"another disk for --to"):
+        image.export(image.NodeImage(folder=tmp_path), tmp_path)
 
 
 @pytest.mark.parametrize("variable", ["LAB_CACHE", "TMPDIR"])

@@ -91,6 +91,9 @@ class Provider:
     def builds(self):
         return []
 
+    def count_memory_on_disk_mib(self):
+        return 0
+
     def list_missing_features(self):
         return self.node_changes.get("kernel_lacks", ())
 

@@ -169,9 +169,12 @@ def find_missing_packages(tools: Mapping[str, str]) -> list[str]:
     return sorted({package for tool, package in tools.items() if not is_installed(tool)})
 
 
-def run_tool(argv: Sequence[str], log: Path, *, cwd: Path | None = None) -> None:
-    """Run a build tool and append its output to ``log``. On failure, raise NodeError with the log tail."""
-    with disks.watch(disks.locate_cache(log.parent), disks.locate_temporary()):
+def run_tool(argv: Sequence[str], log: Path, *, cwd: Path | None = None, disk: disks.Disk | None = None) -> None:
+    """Run a build tool and append its output to ``log``. On failure, raise NodeError with the log tail.
+
+    ``disk`` is where it writes, if that is not the cache.
+    """
+    with disks.watch(disk or disks.locate_cache(log.parent), disks.locate_temporary()):
         _run_and_log(argv, log, cwd)
 
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.core.disks import Disk
 from lab.nodes import artifacts, integrity
 from lab.nodes.host import compute_sha256
 from lab.nodes.local.debian import APT_TOOLS, SUITE, run_tool, run_with_source
@@ -73,7 +74,9 @@ def export(image: NodeImage, folder: Path) -> None:
     """Add an image to an artifacts folder."""
     with artifacts.add(folder, IMAGE_ARCHIVE.format(image.folder.name)) as target:
         argv = ["tar", "--create", "--sparse", "--use-compress-program=gzip -1", f"--file={target.absolute()}"]
-        run_tool([*argv, "disk.raw", "packages", "vmlinuz", "initrd"], target.with_name("log"), cwd=image.folder)
+        argv += ["disk.raw", "packages", "vmlinuz", "initrd"]
+        disk = Disk(folder=folder, remedy="choose a folder on another disk for --to")
+        run_tool(argv, target.with_name("log"), cwd=image.folder, disk=disk)
 
 
 def ensure(cache: Path, progress: Callable[[str], None], folder: Path | None = None) -> NodeImage:

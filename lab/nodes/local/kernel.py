@@ -22,6 +22,7 @@ from pathlib import Path
 from lab.core.disks import name_full_disk
 from lab.core.model import DiskFull, NodeError, UsageError
 from lab.nodes import integrity
+from lab.nodes.artifacts import EXPORT_ADVICE
 from lab.nodes.local.debian import APT_TOOLS, TESTED, fetch_package, find_missing_packages, run_tool
 from lab.nodes.local.image import HERE
 
@@ -161,6 +162,8 @@ def replace_unpatched(cache: Path, progress: Callable[[str], None]) -> None:
         progress("the cached kernel lacks kernel.patch; building it again")
         try:
             _store(target, None, progress, needs_patch=True)
+        except DiskFull:
+            raise
         except (NodeError, UsageError) as error:
             progress(f"warning: the unpatched kernel stays in use: {error}")
 
@@ -174,11 +177,19 @@ def _store(target: Path, source: Path | None, progress: Callable[[str], None], *
             version = _build(binary, log, progress, needs_patch=needs_patch)
             locate_packages(target).write_text(f"linux-source\t{version}\n")
         else:
-            with name_full_disk(target.parent), lzma.open(source) as archive, binary.open("wb") as out:
-                shutil.copyfileobj(archive, out)
+            with name_full_disk(target.parent):
+                _unpack(source, binary)
         binary.chmod(0o755)
         binary.rename(target)
     integrity.record_checksums(target)
+
+
+def _unpack(source: Path, binary: Path) -> None:
+    try:
+        with lzma.open(source) as archive, binary.open("wb") as out:
+            shutil.copyfileobj(archive, out)
+    except (EOFError, lzma.LZMAError) as error:
+        raise UsageError(f"{source} is damaged ({error}); {EXPORT_ADVICE}") from None
 
 
 def _build(target: Path, log: Path, progress: Callable[[str], None], *, needs_patch: bool) -> str:

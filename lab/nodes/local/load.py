@@ -15,9 +15,9 @@ from lab.core.texts import printable
 LEAST_NAMED_CORES = 0.05
 
 
-def read_cpu_times() -> str:
-    """Return a ``cpu`` line of /proc/stat for the CPUs that this process may use. Work on others disturbs no node."""
-    return sum_cpu_times(Path("/proc/stat").read_text(), os.sched_getaffinity(0))
+def read_cpu_times(cpus: Collection[int] = ()) -> str:
+    """Return a ``cpu`` line of /proc/stat, by default for this process's CPUs. Work on others disturbs no node."""
+    return sum_cpu_times(Path("/proc/stat").read_text(), cpus or os.sched_getaffinity(0))
 
 
 def sum_cpu_times(stat: str, cpus: Collection[int]) -> str:

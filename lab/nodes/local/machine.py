@@ -25,6 +25,7 @@ KERNEL_PARAMETERS = (
     "TERM=dumb",
 )
 QEMU_PARAMETERS = ("root=/dev/vda", "rw", "console=ttyS0", "mitigations=off", "psi=1", "panic=5")
+SHARED_MEMORY = Path("/dev/shm")
 NO_HOST_FILES = "hostfs=/dev/null"
 """Confines hostfs mounts, if the kernel supports them. Unlike a directory, a device cannot be left with ``..``."""
 
@@ -117,10 +118,13 @@ def _start_kernel(folder: Path, linux: Path, options: NodeOptions, socket_fd: in
 
 
 def _choose_memory_folder(folder: Path, memory_mib: int) -> Path:
-    """Back the node's memory with /dev/shm if possible. In a container it may be noexec or have only 64 MiB."""
-    shared = Path("/dev/shm")
-    has_room = shared.is_dir() and shutil.disk_usage(shared).free > memory_mib * MIB
-    return shared if has_room and system.allows_execution(shared) else folder
+    return SHARED_MEMORY if fits_in_shared_memory(memory_mib) else folder
+
+
+def fits_in_shared_memory(memory_mib: int) -> bool:
+    """Report whether /dev/shm can back a node's memory. In a container it may be noexec or have only 64 MiB."""
+    has_room = SHARED_MEMORY.is_dir() and shutil.disk_usage(SHARED_MEMORY).free > memory_mib * MIB
+    return has_room and system.allows_execution(SHARED_MEMORY)
 
 
 def wait_booted(folder: Path, running: Sequence[subprocess.Popen[bytes]], deadline: Deadline) -> None:

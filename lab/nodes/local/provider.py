@@ -21,7 +21,15 @@ from lab.nodes.contract import Node
 from lab.nodes.host import Command, Deadline, compute_sha256, find_free_ports
 from lab.nodes.local import debian, image, kernel, kvm, mappings, network, processes, system
 from lab.nodes.local.image import NodeImage
-from lab.nodes.local.machine import explain_exit, start_qemu, start_user_mode, wait_booted, write_seed
+from lab.nodes.local.machine import (
+    SHARED_MEMORY,
+    explain_exit,
+    fits_in_shared_memory,
+    start_qemu,
+    start_user_mode,
+    wait_booted,
+    write_seed,
+)
 from lab.nodes.preflight import Check, check_system, require
 from lab.nodes.ssh import KeyPair, SshHost, known_address
 
@@ -33,7 +41,6 @@ TOOLS = {
 }
 ADD_SWAP = "fallocate -l {mib}M /swap && chmod 600 /swap && mkswap /swap && swapon /swap"
 BOOT_S = 180.0
-SHARED_MEMORY = Path("/dev/shm")
 
 
 class LocalProvider(folders.FolderProvider):
@@ -119,6 +126,13 @@ class LocalProvider(folders.FolderProvider):
         target, archive = kernel.find(self._cache, self._artifacts)
         return archive is None and not integrity.is_usable(target)
 
+    def count_memory_on_disk_mib(self) -> int:
+        """See :class:`lab.nodes.contract.Provider`."""
+        options = self._options
+        if self.engine() == USER_MODE and not fits_in_shared_memory(options.memory_mib):
+            return options.memory_mib + options.swap_mib
+        return options.swap_mib
+
     def builds(self) -> list[tuple[str, float]]:
         """See :class:`lab.nodes.contract.Provider`."""
         builds = []
@@ -143,8 +157,11 @@ class LocalProvider(folders.FolderProvider):
 
     def _check_kernel(self) -> list[Check]:
         """Return a warning if the kernel is unpatched, or is from the artifacts and older than the recipe."""
-        if self._uses_user_mode() and kernel.is_built_unpatched(self._cache):
-            state = f"it lacks kernel.patch, so {kernel.UNPATCHED_EFFECT}; `lab fetch VERSIONS` builds it again"
+        if self.describe_own_kernel().endswith(kernel.UNPATCHED_SUFFIX):
+            command = "lab fetch VERSIONS"
+            if not kernel.is_built_unpatched(self._cache):
+                command = f"env -u LAB_ARTIFACTS {command}"
+            state = f"it lacks kernel.patch, so {kernel.UNPATCHED_EFFECT}; `{command}` builds it again"
             return [Check("kernel", state, is_warning=True)]
         missing = self.list_missing_features()
         if not missing:

@@ -1,5 +1,6 @@
 """Selecting and building the User-Mode Linux kernel. The builds use a miniature source package."""
 
+import lzma
 import re
 import shutil
 import subprocess
@@ -8,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from lab.cli.main import main
-from lab.core.model import NodeError, UsageError
+from lab.core.model import EXIT_NODE, DiskFull, NodeError, UsageError
 from lab.nodes import integrity
 from lab.nodes.contract import NodeOptions
 from lab.nodes.local import debian, kernel
@@ -223,3 +224,21 @@ def test_the_checks_say_how_to_replace_an_unpatched_kernel(tmp_path, monkeypatch
     cache_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched")
     checks = LocalProvider(tmp_path, None, NodeOptions(), print).checks()
     assert any(check.is_warning and "`lab fetch VERSIONS`" in check.state for check in checks)
+
+
+def test_an_exported_unpatched_kernel_is_named(tmp_path, monkeypatch):
+    monkeypatch.setenv("LAB_ACCEL", "user-mode")
+    script = b"#!/bin/sh\necho 7.3.1-node-lab-01234567-unpatched\n"
+    (tmp_path / "uml-v7.3.1-linux-amd64.xz").write_bytes(lzma.compress(script))
+    kernel.ensure(tmp_path / "cache", tmp_path, print)
+
+    checks = LocalProvider(tmp_path / "cache", tmp_path, NodeOptions(), print).checks()
+
+    assert any(check.is_warning and "`env -u LAB_ARTIFACTS lab fetch VERSIONS`" in check.state for check in checks)
+
+
+@needs_tools
+def test_fetch_fails_if_the_disk_fills_while_it_replaces_a_kernel(tmp_path, recipe, fetch, monkeypatch):
+    monkeypatch.setattr(kernel, "fetch_package", Mock(side_effect=DiskFull("this machine's disk ran full")))
+    cache_kernel(tmp_path, "7.3.1-node-lab-01234567-unpatched")
+    assert fetch() == EXIT_NODE
