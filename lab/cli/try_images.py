@@ -229,8 +229,6 @@ def _describe_outcome(watch: Round, name: str, *, is_hook: bool) -> str:
         return "has not completed, and Helm waits for that"
     if is_hook and pod.has_trouble and _has_started_early(pod, watch):
         outcome += ", but it started before all other pods were ready"
-    if pod.delay and choose_exit_code(pod) == EXIT_UNKNOWN:
-        return outcome
     doubts = _list_thrashing(watch, name)
     for key, growth in watch.find_growth(name).items():
         doubts.append(f"the memory of container {key} is still rising: {growth.describe()}")

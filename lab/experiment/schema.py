@@ -216,6 +216,8 @@ class NodeSettings(TomlTable, frozen=True):
     """The number of huge pages to reserve, by page size."""
     program: str | None = None
     real_images: bool = False
+    contention: bool = False
+    """Whether the pods are meant to compete for the node's CPUs, so that their waits are not starvation."""
     kernel_parameters: list[str] = field(default_factory=list)
 
     def __post_init__(self) -> None:

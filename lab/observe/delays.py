@@ -8,7 +8,7 @@ from lab.kubernetes.status import ContainerStatus
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits
 from lab.observe.timeline import PROBE_KILL_S, Event, Kind, parse_time
-from lab.rules.statuses import STARTING
+from lab.rules.statuses import STARTING, is_timeout
 
 _STARTS = (Kind.STARTED, Kind.RESTARTED)
 
@@ -50,7 +50,7 @@ def _is_late(pod: ListedPod, status: ContainerStatus) -> bool:
     if status.ready or status.state.terminated or pod.status.is_finished or "nodeName" not in pod.spec:
         return False
     waiting = status.state.waiting
-    return waiting is None or waiting.reason in STARTING
+    return waiting is None or waiting.reason in STARTING or is_timeout(waiting.message)
 
 
 def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s: float) -> Starvation | None:

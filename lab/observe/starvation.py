@@ -83,7 +83,10 @@ class Starvation:
     def advise(self) -> str:
         """Return a clause that says what to do."""
         if self.is_crowded:
-            return "run fewer pods, or give the node more CPUs with --node-cpus or `cpus` under [node]"
+            return (
+                "run fewer pods, or give the node more CPUs with --node-cpus; "
+                "in an experiment, set `cpus` under [node], or `contention = true` if the pods are meant to compete"
+            )
         if self.cause is Cause.HYPERVISOR:
             return "measure again, or use a machine with dedicated CPUs"
         if self.other_cores < LEAST_OTHER_CORES:

@@ -15,6 +15,8 @@ SIGKILL_EXIT_CODE = 137
 STARTING = ("", "ContainerCreating", "PodInitializing")
 """The reasons of a waiting container that nothing is wrong with."""
 BACKING_OFF = "CrashLoopBackOff"
+TIMEOUTS = ("DeadlineExceeded", "deadline exceeded", "timed out")
+"""How the kubelet and the runtime report one. No field of a status or an event tells it from other errors."""
 
 
 class Termination(NamedTuple):
@@ -50,6 +52,11 @@ class Termination(NamedTuple):
 def cannot_start(waiting_reason: str) -> bool:
     """Return whether a container waits because of an error, and not for its turn or for a restart."""
     return waiting_reason not in (*STARTING, BACKING_OFF, REMOVED)
+
+
+def is_timeout(message: str) -> bool:
+    """Return whether the kubelet has run out of time, as in "failed to sync configmap cache". It then tries again."""
+    return any(text in message for text in TIMEOUTS)
 
 
 def is_start_failure(event_reason: str) -> bool:

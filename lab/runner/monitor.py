@@ -27,8 +27,8 @@ Check = Callable[[], None]
 
 
 def asks_for_contention(stage: Stage, experiment: Experiment) -> bool:
-    """Return whether a stage runs a busy neighbour or a busy load, so that its pods are meant to wait for a CPU."""
-    if stage.quiet:
+    """Return whether pods are meant to wait for a CPU: the experiment says so, or runs a busy neighbour or load."""
+    if stage.quiet or experiment.node.contention:
         return True
     for name in stage.pods(experiment):
         if any(load.busy for load in experiment.cases[name].list_loads()):

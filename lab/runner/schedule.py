@@ -92,7 +92,7 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
         return plan
     if lab.provider.is_local:
         node = lab.experiment.node
-        parallel = requested or min(wanted, count_parallel_nodes(used_mib or node.memory_mib))
+        parallel = requested or min(wanted, count_parallel_nodes(used_mib or node.memory_mib, node.cpus))
         sets = cores.divide(cores.list_cores(), node.cpus, min(wanted, parallel), keeps_spare=requested is None)
         return replace(plan, parallel=parallel, cpu_sets=sets)
     # The preflight checks report an account that is full.
@@ -106,13 +106,14 @@ def set_parallel(plan: Plan, lab: Lab, requested: int | None, used_mib: int | No
     return replace(plan, parallel=min(wanted, limit))
 
 
-def count_parallel_nodes(memory_mib: int) -> int:
-    """Return how many local nodes fit in parallel: one per CPU, if memory allows."""
+def count_parallel_nodes(memory_mib: int, vcpus: int) -> int:
+    """Return how many local nodes fit in parallel. With over two virtual CPUs per CPU, they would starve each other."""
     import psutil
 
     available_mib = int(psutil.virtual_memory().available >> 20)
     by_memory = available_mib // (memory_mib + CONTROL_PLANE_MIB)
-    return max(1, min(by_memory, len(os.sched_getaffinity(0))))
+    by_cpus = 2 * len(os.sched_getaffinity(0)) // max(2, vcpus)
+    return max(1, min(by_memory, by_cpus))
 
 
 def split_into_batches(plan: Plan, lab: Lab) -> list[Plan]:

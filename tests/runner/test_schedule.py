@@ -33,7 +33,7 @@ def hyperthreaded(count):
 )
 def test_nodes_measure_cpu_together_only_on_cores_of_their_own(lab, monkeypatch, count, cells, requested, batches):  # noqa: F811
     monkeypatch.setattr(cores, "list_cores", lambda: hyperthreaded(count))
-    monkeypatch.setattr(schedule, "count_parallel_nodes", lambda memory_mib: 8)
+    monkeypatch.setattr(schedule, "count_parallel_nodes", lambda memory_mib, vcpus: 8)
     lab.provider.several = True
     planned = schedule.set_parallel(plan(by_name["class"], by_name["cpu"], cells=THREE[:cells]), lab, requested)
 
@@ -41,6 +41,13 @@ def test_nodes_measure_cpu_together_only_on_cores_of_their_own(lab, monkeypatch,
         (" ".join(stage.name for stage in batch.stages), batch.parallel, len(batch.cpu_sets))
         for batch in schedule.split_into_batches(planned, lab)
     ]
+
+
+@pytest.mark.parametrize(("vcpus", "nodes"), [(1, 4), (2, 4), (4, 2), (16, 1)])
+def test_large_nodes_do_not_starve_each_other(monkeypatch, vcpus, nodes):
+    monkeypatch.setattr(os, "sched_getaffinity", lambda pid: {0, 1, 2, 3})
+    monkeypatch.setattr("psutil.virtual_memory", lambda: Mock(available=1 << 40))
+    assert schedule.count_parallel_nodes(4096, vcpus) == nodes
 
 
 def test_sets_are_disjoint_keep_siblings_together_and_leave_spare_cores():

@@ -208,6 +208,8 @@ class Stage(Generic[ObservationT]):
         inputs |= {f"hugepages/{size}": count for size, count in experiment.node.hugepages.items()}
         if parameters := experiment.node.kernel_parameters:
             inputs["kernel_parameters"] = " ".join(parameters)
+        if experiment.node.contention:
+            inputs["contention"] = True
         if program := experiment.program:
             inputs[f"program/{program.name}"] = program.digest()
         return inputs

@@ -12,7 +12,15 @@ from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, re
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.events import list_probe_failures, read_container_name
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.statuses import BACKING_OFF, START_ERROR, STARTING, is_start_failure, shorten_scheduler_message
+from lab.rules.statuses import (
+    BACKING_OFF,
+    START_ERROR,
+    STARTING,
+    TIMEOUTS,
+    is_start_failure,
+    is_timeout,
+    shorten_scheduler_message,
+)
 
 CONFIRM_S = 3.0
 """How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
@@ -25,9 +33,7 @@ NODE_FAULTS = (
     "ErrImage",
     "ImagePull",
     "ImageInspect",
-    "DeadlineExceeded",
-    "deadline exceeded",
-    "timed out",
+    *TIMEOUTS,
     "code = Unavailable",
     "failed to setup network",
     NO_SYSCTL,
@@ -61,10 +67,11 @@ class StartWatch:
         stuck = {}
         for name, pod in pods.items():
             reason = explain_stuck(pod, self._events)
+            will_be_retried = is_timeout(reason)
             if self._with_probes and not reason:
                 reason = explain_unready(pod, self._events)
             if reason:
-                is_slow = any(text in reason for text in SLOW_TO_CLEAR)
+                is_slow = will_be_retried or any(text in reason for text in SLOW_TO_CLEAR)
                 delay = SLOW_CONFIRM_S if is_slow else CONFIRM_S
                 since[name, delay] = self._since.get((name, delay), now)
                 if now - since[name, delay] >= delay:

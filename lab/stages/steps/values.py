@@ -114,6 +114,14 @@ def _doubt_any_pod(state: Snapshot) -> Gap | None:
     return next(filter(None, map(_doubt_pod, state.pods.values())), None)
 
 
+def _doubt_hangs(step: StepResult) -> Gap | None:
+    return _doubt_any_pod(step.state) if step.hangs and step.state else None
+
+
+def _locate_hangs(step: StepResult) -> str:
+    return step.locate("hangs.txt")
+
+
 def _count_oom_kills(item: StepContainer) -> int | None:
     victims = [event.container for event in item.pod.ending.oom_kills]
     has_run = item.listed.status.ids or item.listed.status.terminations
@@ -461,8 +469,8 @@ STEP = Record[StepResult](
         # These texts contain times and UIDs, so the diff compares only whether there is one.
         Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
         Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
-        Field("hangs", lambda step: step.hangs, lambda step: step.locate("hangs.txt"), rule=NOT_COMPARED),
-        Field("", lambda step: bool(step.hangs), lambda step: step.locate("hangs.txt"), quantity="has stuck pods"),
+        Field("hangs", lambda step: step.hangs, _locate_hangs, rule=NOT_COMPARED, doubt=_doubt_hangs),
+        Field("", lambda step: bool(step.hangs), _locate_hangs, quantity="has stuck pods", doubt=_doubt_hangs),
         Include(STATE, lambda step: step.state),
     ],
     extras=[

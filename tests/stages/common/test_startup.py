@@ -8,11 +8,11 @@ import pytest
 from lab.stages.common import startup
 
 
-def watch(monkeypatch, reason, uid="1", conditions=()):
+def watch(monkeypatch, reason, uid="1", conditions=(), message="why"):
     """Return the first second at which the pod is stuck."""
     clock = Mock(monotonic=Mock(return_value=0))
     monkeypatch.setattr(startup, "time", clock)
-    events = {"items": [{"reason": reason, "message": "why", "involvedObject": {"uid": uid}}]}
+    events = {"items": [{"reason": reason, "message": message, "involvedObject": {"uid": uid}}]}
     watcher = startup.StartWatch(Mock(raw=Mock(return_value=json.dumps(events))))
     pod = {"metadata": {"uid": "1"}, "status": {"phase": "Pending", "conditions": conditions}}
     for second in range(60):
@@ -25,6 +25,10 @@ def watch(monkeypatch, reason, uid="1", conditions=()):
 @pytest.mark.parametrize(("reason", "second"), [("FailedCreatePodSandBox", 4), ("FailedMount", 41), ("Other", None)])
 def test_an_event_counts_once_it_has_lasted(monkeypatch, reason, second):
     assert watch(monkeypatch, reason) == second
+
+
+def test_the_kubelet_gets_time_to_try_again_after_a_timeout(monkeypatch):
+    assert watch(monkeypatch, "FailedCreatePodSandBox", message="context deadline exceeded") == 41
 
 
 def test_an_outdated_event_does_not_count(monkeypatch):

@@ -44,3 +44,12 @@ def test_a_container_that_is_not_ready_may_only_be_late():
 
     assert decide(stage.STAGE, raw, expression)[0].outcome is Outcome.HELD
     assert decide(stage.STAGE, starve(raw, START_S), expression)[0].outcome is Outcome.UNKNOWN
+
+
+def test_a_pod_that_is_only_late_does_not_hang():
+    raw = {**RAW, "2-hangs.txt": "last seen: batch is not ready\n"}
+    edit_pod(raw, "2-pods.json", "batch", {"status.containerStatuses.0.ready": False})
+    expression = "'not ready' in steps.loop.hangs"
+
+    assert decide(stage.STAGE, raw, expression)[0].outcome is Outcome.HELD
+    assert decide(stage.STAGE, starve(raw, START_S), expression)[0].outcome is Outcome.UNKNOWN

@@ -9,6 +9,7 @@ from lab.cli import try_images, try_shutdown
 from lab.core.model import Outcome
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
+from lab.stages.limits.rounds import SAMPLES_FILE, parse_round
 from lab.stages.watch import stage
 from tests.load_helper import format_load, starve
 from tests.raw_helper import decide, edit_pod, read_raw
@@ -161,3 +162,28 @@ def test_a_starved_start_is_not_blamed_although_the_node_recovered():
 def test_the_own_exit_of_a_container_that_is_late_stands():
     expression = "pods['restarted-2'].containers.app.exit_code == 0"
     assert decide(stage.STAGE, starve_watch(make_unready("restarted-2")), expression)[0].outcome is Outcome.HELD
+
+
+@pytest.mark.parametrize(
+    ("message", "is_late"),
+    [
+        ("failed to sync configmap cache: timed out waiting for the condition", True),
+        ("context deadline exceeded", True),
+        ('configmap "settings" not found', False),
+    ],
+)
+def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(message, is_late):
+    waiting = {"reason": "CreateContainerConfigError", "message": message}
+    status = {"name": "app", "ready": False, "restartCount": 0, "state": {"waiting": waiting}}
+    raw = dict(WATCH)
+    edit_pod(raw, "pods-1.json", "ready-1", {"status.phase": "Pending", "status.containerStatuses": [status]})
+
+    assert read_outcome(raw, "ready-1")[0].startswith("never started")
+    assert read_outcome(starve_watch(raw), "ready-1")[0].startswith("cannot tell") == is_late
+
+
+def test_a_shortage_of_memory_is_named_although_the_node_was_starved(monkeypatch):
+    monkeypatch.setattr(try_images, "_list_thrashing", lambda watch, name: ["container app is short of memory"])
+    watch = parse_round({**starve_watch(WATCH), SAMPLES_FILE: ""})
+    outcome = try_images._describe_outcome(watch, "never-ready-7", is_hook=False)
+    assert outcome.endswith("the node was starved, and container app is short of memory")
