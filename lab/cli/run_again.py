@@ -10,7 +10,8 @@ from pathlib import Path
 from lab.cli.provider_options import NodeFlags, format_flag
 from lab.cli.run_options import Flags
 
-_NOT_REPEATED = ("folder", "as_json", "quiet", "verbose")
+_NOT_REPEATED = ("folder", "as_json", "quiet", "verbose", "junit")
+"""A JUnit file with only the repeated stages would replace the one that has the failures of the others."""
 
 
 def list_arguments(

@@ -177,6 +177,14 @@ def test_the_junit_report_of_a_failed_run_does_not_pass(experiment, node, flags)
     assert list(read_junit().values()) == ["error"]
 
 
+def test_the_command_that_repeats_a_stage_does_not_replace_the_junit_report(experiment, node, capfd):
+    node.texts = {name: text for name, text in node.texts.items() if name != "cgroups.jsonl"}
+    assert main(["run", "--stages", "class", "--versions", "v1.37.1", "--junit", "claims.xml"]) == 3
+    _, _, command = capfd.readouterr().out.partition("measure what is missing.")
+    assert "--stages class" in command
+    assert "--junit" not in command
+
+
 def test_a_failed_stage_without_claims_is_unknown_and_measured_again(experiment, node):
     experiment.write(CLAIM.replace('"True"', "minor < 37"))
     texts = node.texts

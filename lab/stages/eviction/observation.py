@@ -74,11 +74,13 @@ def parse(raw: Raw) -> Evictions:
 
 
 def explain_missing(evictions: Evictions) -> str:
-    """Return the first problem of a repetition, if there is one."""
+    """Return the first problem of a repetition, or else why one could not tell the models apart."""
     for entry in evictions.repetitions:
-        cause = next(iter(entry.problems), entry.undecided)
-        if cause:
-            return f"in repetition {entry.repetition}, {cause}"
+        if entry.problems:
+            return f"in repetition {entry.repetition}, {entry.problems[0]}"
+    for entry in evictions.repetitions:
+        if entry.undecided:
+            return f"in repetition {entry.repetition}, {entry.undecided}"
     return ""
 
 

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from typing import Any
 from unittest.mock import ANY
 
 import pytest
 
 from lab.core.model import Missing, ParseError
+from lab.stages.eviction.observation import Evictions, explain_missing
 from lab.stages.eviction.repetition import Evicted, Repetition, parse_ranked_pods, parse_repetition, shorten_names
 from tests.captures_helper import load, versions
 
@@ -517,3 +519,9 @@ def test_refused_critical_pods_are_reported():
     result = repetition(log=[*LOG, refused])
 
     assert (result.ranked_critical, result.refused_critical) == ((CRITICAL,), (CRITICAL,))
+
+
+def test_a_failed_repetition_explains_a_missing_value_better_than_an_undecided_one():
+    failed = replace(repetition(), repetition=2, problems=("the hog was killed",))
+    evictions = Evictions(pods={}, repetitions=(repetition(), failed))
+    assert explain_missing(evictions) == "in repetition 2, the hog was killed"
