@@ -1,7 +1,7 @@
 """Measure how other work on this machine moves the CPU ratio: `cpu_threshold.py FOLDER [REPETITIONS]`.
 
 Runs the cpu stage's own windows with the bundled pods, and discards none. Needs an otherwise idle machine with two
-cores, a filled cache, and 14 minutes for each repetition. With an existing FOLDER, it only prints the table.
+cores, a filled cache, and 16 minutes for each repetition. With an existing FOLDER, it only prints the table.
 """
 
 import json

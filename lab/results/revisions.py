@@ -161,7 +161,7 @@ CHANGES = (
     Change(
         revision=5,
         name="windows",
-        before="the cpu stage did not wait for a quiet machine",
+        before="the cpu stage allowed less other work, and did not wait for a quiet machine",
         affects=_ran_out_of_tries,
     ),
 )

@@ -46,6 +46,7 @@ class BugReport:
     def __init__(self, cell: Cell, stages: Sequence[str], plan: Plan, lab: Lab) -> None:
         self.errors: list[str] = []
         self.raw_folders: dict[str, Path] = {}
+        self._saved_errors = 0
         self._folder = locate_folder(plan, lab) / f"{cell.name}.{stages[0]}"
         self._lab = lab
         self._header = [
@@ -53,6 +54,11 @@ class BugReport:
             f"lab run {' '.join(cell.flags)} --stages {','.join(stages)}",
             f"{plan.options}",
         ]
+
+    @property
+    def has_unsaved_errors(self) -> bool:
+        """Whether an error has happened since the last complete :meth:`save`."""
+        return len(self.errors) > self._saved_errors
 
     def save(self, node: Node, cluster: Cluster | None) -> None:
         """Write the errors first, because collecting the logs of a broken node can take long and be interrupted."""
@@ -63,6 +69,7 @@ class BugReport:
                 self._write(f"{stage}/{file.name}", read_text(file))
         for name, text in self._lab.kubernetes.collect_logs(node, cluster):
             self._write(name, text)
+        self._saved_errors = len(self.errors)
 
     def _write(self, name: str, text: str) -> None:
         masker = build_masker(self._lab.experiment)

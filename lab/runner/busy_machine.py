@@ -1,18 +1,22 @@
-"""Warn before a run if this machine is already too busy for one of its stages."""
+"""Look for other work on this machine outside the stages: before a run, and after a timeout."""
 
 from __future__ import annotations
 
 import time
 
+from lab.nodes.contract import Node
 from lab.nodes.local import load
 from lab.observe.cpu_times import subtract_cpu_times
+from lab.observe.starvation import Starvation
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.stages.common.contention import compute_allowance
+from lab.stages.common.load_log import LoadLog
 from lab.stages.common.quiet import BUDGET_S, format_budget
 from lab.stages.cpu.stage import STAGE as CPU
 
 SAMPLE_S = 1.0
+AFTER_TIMEOUT_S = 5.0
 
 
 def warn(plan: Plan, lab: Lab) -> None:
@@ -34,6 +38,17 @@ def warn(plan: Plan, lab: Lab) -> None:
         f"warning: this machine is too busy for the {stage.name} stage: other work uses {cores:.1f} cores, "
         f"where {allowed:g} are allowed, and {busiest}. {consequence}"
     )
+
+
+def find_starvation(node: Node) -> Starvation | None:
+    """Watch a local node that is still booting or installing, and return the evidence that it is starved."""
+    if node.read_scheduler_times() is None:
+        return None
+    log = LoadLog(node)
+    log.sample()
+    time.sleep(AFTER_TIMEOUT_S)
+    log.sample()
+    return log.find_recent_starvation()
 
 
 def _measure_cores() -> float:

@@ -55,10 +55,10 @@ class CellRun:
         remaining_s = unfinished_s - done * self.expected_s[phase]
         self.lab.display.update(self.cell.label, status, remaining_s)
 
-    def end_phase(self, phase: str) -> None:
-        """Record the duration of the phase that just ended."""
+    def end_phase(self, phase: str, lost_s: float = 0.0) -> None:
+        """Record the duration of the phase that just ended. The next run need not lose time to other work again."""
         now_s = time.monotonic()
-        self._durations_s[phase] = round(now_s - self._phase_start_s, 1)
+        self._durations_s[phase] = round(max(0.0, now_s - self._phase_start_s - lost_s), 1)
         self._phase_start_s = now_s
 
     def store_durations(self) -> None:

@@ -18,7 +18,7 @@ from lab.nodes.local import kernel
 from lab.results import supplies
 from lab.results.identity import Identity, identify_plan
 from lab.results.store import Store
-from lab.runner.cores import Turns
+from lab.runner.cores import Cpus, Turns
 from lab.runner.plan import Plan
 from lab.stages.common.contract import Options, Stage
 from lab.stages.common.quiet import WaitBudget
@@ -39,6 +39,8 @@ class Lab:
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
     turns: Turns = field(default_factory=Turns)
+    spare_cpus: Cpus = frozenset()
+    """The CPUs that are left if every node has some of its own."""
     wait_budget: WaitBudget = field(default_factory=WaitBudget)
 
     def compute_stamp(self, stage: Stage, cell: Cell, options: Options) -> Stamp:

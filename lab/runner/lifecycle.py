@@ -9,14 +9,14 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.core.files import explain_os_error
-from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError
+from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import ignore_signals, uninterrupted
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
 from lab.nodes.contract import Node
 from lab.nodes.local import kernel
-from lab.runner import keeping
+from lab.runner import busy_machine, keeping
 from lab.runner.attempt import store_attempt
 from lab.runner.cell_run import CellRun
 from lab.runner.lab import Lab
@@ -52,6 +52,8 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
                 _check_node(node, run)
                 for stage in stages:
                     store_attempt(stage, run)
+                    # After Ctrl-C in a later stage, there would be no time to collect the logs.
+                    _save_bug_report(node, run)
         finally:
             # Nothing may interrupt the hand-over or the deletion.
             ignore_signals()
@@ -120,18 +122,22 @@ def _save_logs_on_failure(node: Node, run: CellRun) -> Iterator[None]:
         if isinstance(error, NodeError) and (cause := node.explain_exit()):
             errors.append(cause)
             raise NodeFault(cause) from error
+        if isinstance(error, WaitTimeout) and (starvation := busy_machine.find_starvation(node)):
+            errors.append(f"{starvation.explain()} ({error})")
+            raise WaitTimeout(errors[-1]) from error
         errors.append(str(error))
         raise
     except Exception:
         errors.append(traceback.format_exc())
         raise
     finally:
-        if errors:
-            _save_bug_report(node, run)
+        _save_bug_report(node, run)
 
 
 def _save_bug_report(node: Node, run: CellRun) -> None:
     """A failure to write the report must not replace the error that it is about."""
+    if not run.bug_report.has_unsaved_errors:
+        return
     try:
         run.bug_report.save(node, run.cluster)
     except OSError as error:

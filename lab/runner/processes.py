@@ -50,6 +50,8 @@ def run_in_parallel(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> lis
     pinned_cpus: dict[Cell, cores.Cpus] = {}
     if lab.provider.is_local:
         lab = replace(lab, turns=cores.share(lab.experiment.node.cpus, plan.parallel))
+    if plan.cpu_sets:
+        lab = replace(lab, spare_cpus=cores.Cpus(os.sched_getaffinity(0)).difference(*plan.cpu_sets))
     for cell in waiting:
         lab.display.pause(cell.label, "waiting")
     try:

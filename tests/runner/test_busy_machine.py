@@ -1,11 +1,13 @@
 """What a run says about a busy machine: at its start, and when one of its waits times out."""
 
+import time
 from dataclasses import replace
 
 import pytest
 
-from lab.core.model import NodeError, WaitTimeout
+from lab.core.model import EXIT_NODE, NodeError, WaitTimeout
 from lab.experiment import Experiment
+from lab.nodes.contract import SchedulerTimes
 from lab.nodes.local import load
 from lab.observe.starvation import LOAD_FILE, Cause, Starvation, Waits
 from lab.runner import busy_machine, monitor
@@ -44,6 +46,36 @@ def test_only_a_timeout_is_put_down_to_a_starved_node(lab, monkeypatch, error, i
     assert problem.startswith("the node was starved: it ran at 25% of its speed") == is_explained
 
 
+@pytest.mark.parametrize("starvation", [STARVED, None])
+def test_a_timeout_of_the_boot_says_whether_the_node_was_starved(lab, monkeypatch, starvation):
+    monkeypatch.setattr(busy_machine, "AFTER_TIMEOUT_S", 0)
+    monkeypatch.setattr(LoadLog, "find_recent_starvation", lambda log: starvation)
+    lab.provider.node_changes = {
+        "set_up": raising(WaitTimeout("timed out waiting for the node to boot")),
+        "read_scheduler_times": lambda: SchedulerTimes(0, 0),
+    }
+
+    assert run(plan(replaying("class")), lab) == EXIT_NODE
+
+    (report,) = lab.logs.rglob("error.txt")
+    assert "timed out waiting for the node to boot" in report.read_text()
+    assert ("it ran at 25% of its speed" in report.read_text()) == bool(starvation)
+
+
+def test_the_time_that_a_stage_waited_is_not_expected_again(lab, monkeypatch):
+    read_clock = time.monotonic
+
+    def wait_five_minutes(ctx):
+        started_s = read_clock()
+        monkeypatch.setattr(time, "monotonic", lambda: read_clock() + 300)
+        ctx.wait_budget.charge(started_s)
+
+    run(plan(replace(by_name["class"], collect=wait_five_minutes)), lab)
+
+    (record,) = lab.store.records()
+    assert record["seconds"]["class"] < 200
+
+
 def test_every_attempt_stores_its_samples(lab):
     run(plan(replaying("class")), lab)
     raw = lab.store.attempts()[0].raw()
@@ -51,10 +83,17 @@ def test_every_attempt_stores_its_samples(lab):
     assert Waits.from_raw(raw).find(0, 1e10) is None
 
 
-@pytest.mark.parametrize(("case", "asks"), [("{ busy = 1 }", True), ("{ memory_mib = 5 }", False)])
-def test_a_busy_load_asks_for_contention(tmp_path, case, asks):
+@pytest.mark.parametrize(
+    ("cases", "asks"),
+    [
+        ("cases.web = { busy = 1 }", True),
+        ("cases.web = { memory_mib = 5 }", False),
+        ("cases.web = { memory_mib = 5 }\nnode.contention = true", True),
+    ],
+)
+def test_a_busy_load_or_a_setting_asks_for_contention(tmp_path, cases, asks):
     (tmp_path / "manifests").mkdir()
-    (tmp_path / "manifests/cases.toml").write_text(f"cases.web = {case}\n")
+    (tmp_path / "manifests/cases.toml").write_text(f"{cases}\n")
     experiment = Experiment.load(tmp_path)
 
     assert monitor.asks_for_contention(by_name["kernel"], experiment) == asks

@@ -21,7 +21,7 @@ from lab.core.model import (
     NodeFault,
     TransportError,
 )
-from lab.core.signals import compute_grace_s, interrupt_on_signal
+from lab.core.signals import GRACE_S, compute_grace_s, interrupt_on_signal
 from lab.kubernetes.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
@@ -73,6 +73,19 @@ def test_a_failure_saves_the_logs_and_a_kept_node_is_announced(lab, notes, phase
 def test_the_folder_has_the_raw_output_of_the_failed_stage(lab, error):
     run(plan(replaying("class", raising(error))), lab)
     assert "node-facts.txt" in read_bug_report(lab)
+
+
+def test_ctrl_c_in_a_later_stage_does_not_cut_off_the_logs_of_a_failure(lab, monkeypatch):
+    def collect_logs(node, cluster):
+        yield "journal.log", "complete" if compute_grace_s() > GRACE_S else "cut off"
+
+    monkeypatch.setattr(lab.kubernetes, "collect_logs", collect_logs)
+    failing = replaying("class", raising(NodeError("no pod came up")))
+
+    run(plan(failing, replaying("kernel", lambda: os.kill(os.getpid(), signal.SIGINT))), lab)
+
+    (journal,) = lab.logs.rglob("journal.log")
+    assert journal.read_text() == "complete"
 
 
 def test_a_run_without_a_failure_leaves_no_folder(lab):

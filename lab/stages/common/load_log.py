@@ -6,12 +6,12 @@ import json
 import os
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from lab.core.model import JSON
-from lab.kubernetes.contract import Cluster
+from lab.nodes.contract import Node
 from lab.nodes.local import load
 from lab.observe.starvation import Starvation, Waits
 
@@ -21,12 +21,24 @@ Listener = Callable[[Sequence[JSON]], None]
 
 
 class LoadLog:
-    """``snapshots`` are those of this machine. ``read_node_lines`` returns new output of node-scripts/cpu_waits.py."""
+    """``snapshots`` are those of this machine. ``read_node_lines`` returns new output of node-scripts/cpu_waits.py.
 
-    def __init__(self, cluster: Cluster | None = None, *, asks_for_contention: bool = False) -> None:
+    If the nodes of a run have CPUs of their own, ``spare_cpus`` are the remaining ones.
+    """
+
+    def __init__(
+        self,
+        node: Node | None = None,
+        read_plane_cpu_s: Callable[[], Mapping[str, float]] = dict,
+        *,
+        asks_for_contention: bool = False,
+        spare_cpus: Collection[int] = (),
+    ) -> None:
         self.snapshots: list[JSON] = []
         self.read_node_lines: Callable[[], Sequence[str]] = list
-        self._cluster = cluster
+        self._node = node
+        self._spare_cpus = spare_cpus
+        self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
         self._listener: Callable[[], None] = lambda: None
         self._lock = threading.RLock()
@@ -80,13 +92,14 @@ class LoadLog:
         return waits.find(max(min(times), max(times) - RECENT_S), max(times))
 
     def _take_snapshot(self) -> JSON:
-        cluster = self._cluster
-        if cluster is None:
+        node = self._node
+        if node is None:
             return {"wall": time.time(), "control_plane_s": {}, "node_s": None}
-        node = cluster.node
-        snapshot = {"wall": time.time(), "control_plane_s": dict(cluster.plane_cpu_s()), "node_s": node.cpu_s()}
+        snapshot = {"wall": time.time(), "control_plane_s": dict(self._read_plane_cpu_s()), "node_s": node.cpu_s()}
         if node.controller_address is None:
             return snapshot
+        if self._spare_cpus:
+            snapshot["spare_stat"] = load.read_cpu_times(self._spare_cpus)
         return snapshot | {
             "stat": load.read_cpu_times(),
             "loadavg": Path("/proc/loadavg").read_text().strip(),
@@ -96,8 +109,8 @@ class LoadLog:
         }
 
     def _add_machine_record(self, snapshot: JSON) -> None:
-        assert self._cluster is not None
-        times = self._cluster.node.read_scheduler_times()
+        assert self._node is not None
+        times = self._node.read_scheduler_times()
         if times is None:
             return
         own_s = (snapshot["node_s"] or 0) + sum(snapshot["control_plane_s"].values()) + snapshot["lab_s"]

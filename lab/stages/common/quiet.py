@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 
 from lab.core.model import JSON
 from lab.nodes.local import load
+from lab.observe.cpu_times import subtract_cpu_times
 from lab.stages.common.contention import compute_allowance, compute_load
 from lab.stages.common.load_log import LoadLog
 
@@ -50,6 +51,9 @@ def find_excess(snapshots: Sequence[JSON], max_other_cores: float) -> float | No
     if recent is None or recent.other_cores is None or recent.seconds < POLL_S:
         return None
     cores = recent.other_cores - (last["lab_s"] - first["lab_s"]) / recent.seconds
+    if "spare_stat" in last:
+        # Between windows, the node's own CPUs are idle and attract work, which moves on once they are busy.
+        cores -= subtract_cpu_times(first["spare_stat"], last["spare_stat"]).idle_s / recent.seconds
     return cores if cores > compute_allowance(max_other_cores, recent.free_cores) else None
 
 

@@ -18,6 +18,7 @@ from typing import Any
 from lab.core.model import JSON, UsageError
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
+from lab.nodes.local import load
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.pods import compute_pod_request
 from lab.rules.qos import Behaviour
@@ -134,6 +135,7 @@ def _run_windows(ctx: StageContext) -> None:
 def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) -> None:
     """Measure until every slot has a valid window, or one cannot get any: a comparison needs them all."""
     pending = deque(slots)
+    is_announced = False
     while pending:
         done = 1 - len(pending) / len(slots)
         slot = pending.popleft()
@@ -146,6 +148,9 @@ def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) 
                 waited = quiet.format_budget(ctx.wait_budget.total_s)
                 ctx.progress(f"giving up: this machine is still too busy, and the run has lost its {waited} of waiting")
                 return
+            if not is_announced:
+                _announce_spoiled(ctx)
+                is_announced = True
         if validity is Validity.INVALID:
             slot.failures += 1
             if slot.failures == ctx.params["tries"]:
@@ -155,6 +160,13 @@ def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) 
         # The kubelet sets the weight of the Burstable slice when a pod starts, so this one must be gone by then.
         if pending:
             ctx.wait_deleted([slot.pod])
+
+
+def _announce_spoiled(ctx: StageContext) -> None:
+    """Short bursts spoil windows without ever making the stage wait."""
+    busiest = load.describe_busiest(load.find_busiest())
+    left = quiet.format_budget(ctx.wait_budget.remaining_s)
+    ctx.progress(f"other work has spoiled a window, and {busiest}; repeating such windows for up to {left}")
 
 
 def _wait_until_quiet(ctx: StageContext, done: float) -> None:
@@ -207,31 +219,35 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     spoil_watch.join()
     is_local = ctx.cluster.node.controller_address is not None
     record: JSON = {"snapshots": snapshots, "max_other_cores": MAX_OTHER_CORES}
-    if not is_local:
+    if is_local:
+        # Under KVM, the other work that is allowed shows as steal time.
+        record["max_steal"] = MAX_STEAL + MAX_OTHER_CORES / int(ctx.cluster.node.facts["vcpus"])
+    else:
         record["max_outside_pods"] = MAX_OUTSIDE_PODS
     if spoil_watch.other_cores is not None:
         record[GIVEN_UP] = spoil_watch.other_cores
-    load = json.dumps(record) + "\n"
-    ctx.save(f"controller-{label}.json", load)
+    recorded = json.dumps(record) + "\n"
+    ctx.save(f"controller-{label}.json", recorded)
     if GIVEN_UP in record:
         # The signal may have interrupted the script while it was stopping the neighbour.
         ctx.script("pod_signal.py", "STOP", neighbour.uid)
         return Validity.SPOILED
     if problem:
         ctx.progress(problem)
-    usage, reasons = parse_window(text, load, ctx.params)
+    usage, reasons = parse_window(text, recorded, ctx.params)
     if not reasons:
         return Validity.VALID
-    return Validity.SPOILED if is_local and _was_disturbed(usage, snapshots) else Validity.INVALID
+    return Validity.SPOILED if is_local and _was_disturbed(usage, record) else Validity.INVALID
 
 
-def _was_disturbed(usage: WindowUsage | None, snapshots: list[JSON]) -> bool:
+def _was_disturbed(usage: WindowUsage | None, record: JSON) -> bool:
     """Return whether this machine explains an invalid window. A node under KVM sees other work as steal time."""
-    if usage is not None and usage.steal > MAX_STEAL:
+    if usage is not None and usage.steal > record["max_steal"]:
         return True
+    snapshots = record["snapshots"]
     whole = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
     loads = [whole, usage.controller] if usage else [whole]
-    return any(load and is_too_busy(load, MAX_OTHER_CORES) for load in loads)
+    return any(part and is_too_busy(part, MAX_OTHER_CORES) for part in loads)
 
 
 def params(options: Options) -> dict[str, Any]:

@@ -15,8 +15,8 @@ from lab.rules import cgroups
 from lab.stages.common.contention import NEIGHBOURS, MachineLoad, compute_load, find_load_problems
 from lab.stages.common.contract import MAX_OTHER_WORK
 
-MAX_OTHER_CORES = 0.1
-"""The cores that other work on this machine may use. Each window records the limit that applied."""
+MAX_OTHER_CORES = 0.6
+"""The cores that other work may use, from benchmarks/cpu_threshold.py. Each window records the limit that applied."""
 MIN_BUSY = 0.95
 """The minimum CPU utilization of the node."""
 MIN_RUNNING = 0.95
@@ -30,6 +30,8 @@ MAX_OTHER_PODS = 0.02
 MAX_GAP = 2.0
 """The maximum gap between samples, in sampling intervals."""
 
+LIMITS = ("max_outside_pods", "max_other_cores", "max_steal")
+"""The keys in the load of a window that replace the defaults of :func:`find_problems`."""
 GIVEN_UP = "given_up_at_other_cores"
 """The key in the load of a window that the lab ended early."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
@@ -83,8 +85,8 @@ def parse_window(
         if not record:
             return None, ("the load of this machine was not recorded",)
         usage = _compute_usage(entries, record["snapshots"])
-        max_other_cores = record.get("max_other_cores", MAX_OTHER_WORK)
-        return usage, find_problems(usage, params, record.get("max_outside_pods"), max_other_cores)
+        limits = {name: record[name] for name in LIMITS if name in record}
+        return usage, find_problems(usage, params, **limits)
     except (ParseError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
         return None, (f"{type(error).__name__}: {error}",)
 
@@ -166,6 +168,7 @@ def find_problems(
     params: Mapping[str, Any],
     max_outside_pods: float | None = None,
     max_other_cores: float = MAX_OTHER_WORK,
+    max_steal: float = MAX_STEAL,
 ) -> tuple[str, ...]:
     """Return the reasons why a window is invalid."""
     cores = {name: used for name, used in usage.cores.items() if used is not None}
@@ -178,7 +181,7 @@ def find_problems(
     for name, fraction in usage.running.items():
         if fraction < MIN_RUNNING:
             reasons.append(f"the {name} was runnable in only {fraction:.0%} of the samples")
-    if usage.steal > MAX_STEAL:
+    if usage.steal > max_steal:
         reason = f"CPU steal time was {usage.steal:.1%}"
         # Only a remote node has this limit.
         if max_outside_pods is not None:

@@ -68,7 +68,7 @@ def run(monkeypatch):
             cores = (int(last["stat"].split()[1]) - int(first["stat"].split()[1])) / 100 / WINDOW_S
             return None, ["invalid"] if text in invalid or cores > MAX_OTHER_CORES else []
 
-        def find_busiest(seconds):
+        def find_busiest(seconds=1):
             machine.advance(seconds)
             return load.BusyProcess("firefox", 42, 0.9)
 
@@ -133,6 +133,17 @@ def test_spoiled_windows_use_no_tries(run):
 
     assert "1-cpu-ctl-4" in seen.windows
     assert not any("giving up" in line for line in seen.lines)
+    (line,) = [line for line in seen.lines if "spoiled a window" in line]
+    assert "firefox" in line
+
+
+@pytest.mark.parametrize(("idle_ticks", "is_busy"), [(0, True), (1000, False)])
+def test_a_node_with_cpus_of_its_own_does_not_wait_for_work_that_has_room_elsewhere(idle_ticks, is_busy):
+    machine = Machine(lambda second: 1)
+    machine.advance(6)
+    machine.snapshots[0]["spare_stat"] = "cpu 0 0 0 0 0 0 0 0"
+    machine.snapshots[-1]["spare_stat"] = f"cpu {1000 - idle_ticks} 0 0 {idle_ticks} 0 0 0 0"
+    assert bool(quiet.find_excess(machine.snapshots, MAX_OTHER_CORES)) == is_busy
 
 
 @pytest.mark.parametrize("other_cores", [lambda second: 1, lambda second: 2 if second % 20 >= 8 else 0])

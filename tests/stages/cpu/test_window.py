@@ -429,6 +429,14 @@ def test_only_steal_time_on_a_remote_node_suggests_dedicated_cpus(limit, has_adv
     assert ("dedicated CPUs" in problem) == has_advice
 
 
+@pytest.mark.parametrize(("limits", "is_valid"), [({}, False), ({"max_steal": 0.25}, True)])
+def test_steal_time_is_judged_by_the_limit_of_its_window(limits, is_valid):
+    text, load = make_files(records={6: {"stat": "cpu  600 0 40 0 0 0 0 160 0 0"}})
+    measured, reasons = parse_window(text, json.dumps(json.loads(load) | limits), PARAMS)
+    assert measured.steal == 0.2
+    assert (not reasons) is is_valid
+
+
 def test_the_steal_time_of_kvm_on_two_cpus_is_valid():
     measured, reasons = parse_window(*make_files(records={6: {"stat": "cpu  740 0 40 0 0 0 0 20 0 0"}}), PARAMS)
     assert (measured.steal, reasons) == (0.025, ())
