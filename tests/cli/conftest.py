@@ -141,6 +141,9 @@ class FakeBackend:
     def prepare(self, cell, provider):
         return {}
 
+    def count_memory_on_disk_mib(self):
+        return 0
+
     def list_missing_features(self):
         return ()
 

@@ -2,6 +2,7 @@
 
 import json
 from dataclasses import replace
+from unittest.mock import Mock
 
 import pytest
 
@@ -9,7 +10,6 @@ from lab.cli import try_images, try_shutdown
 from lab.core.model import Outcome
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
-from lab.stages.limits.rounds import SAMPLES_FILE, parse_round
 from lab.stages.watch import stage
 from tests.load_helper import format_load, starve
 from tests.raw_helper import decide, edit_pod, read_raw
@@ -184,6 +184,6 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
 
 def test_a_shortage_of_memory_is_named_although_the_node_was_starved(monkeypatch):
     monkeypatch.setattr(try_images, "_list_thrashing", lambda watch, name: ["container app is short of memory"])
-    watch = parse_round({**starve_watch(WATCH), SAMPLES_FILE: ""})
+    watch = Mock(pods=stage.parse(starve_watch(WATCH)).runs[0], find_growth=lambda name: {})
     outcome = try_images._describe_outcome(watch, "never-ready-7", is_hook=False)
     assert outcome.endswith("the node was starved, and container app is short of memory")
