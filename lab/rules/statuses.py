@@ -15,8 +15,9 @@ SIGKILL_EXIT_CODE = 137
 STARTING = ("", "ContainerCreating", "PodInitializing")
 """The reasons of a waiting container that nothing is wrong with."""
 BACKING_OFF = "CrashLoopBackOff"
-TIMEOUTS = ("DeadlineExceeded", "deadline exceeded", "timed out")
-"""How the kubelet and the runtime report one. No field of a status or an event tells it from other errors."""
+TIMEOUTS = ("DeadlineExceeded", "deadline exceeded", "timed out", "failed to reserve sandbox name")
+"""How the kubelet and the runtime report one; no field tells it from other errors. A call that timed out still holds
+the name of its sandbox when the kubelet tries again."""
 
 
 class Termination(NamedTuple):

@@ -27,8 +27,9 @@ def test_an_event_counts_once_it_has_lasted(monkeypatch, reason, second):
     assert watch(monkeypatch, reason) == second
 
 
-def test_the_kubelet_gets_time_to_try_again_after_a_timeout(monkeypatch):
-    assert watch(monkeypatch, "FailedCreatePodSandBox", message="context deadline exceeded") == 41
+@pytest.mark.parametrize("message", ["context deadline exceeded", 'failed to reserve sandbox name "web_lab_1_0"'])
+def test_the_kubelet_gets_time_to_try_again_after_a_timeout(monkeypatch, message):
+    assert watch(monkeypatch, "FailedCreatePodSandBox", message=message) == 41
 
 
 def test_an_outdated_event_does_not_count(monkeypatch):
