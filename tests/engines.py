@@ -26,7 +26,8 @@ for argument; do
 done
 exec {qemu} "$@"
 """
-EMULATOR_SLOWDOWN = 4
+EMULATOR_SLOWDOWN = 8
+"""Beside a second emulated node, deleting five pods took four times the lab's limit."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
