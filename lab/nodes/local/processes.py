@@ -45,17 +45,6 @@ def start(
     return child
 
 
-def read_variable(pid: int, name: str) -> str | None:
-    """Return an environment variable of a process, or None if it has none or has exited."""
-    import psutil
-
-    try:
-        variables: dict[str, str] = psutil.Process(pid).environ()
-    except psutil.Error:
-        return None
-    return variables.get(name)
-
-
 def kill_all(folder: Path) -> None:
     """Kill all processes of a node. Uses SIGKILL, because User-Mode Linux panics and spins on SIGTERM."""
 

@@ -233,9 +233,10 @@ class LocalProvider(folders.FolderProvider):
         write_seed(folder, host_key, login, files)
         size = f"{count(options.vcpus, 'CPU')}, {options.memory_mib} MiB"
         self._progress(f"booting {folder.name} ({size}, {engine})")
+        if engine == USER_MODE and fits_in_shared_memory(options.memory_mib):
+            # The file with the node's memory grows with its use.
+            watch.add(disks.Disk(folder=SHARED_MEMORY, remedy="run fewer nodes at a time"))
         running = self._start_machine(engine, folder, disk, port)
-        if engine == USER_MODE:
-            _watch_memory_folder(running[0].pid, watch)
         deadline = Deadline.after(BOOT_S)
         address = known_address(folder, "127.0.0.1", port, login, host_key)
         folders.save_address(folder, address)
@@ -345,12 +346,6 @@ class LocalProvider(folders.FolderProvider):
         if image_packages.exists():
             return [Check("versions", "the image has the tested packages")]
         return []
-
-
-def _watch_memory_folder(kernel_pid: int, watch: disks.Watch) -> None:
-    """User-Mode Linux keeps the node's memory in a file that grows with its use."""
-    if processes.read_variable(kernel_pid, "TMPDIR") == str(SHARED_MEMORY):
-        watch.add(disks.Disk(folder=SHARED_MEMORY, remedy="run fewer nodes at a time"))
 
 
 def _add_swap(host: SshHost, swap_mib: int) -> None:
