@@ -46,13 +46,14 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     results = tmp_path / "results"
     flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
 
-    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=12", "--versions", NEWEST, *flags])
+    # Beside the nodes of other tests, the runtime had not reported the hog's exit 22 s after its start.
+    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=60", "--versions", NEWEST, *flags])
 
     output = " ".join(capsys.readouterr().out.split())
     assert code == 1
     for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
         assert text in output
-    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 12
+    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 60
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]

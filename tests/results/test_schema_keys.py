@@ -113,6 +113,7 @@ EDITS = {
     "node.hugepages": edit("class", "node.hugepages", {"2Mi": 1}),
     "node.program": edit("class", "node.program", "program"),
     "node.real_images": edit("watch", "node.real_images", False, REAL_IMAGES),
+    "node.contention": edit("class", "node.contention", True),
     "node.kernel_parameters": edit("class", "node.kernel_parameters", ["psi=1"]),
     "images": edit("watch", "images", {"example.com/app:1": "other.tar"}, REAL_IMAGES),
 }

@@ -121,7 +121,7 @@ def test_a_failed_kvm_probe_is_reported_and_lasts_for_one_run(laptop, tmp_path, 
 
 def test_an_engine_that_fails_is_named_when_the_node_is_prepared(laptop, tmp_path, capsys):
     write_program(tmp_path / "qemu-system-x86_64", "exit 1")
-    (tmp_path / "uml-v7-linux-amd64.xz").write_bytes(lzma.compress(b"#!/bin/sh\n", preset=0))
+    (tmp_path / "uml-v7-linux-amd64.xz").write_bytes(lzma.compress(b"#!/bin/sh\necho 7\n", preset=0))
     laptop.prepare()
     assert "no guest boots with KVM: QEMU exited with status 1" in capsys.readouterr().out
 
