@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fcntl
 import math
 import os
 from collections.abc import Iterator
@@ -60,13 +61,27 @@ def pytest_xdist_auto_num_workers():
 def pytest_collection_modifyitems(items):
     """Mark the tests that start real components, which `make test-fast` leaves out, and run their files first.
 
-    These tests are long. At the end of a parallel run, they would leave the other workers idle.
+    These tests are long. At the end of a parallel run, they would leave the other workers idle. The files with a test
+    that runs alone come last, because it waits until the other workers are idle.
     """
     node_tests = [item for item in items if "artifacts" in item.fixturenames]
     for item in node_tests:
         item.add_marker(pytest.mark.node)
     node_files = {item.path for item in node_tests}
-    items.sort(key=lambda item: item.path not in node_files)
+    last_files = {item.path for item in items if item.get_closest_marker("alone")}
+    items.sort(key=lambda item: (item.path in last_files, item.path not in node_files))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_protocol(item):
+    """Let no other worker run a test beside one that is marked ``alone``, or beside the fixtures that it sets up."""
+    with Path(__file__).open() as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX if item.get_closest_marker("alone") else fcntl.LOCK_SH)
+        try:
+            return (yield)
+        finally:
+            # A forked child that outlives the test would keep the lock.
+            fcntl.flock(lock, fcntl.LOCK_UN)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

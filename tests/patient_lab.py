@@ -11,7 +11,9 @@ from lab.cli.main import start
 from lab.kubernetes import services, upstream
 from lab.nodes.local import provider
 from lab.observe import starvation
-from lab.stages.common import context
+from lab.stages import qos_class
+from lab.stages.common import context, startup
+from lab.stages.watch import collect
 
 if __name__ == "__main__":
     slowdown = int(sys.argv.pop(1))
@@ -19,5 +21,8 @@ if __name__ == "__main__":
     upstream.START_S *= slowdown
     services.SERVICES_START_S *= slowdown
     context.POD_STOP_S *= slowdown
+    startup.SLOW_CONFIRM_S *= slowdown
+    for module in (context, collect, qos_class):
+        module.POD_START_S *= slowdown
     starvation.LEAST_WAIT_S = math.inf
     start()

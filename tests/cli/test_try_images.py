@@ -40,20 +40,20 @@ def test_a_version_that_alone_had_no_services_is_named(has_services):
     assert "without Services or DNS on v1.37.1 only" in describe_network(has_services)
 
 
+@pytest.mark.alone
 def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     image = build_shell_image(tmp_path / "shell.tar")
     results = tmp_path / "results"
     flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
 
-    # Beside the nodes of other tests, the runtime had not reported the hog's exit 22 s after its start.
-    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=60", "--versions", NEWEST, *flags])
+    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=20", "--versions", NEWEST, *flags])
 
     output = " ".join(capsys.readouterr().out.split())
     assert code == 1
     for text in ("hog: container app was OOM-killed", "allocating", "password=***", "(ConfigMap absent)", "(postgres)"):
         assert text in output
-    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 60
+    assert int(re.search(r"still ran after (\d+) s", output)[1]) >= 20
     assert "\x1b" not in output
     assert [path for path in results.rglob("*") if path.is_file() and b"hunter2" in path.read_bytes()] == []
     pods = STAGE.view(STAGE.parse(Store(results).attempts(quick=True)[0].raw()))["pods"]
@@ -69,6 +69,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     assert hog["run_s"] is not None
 
 
+@pytest.mark.alone
 def test_a_real_node_finds_a_limit(cache, artifacts, tmp_path, monkeypatch, capsys):
     monkeypatch.setenv("LAB_CACHE", str(cache))
     container = {

@@ -48,6 +48,10 @@ class KeptCluster:
     cache: Path
     engine: Engine
 
+    @property
+    def patience_s(self):
+        return PATIENCE_S * self.engine.slowdown
+
     def lab(self, *args, stdin=None):
         return run_lab(self.engine, self.cache, *args, stdin=stdin)
 
@@ -59,7 +63,7 @@ class KeptCluster:
     def try_kubectl(self, *args, stdin=None):
         kubectl = self.cache / "programs" / f"kubernetes-{NEWEST}" / "kubectl"
         argv = [kubectl, f"--kubeconfig={self.kubeconfig}", f"--cache-dir={self.cache}/kubectl", *args]
-        return subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=PATIENCE_S + 30)
+        return subprocess.run(argv, input=stdin, capture_output=True, text=True, timeout=self.patience_s + 30)
 
     def kubectl(self, *args, stdin=None):
         result = self.try_kubectl(*args, stdin=stdin)
@@ -70,7 +74,7 @@ class KeptCluster:
         self.kubectl("apply", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
 
     def wait_ready(self, *objects):
-        self.kubectl("wait", "--for=condition=Ready", f"--timeout={PATIENCE_S}s", *objects)
+        self.kubectl("wait", "--for=condition=Ready", f"--timeout={self.patience_s}s", *objects)
 
     def retry_kubectl(self, *args):
         """Return the output of a command that fails until a controller has caught up."""
@@ -79,7 +83,7 @@ class KeptCluster:
             result = self.try_kubectl(*args)
             return (result if result.returncode == 0 else None), result.stderr
 
-        return wait_until(" ".join(args), probe, Deadline.after(PATIENCE_S), interval_s=1).stdout
+        return wait_until(" ".join(args), probe, Deadline.after(self.patience_s), interval_s=1).stdout
 
 
 def run_lab(engine, cache, *args, stdin=None):

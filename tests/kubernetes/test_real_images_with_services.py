@@ -94,10 +94,12 @@ CONNECTIONS = {
 
 @pytest.fixture(scope="module")
 def cluster(engine, cache, artifacts):
-    with keep_cluster(engine, cache, artifacts, MANIFEST, "--real-images", "--duration=15") as kept:
+    duration = f"--duration={15 * engine.slowdown}"
+    with keep_cluster(engine, cache, artifacts, MANIFEST, "--real-images", duration) as kept:
         yield kept
 
 
+@pytest.mark.alone
 def test_every_pod_works_as_on_an_ordinary_node(cluster):
     cluster.wait_ready("pod/web-2")
     assert cluster.kubectl("logs", "web-2", "-c", "wait").endswith("rows\n")
