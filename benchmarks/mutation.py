@@ -68,8 +68,8 @@ AREAS = {
         ],
     ),
     "limits": (
-        {f"lab.stages.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
-        ["tests/stages/limits"],
+        {f"lab.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
+        ["tests/tryout/limits"],
     ),
     "revisions": ({"lab.results.revisions": ["*"]}, ["tests/results"]),
     "masking": (

@@ -10,8 +10,8 @@ import yaml
 
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.host import finish_command
-from lab.runner import adhoc
 from lab.stages.common.context import StageContext
+from lab.tryout import adhoc
 from tests.manifest_helper import parse_workloads
 
 HOME = "lab-home-1"

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterable
 
-from lab.cli import console
-from lab.cli.progress import sanitize, write_stderr
 from lab.manifest.read import Problem
 from lab.manifest.unevaluated import Unevaluated, format_count, format_groups, format_problems, suggest_rendering
+from lab.terminal import console
+from lab.terminal.progress import sanitize, write_stderr
 
 
 def show_unevaluated(entries: Iterable[Unevaluated], *, details: bool = False) -> None:

@@ -8,13 +8,14 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli import console, provider_options
+from lab.cli import provider_options
 from lab.cli.planning import describe_cost, describe_rental, make_plan
 from lab.cli.provider_options import NodeFlags
 from lab.cli.results import ResultsOption
 from lab.cli.run_options import MAX_COST_HELP, Flags
 from lab.cli.setup import open_releases
 from lab.core.model import EXIT_OK, Cell, NodeError, Outcome, UsageError
+from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.claims.language import Claim

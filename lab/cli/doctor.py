@@ -7,12 +7,13 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from lab.cli import console, installed, provider_options
+from lab.cli import installed, provider_options
 from lab.cli.provider_options import NodeFlags, format_flag
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, NodeError
 from lab.nodes import load_provider
 from lab.nodes.preflight import Check
+from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.nodes.contract import Provider

@@ -9,9 +9,9 @@ from typing import Annotated
 
 import typer
 
-from lab.cli import console
 from lab.cli.setup import Distro, get_cache_folder, open_releases
 from lab.core.model import UsageError
+from lab.terminal import console
 
 
 def fetch(

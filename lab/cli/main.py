@@ -16,12 +16,13 @@ import typer
 from typer.exceptions import TyperException
 
 from lab import __version__
-from lab.cli import console, legacy
+from lab.cli import legacy
 from lab.cli.help import format_description
 from lab.cli.repeated import WarningCommand
 from lab.cli.setup import VerboseOption, set_verbose
 from lab.core.files import explain_os_error
 from lab.core.model import EXIT_BUG, EXIT_INTERRUPTED, EXIT_OK, EXIT_USAGE, Interrupted, LabError, NodeError
+from lab.terminal import console
 
 EXIT_BROKEN_PIPE = 141
 """As after SIGPIPE, which Windows does not define."""

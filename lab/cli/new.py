@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
-from lab.cli import console
 from lab.core.model import UsageError
+from lab.terminal import console
 
 NEW_CLAIMS = """\
 # Which QoS class does my pod get?

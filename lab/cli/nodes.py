@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli import console
 from lab.cli.setup import get_cache_folder
 from lab.core.model import EXIT_OK, LabError, UsageError, combine_exit_codes
 from lab.nodes import PROVIDERS, load_provider
+from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.nodes.contract import NodeRecord, Provider

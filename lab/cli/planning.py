@@ -6,7 +6,6 @@ import random
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from lab.cli import console
 from lab.cli.provider_options import NodeFlags
 from lab.cli.run_options import Flags
 from lab.cli.setup import make_lab, open_releases, warn_about_real_images
@@ -14,6 +13,7 @@ from lab.core.formatting import count
 from lab.core.model import Cell, UsageError
 from lab.core.texts import printable
 from lab.nodes import preflight
+from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment

@@ -8,7 +8,6 @@ from pathlib import Path
 
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
-from lab.cli import console
 from lab.core.formatting import count
 from lab.core.model import Cell, UsageError
 from lab.experiment import Experiment, find_folder
@@ -22,6 +21,7 @@ from lab.results.store import Attempt, Store
 from lab.runner import claim_check
 from lab.stages import by_name
 from lab.stages.common.contract import Setup
+from lab.terminal import console
 
 UNJUDGED = "CLAIM.md has errors, so some claims may not be judged"
 

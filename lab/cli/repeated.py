@@ -7,7 +7,7 @@ from typing import Any
 
 from typer.core import TyperCommand, TyperOption
 
-from lab.cli import console
+from lab.terminal import console
 
 
 class WarningCommand(TyperCommand):

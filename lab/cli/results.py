@@ -10,10 +10,11 @@ from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 import typer
 
-from lab.cli import console, legacy
+from lab.cli import legacy
 from lab.core.files import write_atomically
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.core.texts import read_text
+from lab.terminal import console
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment

@@ -10,13 +10,12 @@ from pathlib import Path
 
 import typer
 
-from lab.cli import console, run_again
+from lab.cli import run_again
 from lab.cli.installed import format_program
 from lab.cli.provider_options import NodeFlags
 from lab.cli.reader import Reader
 from lab.cli.results import serialize_verdicts
 from lab.cli.run_options import Flags
-from lab.cli.setup import is_verbose
 from lab.core.bundled import BUNDLED
 from lab.core.files import explain_os_error, write_atomically
 from lab.core.formatting import count, group_pairs
@@ -37,6 +36,8 @@ from lab.results.store import Attempt
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
+from lab.terminal import console
+from lab.terminal.console import is_verbose
 
 MAX_WARNINGS = 12
 FULL_RUN_VERSIONS = "v1.34.12,v1.37.1"

@@ -12,10 +12,10 @@ from rich.console import Console
 from rich.text import Text
 
 from lab import __version__
-from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems
-from lab.cli.console import PIPED_COLUMNS, JsonOption
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.terminal import console
+from lab.terminal.console import PIPED_COLUMNS, JsonOption
 
 if TYPE_CHECKING:
     from lab.scan.answer import Report

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from lab.cli import console
-from lab.cli.progress import write_stderr
 from lab.core.bundled import BUNDLED
 from lab.core.model import ParseError, UsageError
 from lab.core.progress import configure_logging
+from lab.terminal import console
+from lab.terminal.progress import write_stderr
 
 if TYPE_CHECKING:
     from lab.experiment import Experiment
@@ -31,11 +31,6 @@ VerboseOption = Annotated[bool, typer.Option("--verbose", "-v", help=VERBOSE_HEL
 def set_verbose(verbose: bool) -> None:
     """Apply ``--verbose``, which may appear before or after the subcommand."""
     configure_logging(logging.DEBUG if verbose else logging.ERROR)
-
-
-def is_verbose() -> bool:
-    """Return whether ``--verbose`` was given."""
-    return logging.getLogger("lab").isEnabledFor(logging.DEBUG)
 
 
 def get_cache_folder() -> Path:

@@ -4,41 +4,32 @@ from __future__ import annotations
 
 import re
 import tempfile
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
-from lab.cli import console, provider_options
+from lab.cli import provider_options
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NODES, NodeFlags
 from lab.cli.scan import RenderOption
 from lab.cli.try_plan import TryFlags, check_flags, choose_default_versions, make_plan
 from lab.core.model import (
-    EXIT_NODE,
     EXIT_OK,
     EXIT_UNKNOWN,
-    CleanupError,
     Interrupted,
     LabError,
-    NodeError,
     combine_exit_codes,
 )
 from lab.core.texts import printable
 from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
-from lab.manifest.pods import make_pod_name
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
-
-if TYPE_CHECKING:
-    from lab.results.reading import Reading
-    from lab.runner.lab import Lab
-    from lab.runner.plan import Plan
+from lab.terminal import console
 
 # The headings in --help. The common options have none, and come first.
 REAL_IMAGES = "Real images"
@@ -186,7 +177,7 @@ def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
 
 
 def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags) -> int:
-    from lab.cli.try_live import dry_run
+    from lab.tryout.dry_run import dry_run
 
     values = {"--namespace": flags.namespace, "--context": flags.context, "--kubeconfig": flags.kubeconfig}
     kubectl_flags = [f"{flag}={value}" for flag, value in values.items() if value]
@@ -198,6 +189,9 @@ def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated
 def _try_on_nodes(
     workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags, nodes: NodeFlags
 ) -> int:
+    from lab.tryout.output import answer
+    from lab.tryout.run import run_pods
+
     valid = []
     code = EXIT_OK
     for workload in workloads:
@@ -213,22 +207,16 @@ def _try_on_nodes(
     with tempfile.TemporaryDirectory(prefix="lab-try-") as folder, console.closing_lines(kept):
         plan, lab = make_plan(valid, Path(folder), flags, nodes)
         try:
-            readings, run_code = _run_pods(plan, lab, kept.append)
+            readings, run_code = run_pods(plan, lab, kept.append)
         except (Interrupted, LabError):
             if flags.find_limit:
-                _show_unfinished_search(valid, plan, lab, flags)
+                answer.show_unfinished_search(valid, plan, lab, is_kept=flags.results is not None)
             raise
-        answer_code = _show_answer(valid, readings, flags)
+        if flags.gate:
+            console.show(f"With {', '.join(flags.gate)}:")
+        answer_code = answer.show(valid, readings, real_images=flags.real_images, find_limit=flags.find_limit)
         show_unevaluated(skipped)
     return combine_exit_codes([code, run_code, answer_code])
-
-
-def _show_unfinished_search(workloads: Sequence[Workload], plan: Plan, lab: Lab, flags: TryFlags) -> None:
-    from lab.cli import try_limit
-    from lab.runner.run import read_results
-
-    for reading in read_results(plan, lab, ()):
-        try_limit.show_unfinished(_choose_titles(workloads), reading, is_kept=flags.results is not None)
 
 
 def _show_rejection(workload: Workload) -> bool:
@@ -236,58 +224,3 @@ def _show_rejection(workload: Workload) -> bool:
     if errors := "; ".join([*workload.errors, *find_validation_errors(workload.spec)]):
         console.show(f"{printable(workload.origin)}\nRejected: {printable(errors)}.", "red")
     return bool(errors)
-
-
-def _run_pods(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> tuple[dict[str, list[Reading]], int]:
-    """Run the pods on each version, even if a node fails. Return the usable readings by stage, and an exit code."""
-    from lab.runner import adhoc
-    from lab.runner.run import read_results, run_plan
-    from lab.runner.validation import validate
-
-    validate(plan, lab)
-    code = run_plan(plan, lab, on_kept)
-    readings = read_results(plan, lab, ())
-    readings.sort(key=lambda reading: plan.cells.index(reading.cell))
-    by_stage: dict[str, list[Reading]] = {stage.name: [] for stage in plan.stages}
-    for reading in readings:
-        if adhoc.is_usable(reading, lab.experiment):
-            by_stage[reading.stage].append(reading)
-        else:
-            console.print_error(f"{reading.cell.label}: {reading.stage}: {reading.problem}")
-    if not by_stage[plan.stages[0].name]:
-        error = CleanupError if code == CleanupError.exit_code else NodeError
-        raise error("the measurement failed on every version; see the errors above")
-    if any(len(usable) < len(plan.cells) for usable in by_stage.values()):
-        code = combine_exit_codes([code, EXIT_NODE])
-    return by_stage, code
-
-
-def _show_answer(workloads: Sequence[Workload], by_stage: dict[str, list[Reading]], flags: TryFlags) -> int:
-    from lab.cli import try_cgroups, try_images, try_limit
-    from lab.runner import adhoc
-
-    if flags.gate:
-        console.show(f"With {', '.join(flags.gate)}:")
-    if flags.find_limit:
-        show = try_limit.show
-    elif flags.real_images:
-        show = try_images.show
-    else:
-        show = try_cgroups.show
-    workloads = adhoc.add_namespace_warnings(workloads)
-    return show(workloads, _choose_titles(workloads), by_stage)
-
-
-def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
-    """Return a title by pod name. Workloads with the same kind and name get their location and namespace."""
-    counts = Counter(workload.title for workload in workloads)
-    titles = {}
-    for workload in workloads:
-        if counts[workload.title] == 1:
-            title = workload.title
-        elif workload.namespace:
-            title = f"{workload.origin} in {workload.namespace}"
-        else:
-            title = workload.origin
-        titles[make_pod_name(workload)] = title
-    return titles

@@ -10,11 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli import console
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.scan import ContextOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
-from lab.cli.why_tree import show_explanation
 from lab.cluster.client import ClusterReader
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
@@ -27,6 +25,8 @@ from lab.explain.why import assume_node, list_known_minors, parse_minors
 from lab.manifest.load import NO_PODS
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.rules.formulas import format_legend
+from lab.terminal import console
+from lab.terminal.why_tree import show_explanation
 
 if TYPE_CHECKING:
     from lab.explain.live import LiveReport

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from lab.cli import console
 from lab.cluster.client import ClusterReader
 from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
@@ -13,6 +12,7 @@ from lab.explain.selection import PodSelection
 from lab.explain.tree import format_value
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
+from lab.terminal import console
 
 SHOWN_CANDIDATES = 10
 

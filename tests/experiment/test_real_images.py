@@ -12,15 +12,15 @@ from lab.experiment.secrets import validate_values
 from lab.experiment.substitution.needs import find_hosts
 from lab.images.reference import Reference
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS
-from lab.runner.adhoc import build_experiment
-from lab.runner.sizing import measure_limits
 from lab.stages import select
 from lab.stages.common.contract import Setup
 from lab.stages.watch.stage import manifests
+from lab.tryout.adhoc import build_experiment
+from lab.tryout.sizing import measure_limits
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads
 
-MANIFEST = ROOT / "tests" / "cli" / "real_images.yaml"
+MANIFEST = ROOT / "tests" / "tryout" / "real_images.yaml"
 
 
 def build(tmp_path, text, **tables):

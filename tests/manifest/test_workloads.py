@@ -16,8 +16,8 @@ from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import build_pod
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
-from lab.runner.sizing import size_node
 from lab.stages.common.startup import explain_stuck
+from lab.tryout.sizing import size_node
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads, parse_workloads
 

@@ -8,13 +8,13 @@ import time
 
 import pytest
 
-from lab.cli import console
 from lab.cli.main import main
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_OK, CleanupError
 from lab.nodes import folders
 from lab.nodes.digitalocean.provider import TOKENS
 from lab.nodes.local import processes
 from lab.nodes.local.provider import LocalProvider
+from lab.terminal import console
 
 
 @pytest.fixture

@@ -21,7 +21,6 @@ from markdown_it import MarkdownIt
 from lab.claims import history
 from lab.claims.judge import judge
 from lab.claims.language import parse_claims
-from lab.cli import console
 from lab.core.model import Cell, Environment, Gate, Outcome, ResultsError, Stamp, UsageError
 from lab.report import ci, diff, export, page, pictures, summary, terminal
 from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
@@ -36,6 +35,7 @@ from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
 from lab.stages.steps.values import SHUTDOWN
+from lab.terminal import console
 from tests import bundled_results
 from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 

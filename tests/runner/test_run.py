@@ -43,13 +43,13 @@ from lab.nodes.contract import Node
 from lab.nodes.host import LocalHost
 from lab.results.reading import read
 from lab.results.store import Store
-from lab.runner import adhoc
 from lab.runner.lab import Lab
 from lab.runner.pauses import PauseDetector
 from lab.runner.plan import Plan
 from lab.runner.run import run_batches
 from lab.stages import by_name
 from lab.stages.common.contract import Options
+from lab.tryout import adhoc
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD = cell_of("v1.34.12")

@@ -8,10 +8,10 @@ import re
 
 import pytest
 
-from lab.cli.try_images import choose_exit_code
 from lab.core.model import Outcome
 from lab.core.partial_text import CUT, Gap
 from lab.stages.watch import stage
+from lab.tryout.output.images import choose_exit_code
 from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
 from tests.raw_helper import ABSENT, decide, edit_pod, read_raw, set_fields
 

@@ -6,11 +6,11 @@ from unittest.mock import Mock
 
 import pytest
 
-from lab.cli import try_images, try_shutdown
 from lab.core.model import Outcome
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
 from lab.stages.watch import stage
+from lab.tryout.output import images, shutdown
 from tests.load_helper import format_load, starve
 from tests.raw_helper import decide, edit_pod, read_raw
 
@@ -28,7 +28,7 @@ def read_pod(raw, name):
 
 def read_outcome(raw, name):
     pod = read_pod(raw, name)
-    return stage.describe_outcome(pod), try_images.choose_exit_code(pod)
+    return stage.describe_outcome(pod), images.choose_exit_code(pod)
 
 
 @pytest.mark.parametrize(("name", "question"), [("probe-5", "passes its probes"), ("never-ready-7", "becomes ready")])
@@ -99,7 +99,7 @@ def read_life(raw, name):
     ("name", "doubt"), [("polite", "how fast"), ("deaf", "whether it stops cleanly"), ("overrun", "whether it stops")]
 )
 def test_a_slow_shutdown_on_a_starved_node_is_not_blamed(name, doubt):
-    ((clause, advice),) = try_shutdown.list_problems(read_life(starve_watch(LIFE), name))
+    ((clause, advice),) = shutdown.list_problems(read_life(starve_watch(LIFE), name))
 
     assert f"cannot tell {doubt}" in clause
     assert advice.startswith("The node ran at 25% of its speed")
@@ -115,8 +115,8 @@ def test_a_slow_runtime_does_not_excuse_an_ignored_sigterm():
     ]
     raw = {**LIFE, LOAD_FILE: format_load(records)}
 
-    assert "did not exit within 9 s of SIGTERM" in try_shutdown.describe(read_life(raw, "deaf"))
-    assert "cannot tell" in try_shutdown.describe(read_life(raw, "overrun"))
+    assert "did not exit within 9 s of SIGTERM" in shutdown.describe(read_life(raw, "deaf"))
+    assert "cannot tell" in shutdown.describe(read_life(raw, "overrun"))
 
 
 def test_a_container_that_outlives_its_grace_period_shows_that_the_node_was_late():
@@ -124,7 +124,7 @@ def test_a_container_that_outlives_its_grace_period_shows_that_the_node_was_late
     stop = replace(pod.shutdown.containers["app"], end_s=None, exit_code=None)
     pod = replace(pod, shutdown=replace(pod.shutdown, has_ended=False, containers={"app": stop}))
 
-    ((_, advice),) = try_shutdown.list_problems(pod)
+    ((_, advice),) = shutdown.list_problems(pod)
     assert "the node was late" in advice
     assert "SIGTERM" not in advice
 
@@ -183,7 +183,7 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
 
 
 def test_a_shortage_of_memory_is_named_although_the_node_was_starved(monkeypatch):
-    monkeypatch.setattr(try_images, "_list_thrashing", lambda watch, name: ["container app is short of memory"])
+    monkeypatch.setattr(images, "_list_thrashing", lambda watch, name: ["container app is short of memory"])
     watch = Mock(pods=stage.parse(starve_watch(WATCH)).runs[0], find_growth=lambda name: {})
-    outcome = try_images._describe_outcome(watch, "never-ready-7", is_hook=False)
+    outcome = images._describe_outcome(watch, "never-ready-7", is_hook=False)
     assert outcome.endswith("the node was starved, and container app is short of memory")

@@ -1,0 +1,1 @@
+"""Print the answers of `lab try`."""

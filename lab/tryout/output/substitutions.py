@@ -1,0 +1,46 @@
+"""Name the substitutions of `lab try`: in full if they decide a value that is shown, and otherwise in one line."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Set
+
+from lab.core.texts import printable
+from lab.experiment.substitution import decisions
+from lab.experiment.substitution.table import list_applied
+from lab.manifest.workloads import Workload
+from lab.stages.common.admission import Admission, format_substitutions
+from lab.terminal import console
+from lab.terminal.console import is_verbose
+
+CGROUP_VALUES = frozenset({"pod.pod", "pod.container", "container.oom_score_adj"})
+"""The values that `lab try` shows, as the rows of the substitution table declare them."""
+WATCHED_VALUES = (decisions.OUTCOME - decisions.PHASE) | decisions.USAGE | decisions.OOM_KILLS
+"""Those of ``--real-images``."""
+
+
+def list_deciding(workload: Workload, admission: Admission, values: Set[str]) -> list[str]:
+    """Return the lines of the substitutions that decide one of the values, or the answer of a quota."""
+    pod = admission.edited
+    if pod is None:
+        return []
+    if workload.get_context("ResourceQuota"):
+        values = values | decisions.QUOTA
+    lines = []
+    for row, effect in list_applied(pod.effects):
+        if any(decision.values & values and decision.list_containers(pod, effect) for decision in row.decides):
+            lines.append(row.describe(effect.names))
+    return lines
+
+
+def show(by_pod: Mapping[str, Admission]) -> None:
+    """Print the kinds of substitution, or with ``--verbose`` what each of them changed in which pod."""
+    if is_verbose():
+        lines = {title: admission.substitutions for title, admission in by_pod.items()}
+        for line in format_substitutions(lines):
+            console.show(printable(line), "dim")
+        return
+    names: dict[str, None] = {}
+    for admission in by_pod.values():
+        names |= dict.fromkeys(row.name for row, _ in list_applied(admission.effects))
+    if names:
+        console.show(printable(f"Substituted: {', '.join(names)}. `lab --verbose try` has the details."), "dim")
