@@ -25,7 +25,7 @@ AREAS = {
     ),
     "stamps": (
         {
-            "lab.results.identity": ["*"],
+            **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "earlier", "stored")},
             "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
@@ -71,7 +71,7 @@ AREAS = {
         {f"lab.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
         ["tests/tryout/limits"],
     ),
-    "revisions": ({"lab.results.revisions": ["*"]}, ["tests/results"]),
+    "revisions": ({"lab.results.identity.revisions": ["*"]}, ["tests/results"]),
     "masking": (
         {
             "lab.core.masks": ["*"],

@@ -4,11 +4,11 @@ import doctest
 
 import pytest
 
-from lab.results import identity
+from lab.results.identity import compare
 from lab.stages.common import declarations
 
 
-@pytest.mark.parametrize("module", [identity, declarations], ids=lambda module: module.__name__)
+@pytest.mark.parametrize("module", [compare, declarations], ids=lambda module: module.__name__)
 def test_the_examples_are_true(module):
     failed, attempted = doctest.testmod(module)
     assert attempted

@@ -14,7 +14,7 @@ from lab.experiment import Experiment, find_folder
 from lab.report.finding import Finding, build_findings
 from lab.report.selection import Selection, select
 from lab.results import migration
-from lab.results.identity import INPUT_ERRORS, describe_input_error
+from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
 from lab.results.importing import import_results
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store

@@ -19,7 +19,8 @@ from lab.core.model import JSON, Cell, UsageError
 from lab.report.finding import Finding, format_value
 from lab.report.selection import get_sort_key
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, build_side, load_published, parse_point
-from lab.results import identity, supplies
+from lab.results.identity import supplies
+from lab.results.identity.compare import compare as compare_identities
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
 from lab.stages.common.pod_values import CLASS_FIELDS
 
@@ -328,7 +329,7 @@ def _describe_stamps(left: CellResults, right: CellResults) -> Iterator[str]:
             continue
         old = left.identities[stage]
         new = right.identities[stage]
-        difference = identity.compare(old, new)
+        difference = compare_identities(old, new)
         yield from supplies.format_differences(old.supplied, new.supplied)
         for name in difference.inputs:
             if not name.startswith("param/"):

@@ -18,7 +18,7 @@ from lab.experiment import Experiment
 from lab.report import article
 from lab.report.selection import Group
 from lab.report.versions import describe_gates_in_sentence, join_names, name_exactly
-from lab.results.revisions import Change
+from lab.results.identity.revisions import Change
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 

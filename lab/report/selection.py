@@ -13,10 +13,11 @@ from itertools import chain, zip_longest
 from lab.core.model import Cell, ResultsError
 from lab.core.version import Version
 from lab.experiment import Experiment
-from lab.results import supplies
-from lab.results.identity import Identity, compare, identify, list_changes, mark_changes
+from lab.results.identity import supplies
+from lab.results.identity.compare import Identity, compare
+from lab.results.identity.revisions import Change, mark_changes
+from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import Reading
-from lab.results.revisions import Change
 from lab.results.store import Attempt
 
 Facts = tuple[tuple[str, str], ...]

@@ -15,7 +15,7 @@ from lab.core.texts import read_text
 from lab.report.finding import SIGNS, Finding
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, get_software
-from lab.results.identity import Identity
+from lab.results.identity.compare import Identity
 from lab.results.reading import Reading
 from lab.stages.common.declarations import Rule
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from lab.core.model import Outcome, UsageError
 from lab.core.version import RELEASE, Version
 from lab.kubernetes.releases import fetch_newest_patch
-from lab.results import supplies
+from lab.results.identity import supplies
 from lab.results.store import Attempt
 
 

@@ -15,8 +15,8 @@ from lab.images.cache import Image
 from lab.kubernetes import Kubernetes, distro
 from lab.nodes.contract import Provider
 from lab.nodes.local import kernel
-from lab.results import supplies
-from lab.results.identity import Identity, identify_plan
+from lab.results.identity import supplies
+from lab.results.identity.compare import Identity, identify_plan
 from lab.results.store import Store
 from lab.runner.cores import Cpus, Turns
 from lab.runner.plan import Plan

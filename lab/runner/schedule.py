@@ -8,8 +8,9 @@ from dataclasses import replace
 
 from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
-from lab.results import revisions
-from lab.results.identity import Difference, compare, identify
+from lab.results.identity import revisions
+from lab.results.identity.compare import Difference, compare
+from lab.results.identity.stored import identify
 from lab.results.reading import read
 from lab.results.store import Attempt
 from lab.runner import cores

@@ -13,7 +13,7 @@ from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, Environment
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.report.selection import NODE_SOFTWARE, UNDER_TEST
-from lab.results import revisions, supplies
+from lab.results.identity import revisions, supplies
 from lab.results.store import Store
 from tests.cli.conftest import UNFIXED_TEXTS, FakeBackend
 from tests.conftest import ROOT

@@ -19,7 +19,7 @@ from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
-from lab.results.identity import identify_plan
+from lab.results.identity.compare import identify_plan
 from lab.stages import STAGES, by_name
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.contract import Options

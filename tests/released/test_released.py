@@ -18,9 +18,9 @@ import pytest
 from lab.claims import history
 from lab.cli.main import main
 from lab.experiment import Experiment
-from lab.results.identity import list_changes
+from lab.results.identity.revisions import CHANGES, list_missed_changes
+from lab.results.identity.stored import list_changes
 from lab.results.reading import Reading, read_all
-from lab.results.revisions import CHANGES, list_missed_changes
 from lab.results.store import Store
 from lab.stages import by_name
 

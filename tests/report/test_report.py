@@ -27,9 +27,9 @@ from lab.report.finding import Finding, build_findings, format_conclusion, forma
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
 from lab.report.sides import load_published
-from lab.results.identity import identify_plan
+from lab.results.identity.compare import identify_plan
+from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.reading import Reading, read_all
-from lab.results.revisions import CURRENT, REVISION
 from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED

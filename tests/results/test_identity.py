@@ -13,9 +13,10 @@ from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
 from lab.report.selection import format_attempt, select
-from lab.results.identity import Difference, compare, identify, identify_plan, list_changes
+from lab.results.identity.compare import Difference, compare, identify_plan
+from lab.results.identity.revisions import CURRENT, REVISION, SOURCES
+from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import read_all
-from lab.results.revisions import CURRENT, REVISION, SOURCES
 from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan

@@ -8,8 +8,9 @@ import pytest
 from lab.core.model import ResultsError, Stamp
 from lab.experiment import Experiment
 from lab.report.finding import build_findings
-from lab.results.identity import identify, identify_plan, list_changes
-from lab.results.revisions import REVISION, SOURCES, list_missed_changes
+from lab.results.identity.compare import identify_plan
+from lab.results.identity.revisions import REVISION, SOURCES, list_missed_changes
+from lab.results.identity.stored import identify, list_changes
 from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.contract import Options

@@ -18,8 +18,9 @@ from lab.experiment.cases import Case
 from lab.experiment.decode import TomlTable
 from lab.experiment.schema import CasesFile, TemplateCase
 from lab.nodes.contract import NodeOptions
-from lab.results.identity import compare, identify
-from lab.results.revisions import CURRENT, REVISION
+from lab.results.identity.compare import compare
+from lab.results.identity.revisions import CURRENT, REVISION
+from lab.results.identity.stored import identify
 from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.stages import STAGES, by_name

@@ -25,7 +25,7 @@ from lab.core.signals import GRACE_S, compute_grace_s, interrupt_on_signal
 from lab.kubernetes.addons import Addons
 from lab.nodes.local import kernel
 from lab.nodes.ssh import KeyPair
-from lab.results.revisions import CURRENT, find_revision
+from lab.results.identity.revisions import CURRENT, find_revision
 from lab.runner.lifecycle import measure_cell
 from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
 

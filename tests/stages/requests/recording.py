@@ -11,7 +11,7 @@ from lab.core.model import Environment, LabError, Stamp
 from lab.experiment import Experiment
 from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
-from lab.results import revisions
+from lab.results.identity import revisions
 from lab.results.store import Store
 from lab.stages import STAGES, by_name
 from lab.stages.common.context import StageContext

@@ -7,16 +7,16 @@ An attempt of a revision that is newer than this release is always set apart.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cache
 
 from lab.claims.judge import MALFORMED
-from lab.core.model import JSON, LabError
+from lab.core.model import JSON, LabError, Stamp
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.results import recorded
+from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages.cpu import stage as cpu
 from lab.stages.cpu.observation import is_complete
@@ -193,3 +193,9 @@ def list_missed_changes(attempt: Attempt, experiment: Experiment) -> tuple[Chang
         return (_describe_unknown(revision),)
     later = [change for change in CHANGES if change.revision > revision]
     return tuple(change for change in later if change.affects(attempt, experiment))
+
+
+def mark_changes(stamp: Stamp, missed_changes: Sequence[Change]) -> Stamp:
+    """Return a stamp that differs from those of the releases that have these changes."""
+    marks = {f"behaviour/{change.name}": change.before for change in missed_changes}
+    return Stamp(inputs={**stamp.inputs, **marks})

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from lab.kubernetes.node_facts import KERNEL_LACKS
 from lab.kubernetes.pod_network import DNS_ADDRESS
-from lab.results import recorded
+from lab.results.identity import recorded
 from lab.results.store import Attempt, read_text
 
 Supplies = Mapping[str, str]

@@ -1,0 +1,128 @@
+"""Decide whether an attempt is current, and whether two attempts are comparable. Every reader uses :func:`compare`.
+
+Attempts can differ in the user's inputs (another experiment), in the environment (the same experiment elsewhere), in
+what the lab supplied to the node (:mod:`.supplies`), or only in the lab's release: its node scripts, its
+constants, how it renders a pod, or what a step does.
+
+For example, this attempt of the ``class`` stage ran on a local node with two CPUs:
+
+>>> inputs = {"manifest/web": "63cb", "script/pod_cgroups.py": "f339", "stages/class.pods": ["web"]}
+>>> attempt = identify_plan(Stamp(inputs=inputs), {"vcpus": "2"})
+>>> def compare_with(changes, vcpus="2"):
+...     return compare(attempt, identify_plan(Stamp(inputs=inputs | changes), {"vcpus": vcpus}))
+
+The user edits the pod. That is another experiment, and the summary refuses to mix the two:
+
+>>> compare_with({"manifest/web": "a8e2"})
+Difference(inputs=('manifest/web',), environment=(), supplied=(), release=())
+
+The user takes a larger node, or a release of the lab changes a node script. Each gets a table of its own:
+
+>>> compare_with({}, vcpus="4")
+Difference(inputs=(), environment=('vcpus',), supplied=(), release=())
+>>> compare_with({"script/pod_cgroups.py": "1c13"})
+Difference(inputs=(), environment=(), supplied=(), release=('script/pod_cgroups.py',))
+
+A *setting*, such as the list of a stage's pods, is also an input of the user:
+
+>>> compare_with({"stages/class.pods": ["web", "db"]}).inputs
+('stages/class.pods',)
+
+Releases before 0.3.0 did not stamp settings. So that their attempts stay valid, a setting counts only if both sides
+know it:
+
+>>> old = identify_plan(Stamp(inputs={"manifest/web": "63cb", "script/pod_cgroups.py": "f339"}), {"vcpus": "2"})
+>>> compare(old, attempt)
+Difference(inputs=(), environment=(), supplied=(), release=())
+
+A manifest's digest also changes if a release renders the same file differently. :func:`.stored.identify` recognizes
+that the file is unchanged, so :func:`compare` lists the manifest under ``release`` and not under ``inputs``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.core.model import Stamp
+from lab.results.identity import supplies
+from lab.results.identity.revisions import Change
+from lab.results.identity.supplies import Supplies
+
+RUN_INPUTS = ("param/order", "param/pairs", "param/repetitions", "image/")
+"""Prefixes of the user's inputs that come from flags and registries, and not from the experiment's files."""
+SETTING_PREFIXES = ("stages/", "cases/")
+"""Prefixes of the inputs from :meth:`lab.stages.common.contract.Stage.list_settings`."""
+LAB_INPUTS = ("collect_version", "param/", "script/", "stage")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Identity:
+    """What a stored or planned attempt measures. ``inputs`` are the user's, as this release would stamp them.
+
+    ``settings`` are kept apart from ``inputs`` and ``stamp``, because an old attempt may not know them; see the
+    example at the top of this module. ``stamp`` includes the ``missed_changes``.
+
+    ``is_legacy`` means that its pods were rendered for format 1 or 2; ``is_edited``, that their files changed since.
+    """
+
+    inputs: Stamp
+    environment: Mapping[str, str | None]
+    stamp: Stamp
+    settings: Mapping[str, Any]
+    supplied: Supplies = field(default_factory=dict)
+    missed_changes: tuple[Change, ...] = ()
+    is_legacy: bool = False
+    is_edited: bool = False
+    experiment_error: str = ""
+    """Why the experiment's files cannot be compared with the attempt. It may or may not be current."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Difference:
+    """The names of what differs between two attempts. They may share a table only if all are empty."""
+
+    inputs: tuple[str, ...]
+    environment: tuple[str, ...]
+    supplied: tuple[str, ...] = ()
+    release: tuple[str, ...]
+
+
+def compare(attempt: Identity, other: Identity) -> Difference:
+    """Compare an attempt with another one or with a plan, which may know only some facts of its environment."""
+    names = attempt.stamp.difference(other.stamp)
+    changed_inputs = attempt.inputs.difference(other.inputs)
+    inputs = [name for name in changed_inputs if name in names]
+    are_both_edited = attempt.is_edited and other.is_edited
+    if attempt.is_legacy != other.is_legacy and are_both_edited:
+        # The files that were measured are gone, so nothing tells whether two renderings had the same source.
+        inputs = [name for name in inputs if not name.startswith("manifest/")]
+    facts = [name for name, value in other.environment.items() if attempt.environment.get(name) != value]
+    release = [name for name in names if name not in inputs]
+    for name, value in attempt.settings.items():
+        if name in other.settings and other.settings[name] != value:
+            inputs.append(name)
+    return Difference(
+        inputs=tuple(inputs),
+        environment=tuple(facts),
+        supplied=supplies.list_differing(attempt.supplied, other.supplied),
+        release=tuple(release),
+    )
+
+
+def identify_plan(stamp: Stamp, environment: Mapping[str, str | None]) -> Identity:
+    """Return the identity of an attempt that this release would measure."""
+    settings = {name: value for name, value in stamp.inputs.items() if name.startswith(SETTING_PREFIXES)}
+    others = {name: value for name, value in stamp.inputs.items() if name not in settings}
+    inputs = {name: value for name, value in others.items() if _is_user_input(name)}
+    return Identity(
+        inputs=Stamp(inputs=inputs),
+        environment=environment,
+        stamp=Stamp(inputs=others),
+        settings=settings,
+    )
+
+
+def _is_user_input(name: str) -> bool:
+    return name.startswith(RUN_INPUTS) or not name.startswith(LAB_INPUTS)

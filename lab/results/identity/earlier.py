@@ -1,0 +1,73 @@
+"""Complete the identity of an attempt that an earlier release measured: its settings, and its pods' digests."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from lab.core.model import JSON
+from lab.experiment import HELPERS, NODE, Experiment
+from lab.experiment.legacy import restore_templates
+from lab.results.identity import recorded
+from lab.results.identity.revisions import SOURCES, find_revision
+from lab.results.store import Attempt
+from lab.stages import by_name
+
+LAST_BARE_REVISION = 2
+"""The last revision whose pods lacked the identity that their controllers give them."""
+
+
+def update_digests(
+    stored: Mapping[str, Any], manifests: Mapping[str, Any], attempt: Attempt, experiment: Experiment
+) -> dict[str, Any]:
+    """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged."""
+    stage = by_name[attempt.stage]
+    if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
+        return {**stored, **manifests}
+    built_in = {}
+    if attempt.claim_digests is None:
+        as_rendered_then = stage.hash_inputs(experiment.legacy_twin)
+        # Stages of earlier releases used fewer built-in cases.
+        for name, digest in manifests.items():
+            if name.removeprefix("manifest/") in HELPERS:
+                built_in[name] = digest
+    elif has_digests(stored, manifests):
+        return dict(stored)
+    else:
+        earlier = replace(experiment, renders_retired_rows=True)
+        if find_revision(attempt) <= LAST_BARE_REVISION:
+            earlier = replace(earlier, cases=restore_templates(experiment.folder, experiment.cases))
+        as_rendered_then = stage.hash_inputs(earlier)
+    updated = {**built_in, **stored}
+    for name, digest in manifests.items():
+        if stored.get(name) == as_rendered_then[name]:
+            updated[name] = digest
+    return updated
+
+
+def has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:
+    """Return whether the inputs contain all of these digests."""
+    return all(inputs.get(name) == digest for name, digest in digests.items())
+
+
+def recover_settings(attempt: Attempt, experiment: Experiment) -> JSON:
+    """Return what raw output says about the settings of an attempt whose stamp has none."""
+    if attempt.stage == "cpu":
+        compare = recorded.read_json(attempt, "raw/plan.json").get("compare")
+        return {"stages/cpu.compare": compare} if compare else {}
+    if attempt.stage == "steps":
+        return _recover_static(attempt, experiment)
+    return {}
+
+
+def _recover_static(attempt: Attempt, experiment: Experiment) -> JSON:
+    if "kubelet/staticPodPath" not in attempt.stamp.inputs:
+        return {f"cases/{name}.static": False for name in experiment.pods}
+    settings = {}
+    for pod in recorded.list_step_pods(attempt):
+        name = pod["metadata"]["name"]
+        is_mirror = "kubernetes.io/config.mirror" in pod["metadata"].get("annotations", {})
+        case = name.removesuffix(f"-{NODE}") if is_mirror else name
+        settings[f"cases/{case}.static"] = is_mirror
+    return settings

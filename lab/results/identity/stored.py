@@ -1,0 +1,119 @@
+"""Identify a stored attempt, and tell which of the user's inputs have changed since."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from yaml import YAMLError
+
+from lab.claims.judge import MALFORMED
+from lab.core.model import LabError, Stamp
+from lab.experiment import HELPERS, Experiment
+from lab.experiment.schema import NodeSettings
+from lab.nodes.contract import NodeOptions
+from lab.results.identity import earlier, recorded, supplies
+from lab.results.identity.compare import RUN_INPUTS, Identity, compare, identify_plan
+from lab.results.identity.revisions import list_missed_changes, mark_changes
+from lab.results.store import Attempt
+from lab.stages import by_name
+from lab.stages.steps import upgrade
+
+INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
+"""What an experiment that `lab plan` rejects can raise when it is used anyway, as for a step's unknown pod."""
+
+
+def identify(attempt: Attempt, experiment: Experiment) -> Identity:
+    """Return the identity of a stored attempt. Unchanged files get the digests of this release's rendering."""
+    if experiment.load_error:
+        return _identify_alone(attempt, experiment.folder, experiment.load_error)
+    try:
+        return _identify_with_files(attempt, experiment)
+    except INPUT_ERRORS as error:
+        return _identify_alone(attempt, experiment.folder, describe_input_error(error))
+
+
+def describe_input_error(error: Exception) -> str:
+    """Return the message of one of INPUT_ERRORS."""
+    if isinstance(error, LabError | OSError):
+        return str(error)
+    return f"the experiment's files cannot be used: {type(error).__name__}: {error}"
+
+
+def _identify_alone(attempt: Attempt, folder: Path, error: str) -> Identity:
+    """Return what an attempt itself says about its identity."""
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
+    empty = Experiment.from_error(folder, error)
+    missed_changes = list_missed_changes(attempt, empty)
+    # Releases differ in the built-in cases that a stage uses.
+    built_in = {f"manifest/{name}" for name in HELPERS}
+    inputs = {name: value for name, value in identity.inputs.inputs.items() if name not in built_in}
+    return Identity(
+        inputs=Stamp(inputs=inputs),
+        environment=identity.environment,
+        stamp=mark_changes(identity.stamp, missed_changes),
+        settings=identity.settings or earlier.recover_settings(attempt, empty),
+        supplied=supplies.read(attempt),
+        missed_changes=missed_changes,
+        is_legacy=attempt.claim_digests is None,
+        is_edited=True,
+        experiment_error=error,
+    )
+
+
+def _identify_with_files(attempt: Attempt, experiment: Experiment) -> Identity:
+    experiment = _restore_path(attempt, experiment)
+    stage = by_name[attempt.stage]
+    identity = identify_plan(attempt.stamp, attempt.environment.must_agree)
+    current = stage.hash_inputs(experiment)
+    manifests = {}
+    for name, digest in current.items():
+        if name.removeprefix("manifest/") in experiment.cases:
+            manifests[name] = digest
+    stored = earlier.update_digests(identity.inputs.inputs, manifests, attempt, experiment)
+    missed_changes = list_missed_changes(attempt, experiment)
+    return Identity(
+        inputs=Stamp(inputs=stored),
+        environment=identity.environment,
+        stamp=mark_changes(identity.stamp, missed_changes),
+        settings=identity.settings or earlier.recover_settings(attempt, experiment),
+        supplied=supplies.read(attempt),
+        missed_changes=missed_changes,
+        is_legacy=attempt.claim_digests is None,
+        is_edited=not earlier.has_digests(stored, manifests),
+    )
+
+
+def list_changes(attempt: Attempt, experiment: Experiment) -> tuple[str, ...]:
+    """Return the inputs that were edited since an attempt was measured.
+
+    It is current if there are none, unless its identity has an ``experiment_error``.
+    """
+    identity = identify(attempt, experiment)
+    if identity.experiment_error:
+        return ()
+    stored = identity.inputs.inputs
+    inputs = {name: value for name, value in stored.items() if name.startswith(RUN_INPUTS)}
+    stage = by_name[attempt.stage]
+    inputs |= stage.hash_inputs(_restore_path(attempt, experiment))
+    # The node settings are the size of a local node, but only the minimum for any other.
+    is_local = identity.environment.get("provider") == "local"
+    size = _describe_node(experiment.node) if is_local else {}
+    difference = compare(identity, identify_plan(Stamp(inputs=inputs), size))
+    node_settings = [f"node/{name}" for name in difference.environment]
+    return (*difference.inputs, *node_settings)
+
+
+def _describe_node(node: NodeSettings) -> dict[str, str | None]:
+    options = NodeOptions(vcpus=node.cpus, memory_mib=node.memory_mib, swap_mib=node.swap_mib)
+    return options.describe_size()
+
+
+def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
+    """Return the experiment with the steps of ``--path``, if they replaced its own in this attempt."""
+    tables = recorded.read_steps(attempt)
+    if tables == experiment.step_tables:
+        return experiment
+    path = upgrade.recover_path(tables, attempt.cell)
+    if not path:
+        return experiment
+    return upgrade.add_upgrade_steps(experiment, path)
