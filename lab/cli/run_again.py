@@ -24,7 +24,8 @@ def list_arguments(
     again = replace(flags, stages=[",".join(stages)], missing=reuses)
     if one_at_a_time and not flags.is_remote:
         again = replace(again, parallel=1)
-    if flags.artifacts == Path(os.environ.get("LAB_ARTIFACTS", "")):
+    from_environment = os.environ.get("LAB_ARTIFACTS")
+    if from_environment and flags.artifacts == Path(from_environment):
         again = replace(again, artifacts=None)
     arguments = ["run", str(flags.folder)] if flags.folder else ["run"]
     for field in fields(Flags):

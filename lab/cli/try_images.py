@@ -57,7 +57,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     _show_starvation(rounds)
     if any(map(_has_running_container, rounds.values())):
         console.show(
-            f"Containers that still ran after {watched_s:.0f} s may fail later. "
+            f"Containers that still ran after {_get_watched(runs[0]).duration_s:g} s may fail later. "
             "A busy machine or a slow program needs a longer --duration.",
             "yellow",
         )

@@ -54,6 +54,11 @@ def record_checksums(entry: Path) -> None:
     write_atomically(_locate_checksums(entry), json.dumps(_compute_checksums(entry)))
 
 
+def has_record(entry: Path) -> bool:
+    """Report whether the checksums of an entry were stored. Earlier releases did not store them."""
+    return _locate_checksums(entry).exists()
+
+
 def is_usable(entry: Path) -> bool:
     """Report whether an entry exists and :func:`discard_if_damaged` would keep it. Changes nothing."""
     return entry.exists() and _find_damage(entry) is None

@@ -16,8 +16,8 @@ _STARTS = (Kind.STARTED, Kind.RESTARTED)
 def find_delays(pod: ListedPod, events: Sequence[Event], waits: Waits, now_s: float) -> dict[str, Starvation]:
     """Return the containers whose state at ``now_s`` may be due to the node, with the evidence.
 
-    These are the ones that a probe has killed, and those that are still starting or not ready. A probe that fails on a
-    node with CPU to spare is the container's own failure, whatever happened to its earlier instances.
+    These are the ones that a probe has killed, that timed out at their start, or that are not ready yet. A probe that
+    fails on a node with CPU to spare is the container's own failure, whatever happened to its earlier instances.
     """
     delays: dict[str, Starvation] = {}
     for container in pod.containers:
@@ -42,7 +42,9 @@ def _list_kill_times(events: Sequence[Event], status: ContainerStatus, now_s: fl
     has_failed_probe = any(event.kind is Kind.PROBE_FAILED for event in events)
     if has_failed_probe and status.restart_count:
         kinds.append(Kind.SIGNALLED)
-    return sorted(event.time_s or now_s for event in events if event.kind in kinds)
+    times = [event.time_s for event in events if event.kind in kinds]
+    times += [parse_time(ended.finished_at) for ended in status.terminations if ended.meaning.has_timed_out]
+    return sorted(time_s or now_s for time_s in times)
 
 
 def _is_late(pod: ListedPod, status: ContainerStatus) -> bool:
@@ -64,4 +66,4 @@ def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s
     # A program that catches up afterwards would hide a starved start in the figures of its whole life.
     middle_s = (started_s + end_s) / 2
     whole = waits.find(started_s, end_s, pod.uid)
-    return whole or waits.find(recent_s, end_s, pod.uid) or waits.find_outside(started_s, middle_s)
+    return whole or waits.find(recent_s, end_s, pod.uid) or waits.find_for_program(started_s, middle_s, pod.uid)

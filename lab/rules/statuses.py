@@ -15,9 +15,15 @@ SIGKILL_EXIT_CODE = 137
 STARTING = ("", "ContainerCreating", "PodInitializing")
 """The reasons of a waiting container that nothing is wrong with."""
 BACKING_OFF = "CrashLoopBackOff"
-TIMEOUTS = ("DeadlineExceeded", "deadline exceeded", "timed out", "failed to reserve sandbox name")
+TIMEOUTS = (
+    "DeadlineExceeded",
+    "deadline exceeded",
+    "timed out",
+    "failed to reserve sandbox name",
+    "failed to reserve container name",
+)
 """How the kubelet and the runtime report one; no field tells it from other errors. A call that timed out still holds
-the name of its sandbox when the kubelet tries again."""
+the name of its sandbox or container when the kubelet tries again."""
 
 
 class Termination(NamedTuple):
@@ -42,6 +48,11 @@ class Termination(NamedTuple):
     def exit_code(self) -> int | None:
         """The container's own exit code, or None if the status does not have it."""
         return None if self.is_placeholder else self.written_exit_code
+
+    @property
+    def has_timed_out(self) -> bool:
+        """Whether the runtime ran out of time before the container's program had started."""
+        return self.reason == START_ERROR and is_timeout(self.message)
 
     @property
     def is_oom_kill(self) -> bool:

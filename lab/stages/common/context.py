@@ -22,6 +22,7 @@ from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
+from lab.rules.statuses import is_timeout
 from lab.stages.common import admission, displacement, quota_records, quota_trial
 from lab.stages.common.load_log import LoadLog
 from lab.stages.common.quiet import WaitBudget
@@ -311,6 +312,7 @@ class StageContext:
                     late[name] = f"{state} after {POD_START_S:g} s"
             if late and deadline.remaining_s():
                 return None, ""
+            late |= {name: text for name, text in stuck.items() if is_timeout(text)}
             explained = {name: self._explain_delay(text) for name, text in late.items()}
             return (pods, stuck | explained), ""
 

@@ -89,8 +89,9 @@ def _find_late_kill(ending: Ending, event: Event) -> Starvation | None:
 
 
 def _find_delayed_end(item: StepContainer) -> Starvation | None:
-    is_oom_kill = item.listed.status.last_termination.reason == OOM_KILLED
-    is_own = is_oom_kill or item.listed.name not in item.pod.probe_killed
+    ended = item.listed.status.last_termination
+    was_ended = ended.meaning.has_timed_out or item.listed.name in item.pod.probe_killed
+    is_own = ended.reason == OOM_KILLED or not was_ended
     return None if is_own else item.pod.delays.get(item.listed.name)
 
 

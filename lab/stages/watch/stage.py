@@ -96,6 +96,8 @@ def describe_outcome(pod: WatchedPod) -> str:
 def _describe_delay(pod: WatchedPod) -> str:
     name, container = next(entry for entry in pod.containers.items() if entry[1].delay)
     question = "passes its probes" if container.has_failed else "becomes ready"
+    if container.has_timed_out:
+        question = "starts"
     return f"cannot tell whether container {name} {question}, because the node was starved"
 
 

@@ -73,7 +73,8 @@ def _doubt_state(item: WatchedPodContainer) -> Gap | None:
 
 def _doubt_end(item: WatchedPodContainer) -> Gap | None:
     """An OOM kill stands, and so does a program's own exit."""
-    is_own = item.watched.reason == OOM_KILLED or not was_killed_by_probe(item.watched.events)
+    was_ended = item.watched.has_timed_out or was_killed_by_probe(item.watched.events)
+    is_own = item.watched.reason == OOM_KILLED or not was_ended
     return None if is_own else _doubt_state(item)
 
 

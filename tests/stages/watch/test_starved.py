@@ -169,6 +169,7 @@ def test_the_own_exit_of_a_container_that_is_late_stands():
     [
         ("failed to sync configmap cache: timed out waiting for the condition", True),
         ("context deadline exceeded", True),
+        ('failed to reserve container name "app_web_lab_0": name is reserved', True),
         ('configmap "settings" not found', False),
     ],
 )
@@ -180,6 +181,19 @@ def test_a_container_that_a_starved_kubelet_had_no_time_to_create_is_late(messag
 
     assert read_outcome(raw, "ready-1")[0].startswith("never started")
     assert read_outcome(starve_watch(raw), "ready-1")[0].startswith("cannot tell") == is_late
+
+
+@pytest.mark.parametrize(("error", "exit_code"), [("context deadline exceeded", 3), ("no such file", 1)])
+def test_a_container_that_a_starved_runtime_had_no_time_to_start_is_late(error, exit_code):
+    identifier = f"containerd://{read_pod(WATCH, 'ready-1').containers['app'].status.id}"
+    message = f"failed to create containerd task: {error}"
+    ended = {"reason": "StartError", "exitCode": 128, "message": message, "containerID": identifier}
+    raw = make_unready("ready-1")
+    edit_pod(raw, "pods-1.json", "ready-1", {"status.containerStatuses.0.state": {"terminated": ended}})
+
+    assert read_outcome(starve_watch(raw), "ready-1")[1] == exit_code
+    (verdict,) = decide(stage.STAGE, starve_watch(raw), "pods['ready-1'].containers.app.exit_code == 128")
+    assert (verdict.outcome is Outcome.UNKNOWN) == (exit_code == 3)
 
 
 def test_a_shortage_of_memory_is_named_although_the_node_was_starved(monkeypatch):
