@@ -133,8 +133,7 @@ def _concerns(entry: Unevaluated, name: str | None) -> bool:
     """Return whether input that was not evaluated is about the named workload, or applies to its pods."""
     if not name or entry.reason in OF_PODS:
         return True
-    title, _, _ = entry.title.partition(": ")
-    return is_named(title, name)
+    return entry.subject is not None and is_named(entry.subject, name)
 
 
 def _show_text(

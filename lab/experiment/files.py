@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.model import JSON, UsageError, sha256_json
 from lab.core.texts import read_text
 from lab.experiment.cases import list_containers
-from lab.experiment.mistakes import find_quantity_error, is_tolerated, list_pod_mistakes
+from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
@@ -29,7 +29,6 @@ from lab.manifest.walk import Walker
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 from lab.nodes.integrity import compute_checksum
-from lab.rules.validation import find_validation_errors
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _CASES = re.compile(r"cases?\.(toml|tml)(\.\w+)?")
@@ -255,7 +254,7 @@ def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON
 
 
 def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:
-    errors = [error for error in find_validation_errors(spec) if not is_tolerated(error)]
+    errors = list_fatal_errors(spec)
     for owner in (spec, *list_containers(spec)):
         resources = owner.get("resources")
         if isinstance(resources, dict):

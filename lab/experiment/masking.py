@@ -14,6 +14,7 @@ from lab.core.model import JSON
 from lab.core.partial_text import ELLIPSIS, MAX_MESSAGE_CHARS
 from lab.experiment.escapes import list_readings, normalize
 from lab.experiment.secrets import list_values
+from lab.rules.messages import FIXED_WORDS
 
 MIN_LENGTH = 4
 """Shorter values, such as ``1``, occur in almost any text."""
@@ -99,15 +100,16 @@ class Masker:
         """Whether there is nothing to mask."""
         return not self._sources_by_piece
 
-    def mask(self, text: str, limit: int | None = None, *, may_be_cut: bool = False) -> str:
+    def mask(self, text: str, limit: int | None = None, *, may_be_cut: bool = False, is_message: bool = False) -> str:
         """Mask a text, and then cut it after ``limit`` of its own characters. A mask in it stays as it is.
 
-        ``may_be_cut`` says that the text may begin or end within a value, without the mark of a cut.
+        ``may_be_cut`` says that the text may begin or end within a value, without the mark of a cut. In a
+        message of Kubernetes, a value such as ``error`` stays where it is a part of the kubelet's own words.
         """
         end = len(text) if limit is None else min(limit, len(text))
         parts = []
         position = 0
-        for span in self._find_spans(text[: end + LOOKAHEAD], may_be_cut):
+        for span in self._find_spans(text[: end + LOOKAHEAD], may_be_cut, is_message):
             if span.start < end:
                 parts += [text[position : span.start], format_mask(span.sources)]
                 position = span.end
@@ -124,7 +126,7 @@ class Masker:
                 return [mask_value(item) for item in value]
             if isinstance(value, str):
                 # The kubelet keeps only the start of a probe's output, and the end of a termination message.
-                return self.mask(value, limit, may_be_cut=len(value) > MAX_MESSAGE_CHARS)
+                return self.mask(value, limit, may_be_cut=len(value) > MAX_MESSAGE_CHARS, is_message=key == "message")
             return value
 
         def mask_field(obj: JSON) -> JSON:
@@ -136,18 +138,21 @@ class Masker:
         indent = 1 if "\n" in text.strip() else None
         return json.dumps(document, indent=indent) + "\n"
 
-    def _find_spans(self, text: str, may_be_cut: bool) -> list[_Span]:
+    def _find_spans(self, text: str, may_be_cut: bool, is_message: bool) -> list[_Span]:
         """Return the parts of a text to replace, in order."""
         if self.is_empty:
             return []
         masks = list(self._find_masks(text))
         # The name in a mask can be a value too, as for a Secret and a user that are both called postgres.
-        in_masks = {position for mask in masks for position in range(mask.start, mask.end)}
+        kept = {position for mask in masks for position in range(mask.start, mask.end)}
+        if is_message:
+            for match in FIXED_WORDS.finditer(text):
+                kept.update(range(*match.span()))
         spans = list(masks)
         for reading in list_readings(text):
             for span in (*self._find_pieces(reading.text), *self._find_remnants(reading.text, may_be_cut)):
                 start, end = reading.locate(span.start, span.end)
-                if not in_masks.issuperset(range(start, end)):
+                if not kept.issuperset(range(start, end)):
                     spans.append(_Span(start, end, span.sources))
         return _merge(spans)
 

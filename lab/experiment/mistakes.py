@@ -10,7 +10,7 @@ from typing import Any
 
 from lab.core.model import ParseError
 from lab.rules.quantities import parse_quantity
-from lab.rules.validation import find_validation_errors, is_resource_name
+from lab.rules.validation import find_field_errors, find_name_errors, find_validation_errors, is_resource_name
 
 _TOLERATED_FIELDS = ("overhead", "runtimeClassName", "priorityClassName", "restartPolicy", "restartPolicyRules")
 
@@ -27,9 +27,10 @@ def find_quantity_error(quantities: Any) -> str:
     return ""
 
 
-def is_tolerated(error: str) -> bool:
-    """Return whether a validation error is about the spelling of a field that holds no requests or limits."""
-    return any(error.endswith(f"(did you mean `{field}`?)") for field in _TOLERATED_FIELDS)
+def list_fatal_errors(spec: Mapping[str, Any]) -> list[str]:
+    """List the validation errors of a pod, except for the spelling of fields that hold no requests or limits."""
+    errors = [error.text for error in find_field_errors(spec) if error.suggestion not in _TOLERATED_FIELDS]
+    return [*errors, *find_name_errors(spec)]
 
 
 def list_pod_mistakes(spec: Mapping[str, Any]) -> list[str]:

@@ -12,6 +12,8 @@ from lab.rules.statuses import (
     START_ERROR,
     Termination,
     cannot_start,
+    count_restarts,
+    is_stopped_by_deletion,
     shorten_scheduler_message,
 )
 
@@ -150,13 +152,12 @@ def _read_start_failure(pod: Object, entry: Object) -> Iterator[Incident]:
 def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> Incident | None:
     current = _get_end(entry, "state")
     previous = _get_end(entry, "lastState")
-    restarts = _get_integer(entry, "restartCount")
+    restarts = _count_restarts(pod, entry)
     name = str(entry.get("name"))
     if not _interpret(current).is_oom_kill and (disruption or _is_stopped_with_pod(pod, name)):
         current = {}
     if disruption and previous.get("reason") == LOST:
         previous = {}
-        restarts = max((restarts or 0) - 1, 0)
     kind, end = _select_end(current, previous)
     if kind is IncidentKind.RESTART and not restarts:
         return None
@@ -180,6 +181,16 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
         is_spec_changed=generation > 1,
         node_shortage="the kubelet evicted the pod for that reason" if is_in_shortage else "",
     )
+
+
+def _count_restarts(pod: Object, entry: Object) -> int | None:
+    written = _get_integer(entry, "restartCount")
+    if written is None or is_stopped_by_deletion(pod):
+        return written
+    current = _get_end(entry, "state")
+    previous = _interpret(_get_end(entry, "lastState"))
+    is_running = "running" in get_mapping(entry, "state")
+    return count_restarts(written, _interpret(current) if current else None, previous, is_running=is_running)
 
 
 def _select_end(current: Object, previous: Object) -> tuple[IncidentKind, Object]:

@@ -14,7 +14,7 @@ from lab.explain.running import STATUSES, read_resize_state
 from lab.explain.why import FINISHED, explain_workload
 from lab.manifest.fragments import find_doubt
 from lab.manifest.read import Item
-from lab.manifest.workloads import Object, Workload, get_controller, get_mapping, list_mappings
+from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_controller, get_mapping, list_mappings
 from lab.rules.validation import find_validation_errors
 from lab.rules.volumes import list_sized_volumes
 
@@ -28,14 +28,14 @@ _SHORT_NAMES = {
 }
 RELEASE_PREFIX = "release-name-"
 """What `helm template` puts before most names. Tables leave it out."""
-Case = tuple[str, tuple[int, ...], tuple[str, ...], bool]
+Case = tuple[str, tuple[int, ...], tuple[ScopeWarning, ...], bool]
 
 
 class PodRecord(NamedTuple):
     """A pod or template. ``workload`` is the title of a pod's controller, or else its own."""
 
-    title: str
-    workload: str
+    title: Title
+    workload: Title
     namespace: str | None
     file: str
     line: int | None
@@ -45,7 +45,7 @@ class PodRecord(NamedTuple):
     shape: str
     """The fields that affect resources, as JSON."""
     context: tuple[Object, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[ScopeWarning, ...] = ()
     """What its placement assumes."""
     incidents: tuple[Incident, ...] = ()
     withholds_advice: bool = False
@@ -66,8 +66,8 @@ class PodRecord(NamedTuple):
     def as_json(self) -> dict[str, Any]:
         """Return the keys that identify the pod."""
         return {
-            "pod": self.title,
-            "workload": self.workload,
+            "pod": str(self.title),
+            "workload": str(self.workload),
             "namespace": self.namespace,
             "location": {"file": self.file, "line": self.line},
             "replicas": self.replicas,
@@ -103,28 +103,28 @@ class Explainer(NamedTuple):
             answer = replace(result.answers[0], minors=tuple(minors), refused=tuple(errors))
             result = replace(result, answers=[answer])
         if record.warnings:
-            result = replace(result, warnings=[*record.warnings, *result.warnings])
+            assumptions = [warning.text for warning in record.warnings]
+            result = replace(result, warnings=[*assumptions, *result.warnings])
         return result
 
 
-def is_named(title: str, name: str) -> bool:
+def is_named(title: Title, name: str) -> bool:
     """Return whether a title such as ``Deployment web`` matches ``web``, ``deploy/web`` or ``deployment.apps/web``."""
     wanted_kind, _, wanted_name = name.rpartition("/")
     kind, _, _ = wanted_kind.lower().partition(".")
-    actual_kind, _, actual_name = title.partition(" ")
-    plural = f"{actual_kind.lower()}s"
-    has_name = actual_name in (wanted_name, RELEASE_PREFIX + wanted_name)
+    plural = f"{title.kind.lower()}s"
+    has_name = title.name in (wanted_name, RELEASE_PREFIX + wanted_name)
     return has_name and plural.startswith(_SHORT_NAMES.get(kind, kind))
 
 
 def make_record(workload: Workload) -> PodRecord:
     """Return a record that holds no reference to the parsed object."""
     item = workload.item
-    title = workload.title
+    title = workload.subject
     doubt = find_doubt(workload)
     is_pod = workload.is_pod
     status = workload.status
-    controller = _format_controller(workload) if is_pod else ""
+    controller = _find_controller(workload) if is_pod else None
     # An object can have several templates. Only then is it parsed again for their lines.
     if doubt or workload.owner is not item.value:
         _, line = workload.location
@@ -139,7 +139,7 @@ def make_record(workload: Workload) -> PodRecord:
     }
     return PodRecord(
         title=title,
-        workload=sys.intern(controller or title),
+        workload=controller or title,
         namespace=workload.namespace,
         file=item.file,
         line=line,
@@ -175,16 +175,16 @@ def _merge_group(group: Sequence[PodRecord]) -> PodRecord:
     return group[0]._replace(replicas=len(group), incidents=tuple(incidents))
 
 
-def _format_controller(pod: Workload) -> str:
+def _find_controller(pod: Workload) -> Title | None:
     owner = get_controller(pod.owner)
     if owner is None or owner.get("kind") == "Node":
-        return ""
+        return None
     name = str(owner.get("name"))
     template_hash = get_mapping(pod.metadata, "labels").get("pod-template-hash")
     suffix = f"-{template_hash}"
     if owner.get("kind") == "ReplicaSet" and name.endswith(suffix):
-        return f"Deployment {name.removesuffix(suffix)}"
-    return f"{owner.get('kind')} {name}"
+        return Title("Deployment", sys.intern(name.removesuffix(suffix)))
+    return Title(sys.intern(str(owner.get("kind"))), sys.intern(name))
 
 
 @functools.lru_cache(1024)

@@ -16,7 +16,7 @@ from lab.explain.why import FINISHED
 from lab.manifest.load import list_version_warnings
 from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.walk import Walker
-from lab.manifest.workloads import Object, Workload, get_mapping
+from lab.manifest.workloads import Object, Title, Workload, get_mapping
 
 MAX_TRIED = 3
 """`lab try` runs all pods of a file. For a longer list, the suggested command fetches one pod from the cluster."""
@@ -37,7 +37,7 @@ class PodSelection:
         """Return whether a record is that of ``pod``."""
         if self.pod is None:
             return False
-        return record.title == self.pod.title and record.namespace == self.pod.namespace
+        return record.title == self.pod.subject and record.namespace == self.pod.namespace
 
     def update_incidents(self, update: Callable[[Sequence[Incident]], Sequence[Incident]]) -> None:
         """Replace the incidents of ``pod``, after its node was read."""
@@ -71,7 +71,7 @@ def _place(walker: Walker, records: Iterable[PodRecord]) -> list[PodRecord]:
     """Return a record for each placement, with the objects that the rules apply."""
     placed = []
     for record in records:
-        kind, _, name = record.title.partition(" ")
+        kind, name = record.title
         for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
             warnings += list_version_warnings(record.minors)
             context: tuple[Object, ...] = ()
@@ -102,16 +102,14 @@ def _mark_workloads(records: list[PodRecord]) -> list[PodRecord]:
     return marked
 
 
-def _list_controllers(pod: PodRecord) -> Iterator[str]:
+def _list_controllers(pod: PodRecord) -> Iterator[Title]:
     """Yield the title of a pod's workload, and those that its generated name implies."""
     yield pod.workload
-    kind, _, name = pod.workload.partition(" ")
-    if kind == "Deployment":
-        _, _, pod_name = pod.title.partition(" ")
-        replica_set, _, _ = pod_name.rpartition("-")
-        yield f"ReplicaSet {replica_set}"
-    elif kind == "Job" and (match := re.fullmatch(r"(.+)-\d{8,}", name)):
-        yield f"CronJob {match[1]}"
+    if pod.workload.kind == "Deployment":
+        replica_set, _, _ = pod.title.name.rpartition("-")
+        yield Title("ReplicaSet", replica_set)
+    elif pod.workload.kind == "Job" and (match := re.fullmatch(r"(.+)-\d{8,}", pod.workload.name)):
+        yield Title("CronJob", match[1])
 
 
 def _add_try_commands(
@@ -197,7 +195,7 @@ def _select_only_pod(pods: Sequence[Workload]) -> Workload | None:
 def _fetch_pods(cluster: ClusterReader, selector: str, name: str | None) -> Iterator[Object]:
     if name:
         _, _, bare_name = name.rpartition("/")
-        if is_named(f"Pod {bare_name}", name):
+        if is_named(Title("Pod", bare_name), name):
             with suppress(KubectlError):
                 return iter([cluster.get_pod(bare_name)])
     return filter(_is_of_interest, cluster.list_pods(selector, finished=True))

@@ -189,8 +189,8 @@ def _format_cells(row: WorkloadRow) -> tuple[str, ...]:
     namespace = record.namespace or "-"
     workload = record.workload
     if record.line is None and record.file != "cluster":
-        workload = workload.replace(f" {RELEASE_PREFIX}", " ", 1)
-    cells = (namespace, workload, replicas, problem, summary.qos, summary.reason, record.location)
+        workload = workload._replace(name=workload.name.removeprefix(RELEASE_PREFIX))
+    cells = (namespace, str(workload), replicas, problem, summary.qos, summary.reason, record.location)
     return tuple(map(printable, cells))
 
 

@@ -5,10 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from msgspec import Struct, ValidationError, convert, field
+from msgspec import Struct, ValidationError, convert, field, structs
 
 from lab.core.model import JSON, ParseError
-from lab.rules.statuses import Termination
+from lab.rules.statuses import Termination, count_restarts, is_stopped_by_deletion
+
+ABSENT = "absent"
+"""The phase of a pod or node that does not exist."""
 
 
 class _Record(Struct, frozen=True, rename="camel"):
@@ -67,11 +70,22 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     name: str = ""
     ready: bool | None = None
     started: bool | None = None
-    restart_count: int
+    written_restart_count: int = field(name="restartCount")
     container_id: str = field(default="", name="containerID")
     state: ContainerState
     last_state: ContainerState = ContainerState()
     resources: JSON = {}
+    is_stopped_by_deletion: bool = False
+    """Set by :func:`read_status`."""
+
+    @property
+    def restarts(self) -> int:
+        """How often it was started again. An eviction is no restart."""
+        if self.is_stopped_by_deletion:
+            return self.written_restart_count
+        current = self.state.terminated.meaning if self.state.terminated else None
+        previous = self.last_state.terminated.meaning if self.last_state.terminated else None
+        return count_restarts(self.written_restart_count, current, previous, is_running=self.is_running)
 
     @property
     def id(self) -> str:
@@ -118,7 +132,7 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
         return terminations[0] if terminations else StateDetails()
 
 
-NOT_CREATED = ContainerStatus(restart_count=0, state=ContainerState())
+NOT_CREATED = ContainerStatus(written_restart_count=0, state=ContainerState())
 """Stands for a container that has no status yet."""
 
 
@@ -145,13 +159,18 @@ class Status(_Record, frozen=True):
     @property
     def restarts(self) -> int:
         """The restarts of all containers."""
-        return sum(status.restart_count for status in self.containers.values())
+        return sum(status.restarts for status in self.containers.values())
 
     @property
     def is_running(self) -> bool:
         """Whether the phase is Running and every container is ready."""
         statuses = self.container_statuses
         return self.phase == "Running" and bool(statuses) and all(status.ready for status in statuses)
+
+    @property
+    def waiting_reasons(self) -> list[str]:
+        """Why containers wait. A pod can be Running while one does."""
+        return [status.state.waiting.reason for status in self.containers.values() if status.state.waiting]
 
     @property
     def is_ready(self) -> bool | None:
@@ -178,7 +197,7 @@ class Status(_Record, frozen=True):
 
     def list_node_problems(self) -> list[str]:
         """Describe why a node is not healthy; empty if it is Ready and has no memory pressure."""
-        if self.phase == "absent":
+        if self.phase == ABSENT:
             return ["the node has not registered"]
         problems = []
         for name, wanted in (("Ready", "True"), ("MemoryPressure", "False")):
@@ -203,11 +222,22 @@ class Status(_Record, frozen=True):
 def read_status(obj: Mapping[str, Any] | None) -> Status:
     """Decode the status of a pod or node, or raise ParseError. One that does not exist has the phase ``absent``."""
     if obj is None:
-        return Status(phase="absent")
+        return Status(phase=ABSENT)
     try:
-        return convert(obj.get("status", {}), Status)
+        status = convert(obj.get("status", {}), Status)
     except ValidationError as error:
         raise ParseError(f"not the status of a pod or node ({error})", str(obj["status"])) from error
+    if not status.container_statuses or not is_stopped_by_deletion(obj):
+        return status
+    return structs.replace(
+        status,
+        init_container_statuses=_mark_deleted(status.init_container_statuses),
+        container_statuses=_mark_deleted(status.container_statuses),
+    )
+
+
+def _mark_deleted(statuses: tuple[ContainerStatus, ...]) -> tuple[ContainerStatus, ...]:
+    return tuple(structs.replace(status, is_stopped_by_deletion=True) for status in statuses)
 
 
 def strip_runtime(container_id: str) -> str:

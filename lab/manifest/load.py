@@ -6,15 +6,15 @@ from dataclasses import replace
 from lab.core.model import UsageError
 from lab.manifest.unevaluated import format_groups, format_problems, suggest_rendering
 from lab.manifest.walk import Walker
-from lab.manifest.workloads import Workload
+from lab.manifest.workloads import ScopeWarning, Workload
 
 NO_PODS = "no pod or pod template found; if an operator creates the pods, use `kubectl get pods -o yaml | lab why -`"
 
 
-def list_version_warnings(minors: Sequence[int]) -> tuple[str, ...]:
+def list_version_warnings(minors: Sequence[int]) -> tuple[ScopeWarning, ...]:
     """Return a warning if a chart renders a workload like this only for some versions."""
     versions = ", ".join(f"1.{minor}" for minor in minors)
-    return (f"the chart renders it like this only for Kubernetes {versions}",) if minors else ()
+    return (ScopeWarning(f"the chart renders it like this only for Kubernetes {versions}"),) if minors else ()
 
 
 def collect_workloads(walker: Walker, workloads: Iterable[Workload], source: str) -> list[Workload]:

@@ -16,7 +16,7 @@ from lab.manifest.fragments import CREATES_PODS
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
-from lab.manifest.scope import Located, Placement, cite
+from lab.manifest.scope import Located, Placement
 from lab.manifest.workloads import get_namespace
 
 
@@ -145,9 +145,8 @@ class Rendering:
         if not removed:
             return placement
         context = [obj for obj in placement.context if not self._is_separate(obj, file)]
-        warnings = placement.warnings
-        for obj in removed:
-            warnings = tuple(text for text in warnings if cite(obj) not in text)
+        removed_ids = set(map(id, removed))
+        warnings = tuple(warning for warning in placement.warnings if warning.object_id not in removed_ids)
         return placement._replace(context=tuple(context), warnings=warnings)
 
     def _is_separate(self, obj: Located, file: str) -> bool:

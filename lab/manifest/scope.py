@@ -27,6 +27,7 @@ from lab.manifest.workloads import (
     PROGRAM_KINDS,
     SERVICE,
     Object,
+    ScopeWarning,
     Workload,
     get_group,
     get_mapping,
@@ -63,7 +64,7 @@ class Placement(NamedTuple):
 
     namespace: str | None
     context: tuple[Located, ...] = ()
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[ScopeWarning, ...] = ()
 
 
 class CandidateRange(NamedTuple):
@@ -216,7 +217,7 @@ class Scopes:
             warnings += self._describe_candidates(file, actual, context)
             if _may_be_patched(inclusion, kind, name, context):
                 build = self._kustomizations.format_build(inclusion.root)
-                warnings.append(f"`{build}` may change this answer")
+                warnings.append(ScopeWarning(f"`{build}` may change this answer"))
             key = (actual, *map(id, context))
             earlier = placements[key].warnings if key in placements else ()
             distinct = dict.fromkeys([*earlier, *warnings])
@@ -225,13 +226,14 @@ class Scopes:
 
     def _find_context(
         self, file: str, unit: str, namespace: str | None, rivals: set[str]
-    ) -> tuple[tuple[Located, ...], list[str]]:
+    ) -> tuple[tuple[Located, ...], list[ScopeWarning]]:
         """``rivals`` are other overlays of the same file. They are alternatives, even if they share a namespace."""
         assumed = _assume_namespace(namespace, self._namespaces.get(unit, set()))
         own = [member for member in self._by_unit.get(unit, ()) if member.namespace in (None, assumed)]
         warnings = []
         if namespace is None and any(member.namespace for member in own):
-            warnings.append(f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)")
+            text = f"it has no namespace; {assumed} is assumed, as {unit} names no other (set one with -n)"
+            warnings.append(ScopeWarning(text))
         context = {id(member.obj): member for member in own}
         own_count = len(context)
         if namespace:
@@ -243,11 +245,14 @@ class Scopes:
             members += self._select_loose(file, unit, members, warnings)
         for member in members[own_count:]:
             if member.obj["kind"] == "LimitRange" and (unit != file or _is_kustomized(member)):
-                warnings.append(f"{cite(member.obj)} is deployed separately; it is assumed to be in this cluster")
+                text = f"{cite(member.obj)} is deployed separately; it is assumed to be in this cluster"
+                warnings.append(ScopeWarning.about(member.obj, text))
         objects = [member.obj for member in members]
         return (*objects, *self._select_named(unit, assumed, rivals)), warnings
 
-    def _select_loose(self, file: str, unit: str, members: Sequence[_Member], warnings: list[str]) -> list[_Member]:
+    def _select_loose(
+        self, file: str, unit: str, members: Sequence[_Member], warnings: list[ScopeWarning]
+    ) -> list[_Member]:
         """Return one loose object of each kind and name that ``members`` lack. Warn if the choice matters."""
         taken = {_identify(member.obj): member for member in members}
         folder = os.path.dirname(file)
@@ -263,7 +268,8 @@ class Scopes:
             obj = taken[key].obj
             differs = obj is not nearest.obj and obj.get("spec") != nearest.obj.get("spec")
             if definitions.have_conflict or differs:
-                warnings.append(f"{cite(obj)} is assumed; the input has a different one of the same name")
+                text = f"{cite(obj)} is assumed; the input has a different one of the same name"
+                warnings.append(ScopeWarning.about(obj, text))
         return selected
 
     def _is_alternative(self, member: _Member, unit: str) -> bool:
@@ -275,7 +281,7 @@ class Scopes:
             return False
         return member.namespace is None or member.unit in self._pod_namespaces
 
-    def describe_spread(self, file: str, namespace: str | None, context: Sequence[Object]) -> list[str]:
+    def describe_spread(self, file: str, namespace: str | None, context: Sequence[Object]) -> list[ScopeWarning]:
         """Return a warning for each LimitRange without a namespace that reaches pods in several namespaces."""
         if self._default is not None or not context:
             return []
@@ -309,7 +315,7 @@ class Scopes:
                     found.append(self._candidates[group, sort])
         return found
 
-    def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[str]:
+    def _describe_candidates(self, file: str, namespace: str | None, context: Sequence[Located]) -> list[ScopeWarning]:
         """Return one warning for all candidates that do not reach a pod."""
         groups = self.find_candidates(file, namespace)
         if not groups:
@@ -325,7 +331,8 @@ class Scopes:
         if total > 1:
             subject += f" and {total - 1} more"
         flag = format_flag(namespace or first.namespace)
-        return [f"{subject} would apply if deployed with this pod; pass {flag} for that answer"]
+        text = f"{subject} would apply if deployed with this pod; pass {flag} for that answer"
+        return [ScopeWarning.about(first.obj, text)]
 
     def _select_named(self, unit: str, namespace: str | None, rivals: set[str]) -> list[Located]:
         """Return one object of each kind and name, preferably from the pod's unit."""
@@ -371,14 +378,14 @@ def _iter_unreached(groups: Iterable[Candidates], reached: set[int]) -> Iterator
                 yield candidate
 
 
-def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> list[str]:
+def _describe_spread(limit_range: Located, namespaces: Iterable[str | None]) -> list[ScopeWarning]:
     named = (namespace for namespace in namespaces if namespace)
     names = list(islice(named, 3))
     if len(names) < 2:
         return []
     listed = f"{names[0]} and {names[1]}" if len(names) == 2 else f"{names[0]}, {names[1]} and others"
     cause = f"{cite(limit_range)} has no namespace and is assumed in {listed}"
-    return [f"{cause}, but kubectl creates it in only one (choose it with -n)"]
+    return [ScopeWarning.about(limit_range, f"{cause}, but kubectl creates it in only one (choose it with -n)")]
 
 
 def _identify(obj: Located) -> object:

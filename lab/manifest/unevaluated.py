@@ -11,6 +11,7 @@ from lab.core.formatting import count
 from lab.core.model import JSON
 from lab.core.texts import printable
 from lab.manifest.read import Problem
+from lab.manifest.workloads import Title
 
 SHOWN = 10
 """The most entries of a group without --details."""
@@ -55,6 +56,8 @@ class Unevaluated:
     """Whether ``--render`` would try to render it, and was not passed."""
     for_all: str = ""
     """One command that gives the answer for all entries with this reason."""
+    subject: Title | None = None
+    """The object, which ``title`` describes."""
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file

@@ -34,7 +34,7 @@ from lab.manifest.read import (
 )
 from lab.manifest.scope import Located, Placement, Scopes
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
-from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
+from lab.manifest.workloads import NAMESPACED_KINDS, Object, Title, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 
 if TYPE_CHECKING:
@@ -301,7 +301,14 @@ class Walker:
         command = self._pipe(query) if query else self._live
         title = _format_title(item)
         return Unevaluated(
-            UnevaluatedReason.RELEASE, command, item.file, item.first_line, title, namespace, for_all=self._live
+            UnevaluatedReason.RELEASE,
+            command,
+            item.file,
+            item.first_line,
+            title,
+            namespace,
+            for_all=self._live,
+            subject=_read_subject(item.value),
         )
 
     def _mentions_pods(self, item: Item) -> bool:
@@ -358,15 +365,20 @@ class Walker:
             source = _quote(item.file) if os.path.isfile(item.file) else "-"
             command = f"{dry_run} {source}"
         title = f"{_format_title(item)}: {message}"
-        self._add(Unevaluated(UnevaluatedReason.FIELD, command, item.file, line, title, get_namespace(item.value)))
+        namespace = get_namespace(item.value)
+        subject = _read_subject(item.value)
+        self._add(Unevaluated(UnevaluatedReason.FIELD, command, item.file, line, title, namespace, subject=subject))
 
     def _skip_located(self, obj: Located, reason: UnevaluatedReason, command: str) -> None:
-        self._add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj)))
+        subject = _read_subject(obj)
+        self._add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj), subject=subject))
 
     def _skip_object(self, item: Item, reason: UnevaluatedReason, command: str) -> None:
         namespace = get_namespace(item.value)
         if self.scopes.is_selected(item.file, namespace):
-            self._add(Unevaluated(reason, command, item.file, item.first_line, _format_title(item), namespace))
+            title = _format_title(item)
+            subject = _read_subject(item.value)
+            self._add(Unevaluated(reason, command, item.file, item.first_line, title, namespace, subject=subject))
 
     def _skip_file(self, file: str, reason: UnevaluatedReason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
@@ -451,6 +463,10 @@ def _is_plain_manifest(text: str) -> bool:
     if "apiVersion" not in text:
         return False
     return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
+
+
+def _read_subject(obj: Object) -> Title:
+    return Title(str(obj.get("kind") or ""), str(get_mapping(obj, "metadata").get("name") or ""))
 
 
 def _format_title(item: Item) -> str:

@@ -1,8 +1,10 @@
 """The record of a pod or pod template, shared by all subcommands and experiments."""
 
+from __future__ import annotations
+
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.manifest.read import Item, KeyPath
 
@@ -16,6 +18,29 @@ ACCOUNT = "ServiceAccount"
 CLUSTER_KINDS = ("RuntimeClass", "PriorityClass")
 _BUILT_IN_GROUPS = ("", "apps", "batch", "extensions", "apps.openshift.io")
 _REPLICATED = ("Deployment", "StatefulSet", "ReplicaSet", "ReplicationController", "Rollout")
+
+
+class Title(NamedTuple):
+    """The kind and the name of an object."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.name}"
+
+
+class ScopeWarning(NamedTuple):
+    """What the placement of a pod assumes. ``kind`` and ``object_id`` identify the object that it is about, if any."""
+
+    text: str
+    kind: str = ""
+    object_id: int | None = None
+
+    @classmethod
+    def about(cls, obj: Object, text: str) -> ScopeWarning:
+        """Return a warning about an object of the input."""
+        return cls(text, obj["kind"], id(obj))
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +58,7 @@ class Workload:
     """The objects that reach it, such as LimitRanges and RuntimeClasses."""
     placed_in: str | None = None
     """The namespace that it is deployed to, which a kustomization or a flag may set."""
-    warnings: tuple[str, ...] = ()
+    warnings: tuple[ScopeWarning, ...] = ()
     """What its placement assumes."""
     errors: tuple[str, ...] = ()
     """Unknown fields around the spec, for which kubectl rejects the owner."""
@@ -64,9 +89,14 @@ class Workload:
         return None
 
     @property
+    def subject(self) -> Title:
+        """Its kind and name."""
+        return Title(self.kind or "Pod", self.name)
+
+    @property
     def title(self) -> str:
         """The kind and name, such as ``Deployment web``."""
-        return f"{self.kind or 'Pod'} {self.name}"
+        return str(self.subject)
 
     @property
     def origin(self) -> str:

@@ -40,7 +40,7 @@ def _list_kill_times(events: Sequence[Event], status: ContainerStatus, now_s: fl
     """The kubelet logs a kill before it sends the event, which a starved one may not have done yet."""
     kinds = [Kind.PROBE_KILL]
     has_failed_probe = any(event.kind is Kind.PROBE_FAILED for event in events)
-    if has_failed_probe and status.restart_count:
+    if has_failed_probe and status.restarts:
         kinds.append(Kind.SIGNALLED)
     times = [event.time_s for event in events if event.kind in kinds]
     times += [parse_time(ended.finished_at) for ended in status.terminations if ended.meaning.has_timed_out]

@@ -1,72 +1,106 @@
-"""Read the Events of the API server about containers and their probes."""
+"""Decode the Events of the API server once into typed records."""
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from enum import StrEnum
 
 from lab.core.model import JSON
+from lab.rules import messages
 
 _CONTAINER_PATH = re.compile(r"spec\.\w*[cC]ontainers\{(.*)\}")
-_COMBINED = "(combined from similar events): "
-_PROBE_FAILURE = re.compile(r"(Liveness|Readiness|Startup) probe (failed|errored)")
 _EXEC_WRAPPER = re.compile(r"rpc error: .*?OCI runtime exec failed: (exec failed: )?")
-_CONTAINER_ENDED = re.compile(
-    r"probe errored.*(CONTAINER_EXITED|cannot exec in a (stopped|deleted)|no running task found|code = NotFound)"
-)
-"""The kubelet may probe a container once more after it has exited, which says nothing about the probe."""
+
+
+class Probe(StrEnum):
+    """The probes of a container."""
+
+    STARTUP = "startup"
+    LIVENESS = "liveness"
+    READINESS = "readiness"
+
+
+class Hook(StrEnum):
+    """The lifecycle hooks of a container."""
+
+    POST_START = "postStart"
+    PRE_STOP = "preStop"
+
+
+_FAILED_HOOKS = {"FailedPostStartHook": Hook.POST_START, "FailedPreStopHook": Hook.PRE_STOP}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class ProbeFailure:
-    """The failures of one probe so far. ``could_run`` is False if it errored, which the kubelet then ignores."""
+class ApiEvent:
+    """An Event about a pod, or about its ``container``. It stands for ``count`` repetitions, the last at ``time``."""
 
     uid: str
     pod: str
     container: str
-    probe: str
-    could_run: bool
+    reason: str
+    is_warning: bool
     count: int
     first_time: str
     time: str
     message: str
+    failed_probe: Probe | None = None
+    could_run: bool = True
+    """False if that probe errored, which the kubelet then ignores."""
+    killing_probe: Probe | None = None
+    failed_hook: Hook | None = None
 
 
-def read_container_name(event: JSON) -> str:
-    """Return the container that an event is about; empty if it is about the whole pod."""
-    match = _CONTAINER_PATH.fullmatch(event["involvedObject"].get("fieldPath", ""))
-    return match[1] if match else ""
+def parse_api_events(text: str) -> list[ApiEvent]:
+    """Decode a list of Events in JSON."""
+    return [read_event(item) for item in json.loads(text)["items"]]
 
 
-def list_probe_failures(events: Iterable[JSON]) -> list[ProbeFailure]:
-    """Return an entry per probe and kind of failure with its newest message, the newest last."""
-    failures: dict[tuple[str, str, str, bool], ProbeFailure] = {}
-    for event in sorted(events, key=lambda event: event.get("lastTimestamp") or ""):
-        failure = _read_probe_failure(event)
-        if failure is None:
+def read_event(item: JSON) -> ApiEvent:
+    """Decode an Event. Only its message names the probe."""
+    subject = item["involvedObject"]
+    path = _CONTAINER_PATH.fullmatch(subject.get("fieldPath", ""))
+    time = item.get("lastTimestamp") or item.get("eventTime") or ""
+    event = ApiEvent(
+        uid=subject.get("uid", ""),
+        pod=subject.get("name", ""),
+        container=path[1] if path else "",
+        reason=item["reason"],
+        is_warning=item.get("type") != "Normal",
+        count=item.get("count") or 1,
+        first_time=item.get("firstTimestamp") or time,
+        time=time,
+        message=item.get("message", ""),
+        failed_hook=_FAILED_HOOKS.get(item["reason"]),
+    )
+    if event.reason == "Killing" and (match := messages.PROBE_KILL.search(event.message)):
+        return replace(event, killing_probe=Probe(match[1]))
+    return _add_failed_probe(event) if event.reason == "Unhealthy" else event
+
+
+def _add_failed_probe(event: ApiEvent) -> ApiEvent:
+    message = event.message.removeprefix(messages.COMBINED)
+    match = messages.PROBE_FAILURE.match(message)
+    if match is None:
+        return event
+    could_run = match[2] == "failed"
+    if not could_run and messages.CONTAINER_ENDED.search(message):
+        return event
+    message = _EXEC_WRAPPER.sub("", message).strip(": \n")
+    return replace(event, failed_probe=Probe(match[1].lower()), could_run=could_run, message=message)
+
+
+def list_probe_failures(events: Iterable[ApiEvent]) -> list[ApiEvent]:
+    """Return one event per probe and kind of failure, with its total count and last message, oldest first."""
+    failures: dict[tuple[str, str, Probe, bool], ApiEvent] = {}
+    for failure in sorted(events, key=lambda event: event.time):
+        if failure.failed_probe is None:
             continue
-        key = (failure.uid, failure.container, failure.probe, failure.could_run)
+        key = (failure.uid, failure.container, failure.failed_probe, failure.could_run)
         if earlier := failures.pop(key, None):
             first_time = min(earlier.first_time, failure.first_time)
             failure = replace(failure, count=earlier.count + failure.count, first_time=first_time)
         failures[key] = failure
     return list(failures.values())
-
-
-def _read_probe_failure(event: JSON) -> ProbeFailure | None:
-    message = event.get("message", "").removeprefix(_COMBINED)
-    match = _PROBE_FAILURE.match(message)
-    if match is None or _CONTAINER_ENDED.search(message):
-        return None
-    return ProbeFailure(
-        uid=event["involvedObject"].get("uid", ""),
-        pod=event["involvedObject"].get("name", ""),
-        container=read_container_name(event),
-        probe=match[1].lower(),
-        could_run=match[2] == "failed",
-        count=event.get("count") or 1,
-        first_time=event.get("firstTimestamp") or event.get("lastTimestamp") or "",
-        time=event.get("lastTimestamp") or "",
-        message=_EXEC_WRAPPER.sub("", message).strip(": \n"),
-    )

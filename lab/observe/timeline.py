@@ -5,7 +5,6 @@ Times are Unix times. Those from logs have microseconds; those from the API are 
 
 from __future__ import annotations
 
-import json
 import re
 import sys
 from collections.abc import Hashable, Iterator, Mapping, Sequence
@@ -15,11 +14,13 @@ from enum import StrEnum
 from functools import partial
 from typing import NamedTuple
 
-from lab.core.model import JSON, Raw
+from lab.core.model import Raw
 from lab.kubernetes.status import ContainerStatus, strip_runtime
-from lab.observe.events import list_probe_failures, read_container_name
+from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, parse_api_events
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
+from lab.rules import messages
+from lab.rules.expected import REGULAR_CONTAINER
 
 File = tuple[str, str]
 """The name and the text of raw output."""
@@ -28,12 +29,10 @@ UNKNOWN_CONTAINER = "?"
 VICTIM_PATTERN = re.compile(r"task_memcg=\S*?pod([0-9a-f_]{36})(?:\S*?([0-9a-f]{64}))?")
 OOM_KILL_MARK = "oom-kill:"
 _PROCESS = re.compile(r",task=(.*),pid=\d+")
-_PROBE = re.compile(r"[Cc]ontainer (\S+) failed (\w+ probe)")
-_UNHEALTHY = re.compile(r"((?:Liveness|Startup) probe) failed")
-_RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"(.*)"')
+_LIMITED_CGROUP = re.compile(r"oom_memcg=([^,]*)")
+_CONTAINER_ID = re.compile(r"[0-9a-f]{64}")
+_POD_UID = re.compile(r"pod[0-9a-f_]{36}")
 _KERNEL_TIME = re.compile(r"\d{10}\.\d+")
-REJECTED_MESSAGE = "Pod was rejected"
-"""The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
 PROBE_KILL_S = 10
 """The longest time between a failed probe and a kill that is attributed to it."""
 
@@ -63,6 +62,14 @@ class Kind(StrEnum):
     RESIZED = "resized"
 
 
+class Limit(StrEnum):
+    """Whose memory ran out in an OOM kill."""
+
+    CONTAINER = "container"
+    POD = "pod"
+    NODE = "node"
+
+
 _LOGGED_KINDS = {"evicting": Kind.EVICTING, "evicted": Kind.EVICTED, "deleted": Kind.DELETED}
 _LOGGED_CONTAINER_KINDS = {"signalled": Kind.SIGNALLED, "hook_overran": Kind.HOOK_OVERRAN}
 _COUNTED_KINDS = (Kind.HOOK_FAILED, Kind.PROBE_ERROR, Kind.PROBE_FAILED, Kind.PROBE_KILL)
@@ -87,6 +94,10 @@ class Event:
     first_time_s: float | None = None
     message: str = ""
     exit_code: int | None = None
+    probe: Probe | None = None
+    hook: Hook | None = None
+    limit: Limit | None = None
+    """None if the kernel has not logged the kill."""
     process: str = ""
     """The name of the process that the kernel chose to kill."""
     source: str = ""
@@ -143,7 +154,7 @@ class Timeline:
         self._uids: dict[str, str] = {}
         self._containers: dict[str, _ContainerName] = {}
         """The pod's UID and the container's name by container ID."""
-        self._counts: dict[tuple[Kind, str, str, str], int] = {}
+        self._counts: dict[tuple[Kind, str, str, Probe | Hook | None], int] = {}
 
     def add(self, evidence: Evidence) -> tuple[Event, ...]:
         """Add a period and return its events."""
@@ -182,8 +193,7 @@ class Timeline:
         """Return an event without the repetitions that an earlier period has reported."""
         if event.kind not in _COUNTED_KINDS:
             return event
-        subject, _, _ = event.message.partition(" ")
-        series = (event.kind, event.uid, event.container, subject)
+        series = (event.kind, event.uid, event.container, event.probe or event.hook)
         earlier = self._counts.get(series, 0)
         self._counts[series] = event.count
         if not 0 < earlier < event.count:
@@ -303,7 +313,9 @@ class Timeline:
             time_s = float(time[0]) if time else None
             task = _PROCESS.search(line)
             process = task[1] if task else ""
-            event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, process=process, source=f"{file}:{number}")
+            limit = _read_limit(line)
+            source = f"{file}:{number}"
+            event = partial(Event, kind=Kind.OOM_KILL, time_s=time_s, limit=limit, process=process, source=source)
             victim = VICTIM_PATTERN.search(line)
             if victim is None:
                 yield event(pod=NO_POD, uid="")
@@ -323,9 +335,19 @@ class Timeline:
         containers_by_uid = {pod.uid: pod.containers for pod in pods}
         names = []
         for container in containers_by_uid.get(uid, ()):
-            if container.status.restart_count >= len(container.status.ids):
+            if container.status.restarts >= len(container.status.ids):
                 names.append(container.name)
         return names[0] if len(names) == 1 else UNKNOWN_CONTAINER
+
+
+def _read_limit(line: str) -> Limit | None:
+    """The limit of the cgroup of all pods is the node's allocatable memory."""
+    match = _LIMITED_CGROUP.search(line)
+    if match is None:
+        return Limit.NODE if ",global_oom," in line else None
+    if _CONTAINER_ID.search(match[1]):
+        return Limit.CONTAINER
+    return Limit.POD if _POD_UID.search(match[1]) else Limit.NODE
 
 
 def _rank_event(event: Event) -> tuple[int, int]:
@@ -390,11 +412,11 @@ def _read_status_events(pod: ListedPod) -> Iterator[Candidate]:
     for container in status.containers.values():
         times = _list_start_times(container)
         starts += times
-        counts = range(container.restart_count, -1, -1)
+        counts = range(container.restarts, -1, -1)
         for count, time in zip(counts, times, strict=False):
             kind = Kind.RESTARTED if count else Kind.STARTED
             yield count, event(kind=kind, time_s=time, container=container.name)
-    if status.message.startswith(REJECTED_MESSAGE):
+    if status.message.startswith(messages.REJECTED):
         yield None, _build_rejection(pod, time_s=None)
     elif status.reason == "Evicted":
         # The eviction manager logs no success if the kill takes longer than it waits.
@@ -447,66 +469,59 @@ def _read_conditions(pod: ListedPod, first_start_s: float | None) -> Iterator[Ca
 
 
 def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[Candidate]:
-    items = json.loads(text)["items"]
+    items = parse_api_events(text)
     for pod in pods:
-        own = [item for item in items if item["involvedObject"].get("uid") == pod.uid]
+        own = [item for item in items if item.uid == pod.uid]
         yield from _infer_probe_kills(pod, own)
         yield from _date_rejection(pod, own)
-    yield from _read_probe_failures(items)
+    for failure in list_probe_failures(items):
+        # It is a new event if the probe has failed again since an earlier period.
+        kind = Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR
+        event = replace(_convert_series(failure, kind), probe=failure.failed_probe)
+        yield (failure.failed_probe, failure.count), event
     for item in items:
         yield from _read_api_event(item)
 
 
-def _read_api_event(item: JSON) -> Iterator[Candidate]:
-    subject = item["involvedObject"]
-    reason = item["reason"]
-    message = item.get("message", "")
-    count = item.get("count")
-    time = parse_time(item.get("lastTimestamp") or item.get("eventTime"))
-    event = partial(Event, time_s=time, pod=subject.get("name", ""), uid=subject.get("uid", ""))
-    repeated = partial(event, count=count or 1, first_time_s=parse_time(item.get("firstTimestamp")))
-    if reason in ("Preempted", "Preempting"):
-        yield None, event(kind=Kind.PREEMPTED, message=message)
-    elif reason == "Killing" and (match := _PROBE.search(message)):
-        container, probe = match.groups()
-        yield count, repeated(kind=Kind.PROBE_KILL, container=container, message=probe)
-    elif reason in ("FailedPostStartHook", "FailedPreStopHook"):
-        container = read_container_name(item)
-        yield (reason, count), repeated(kind=Kind.HOOK_FAILED, container=container, message=message)
-    elif reason == "ResizeCompleted":
-        yield (message, count), event(kind=Kind.RESIZED)
-    elif reason == "ResizeError" and (match := _RESIZE_ERROR.search(message)):
+def _read_api_event(item: ApiEvent) -> Iterator[Candidate]:
+    event = partial(Event, time_s=parse_time(item.time), pod=item.pod, uid=item.uid)
+    if item.reason in ("Preempted", "Preempting"):
+        yield None, event(kind=Kind.PREEMPTED, message=item.message)
+    elif item.killing_probe:
+        yield item.count, replace(_convert_series(item, Kind.PROBE_KILL), probe=item.killing_probe, message="")
+    elif item.failed_hook:
+        yield (item.failed_hook, item.count), replace(_convert_series(item, Kind.HOOK_FAILED), hook=item.failed_hook)
+    elif item.reason == "ResizeCompleted":
+        yield (item.message, item.count), event(kind=Kind.RESIZED)
+    elif item.reason == "ResizeError" and (match := messages.RESIZE_ERROR.search(item.message)):
         # The condition reports the same error later, under the same generation.
-        generation, error = match.groups()
-        yield int(generation), event(kind=Kind.RESIZE_FAILED, message=f"Error: {_unescape(error)}")
+        error, _, _ = item.message[match.end() :].rpartition('"')
+        yield int(match[1]), event(kind=Kind.RESIZE_FAILED, message=f"Error: {_unescape(error)}")
 
 
-def _read_probe_failures(items: Sequence[JSON]) -> Iterator[Candidate]:
-    """Yield the newest failure of every probe. It is a new event if the probe has failed again since."""
-    for failure in list_probe_failures(items):
-        event = Event(
-            kind=Kind.PROBE_FAILED if failure.could_run else Kind.PROBE_ERROR,
-            time_s=parse_time(failure.time),
-            pod=failure.pod,
-            uid=failure.uid,
-            container=failure.container,
-            count=failure.count,
-            first_time_s=parse_time(failure.first_time),
-            message=failure.message,
-        )
-        yield (failure.probe, failure.count), event
+def _convert_series(item: ApiEvent, kind: Kind) -> Event:
+    return Event(
+        kind=kind,
+        time_s=parse_time(item.time),
+        pod=item.pod,
+        uid=item.uid,
+        container=item.container,
+        count=item.count,
+        first_time_s=parse_time(item.first_time),
+        message=item.message,
+    )
 
 
-def _date_rejection(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate]:
+def _date_rejection(pod: ListedPod, items: Sequence[ApiEvent]) -> Iterator[Candidate]:
     """The status of a rejected pod has no time, but the kubelet's event has the same reason."""
-    if not pod.status.message.startswith(REJECTED_MESSAGE):
+    if not pod.status.message.startswith(messages.REJECTED):
         return
     for item in items:
-        if item["reason"] == pod.status.reason:
-            yield None, _build_rejection(pod, parse_time(item.get("lastTimestamp")))
+        if item.reason == pod.status.reason:
+            yield None, _build_rejection(pod, parse_time(item.time))
 
 
-def _infer_probe_kills(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candidate]:
+def _infer_probe_kills(pod: ListedPod, items: Sequence[ApiEvent]) -> Iterator[Candidate]:
     """Find a probe that killed the last container of a pod with ``restartPolicy: Never``.
 
     The kubelet then stops the whole pod, and its Killing event does not name the probe.
@@ -514,26 +529,16 @@ def _infer_probe_kills(pod: ListedPod, items: Sequence[JSON]) -> Iterator[Candid
     is_deleted = "deletionTimestamp" in pod.item["metadata"]
     if pod.spec.get("restartPolicy") != "Never" or pod.status.reason or is_deleted:
         return
-    for container in pod.containers:
-        times = _date_messages(items, container.name)
-        stopped = times.get(f"Stopping container {container.name}")
-        if not stopped:
-            continue
-        event = partial(Event, time_s=stopped, pod=pod.name, uid=pod.uid, container=container.name)
-        for message, failed in times.items():
-            match = _UNHEALTHY.match(message)
-            if match and failed and 0 <= stopped - failed <= PROBE_KILL_S:
-                yield 1, event(kind=Kind.PROBE_KILL, message=match[1].lower())
-
-
-def _date_messages(items: Sequence[JSON], container: str) -> dict[str, float | None]:
-    """Return the time of every message about a container."""
-    field_path = f"spec.containers{{{container}}}"
-    times = {}
-    for item in items:
-        if item["involvedObject"].get("fieldPath") == field_path:
-            times[item.get("message", "")] = parse_time(item.get("lastTimestamp"))
-    return times
+    regular = {container.name for container in pod.containers if container.kind == REGULAR_CONTAINER}
+    stops = [item for item in items if item.reason == "Killing" and not item.killing_probe]
+    stopped_at = {item.container: parse_time(item.time) for item in stops if item.container in regular}
+    for failure in list_probe_failures(items):
+        stopped_s = stopped_at.get(failure.container)
+        failed_s = parse_time(failure.time)
+        can_kill = failure.could_run and failure.failed_probe is not Probe.READINESS
+        if can_kill and stopped_s and failed_s and 0 <= stopped_s - failed_s <= PROBE_KILL_S:
+            event = partial(Event, time_s=stopped_s, pod=pod.name, uid=pod.uid, container=failure.container)
+            yield 1, event(kind=Kind.PROBE_KILL, probe=failure.failed_probe)
 
 
 def strip_namespace(pod: str) -> str:

@@ -3,14 +3,16 @@
 The placeholders are those of ``convertToAPIContainerStatuses`` in Kubernetes' ``pkg/kubelet/kubelet_pods.go``.
 """
 
-from typing import NamedTuple
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 OOM_KILLED = "OOMKilled"
 START_ERROR = "StartError"
 LOST = "ContainerStatusUnknown"
-"""The kubelet no longer finds the container, as after an eviction. It also counts one more restart."""
+"""The kubelet no longer finds the container, as after an eviction."""
 REMOVED = "RestartingAllContainers"
 """The kubelet has removed the container, because a rule of the pod restarts all of them."""
+KILLED_AT_START = "init was OOM-killed"
 SIGKILL_EXIT_CODE = 137
 STARTING = ("", "ContainerCreating", "PodInitializing")
 """The reasons of a waiting container that nothing is wrong with."""
@@ -57,8 +59,28 @@ class Termination(NamedTuple):
     @property
     def is_oom_kill(self) -> bool:
         """Whether it ran out of memory. If the limit is too low for runc itself, the container fails to start."""
-        is_at_start = self.reason == START_ERROR and "init was OOM-killed" in self.message
+        is_at_start = self.reason == START_ERROR and KILLED_AT_START in self.message
         return self.reason == OOM_KILLED or is_at_start
+
+
+def count_restarts(written: int, current: Termination | None, previous: Termination | None, *, is_running: bool) -> int:
+    """Return the real restarts of a container, given its ``restartCount`` and its two terminations.
+
+    The kubelet counts a restart when it loses a running container, although an evicted one never starts again::
+
+        count_restarts(1, None, Termination("ContainerStatusUnknown"), is_running=False)  # 0
+
+    It does not do so in a pod that :func:`is_stopped_by_deletion`, whose count is right as it is written.
+    """
+    has_instance = is_running or (current is not None and not current.is_placeholder)
+    is_lost = previous is not None and previous.reason == LOST and not has_instance
+    return max(0, written - 1) if is_lost else written
+
+
+def is_stopped_by_deletion(pod: Mapping[str, Any]) -> bool:
+    """Return whether a pod is being deleted, and the kubelet had not ended it before."""
+    metadata = pod.get("metadata")
+    return isinstance(metadata, Mapping) and bool(metadata.get("deletionTimestamp")) and not pod["status"].get("reason")
 
 
 def cannot_start(waiting_reason: str) -> bool:

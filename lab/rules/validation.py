@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.model import ParseError
 from lab.rules.defaults import COMPUTE, HUGE_PAGES, PodResources, Requirements, aggregate, is_pod_level_resource
@@ -30,6 +30,14 @@ _DECIDING = (
 _RESOURCES = ("cpu", "memory", "ephemeral-storage")
 
 
+class FieldError(NamedTuple):
+    """A misspelt or misindented field. ``path`` leads to its container; ``suggestion`` is the field that was meant."""
+
+    text: str
+    suggestion: str = ""
+    path: tuple[str | int, ...] = ()
+
+
 def is_resource_name(name: str) -> bool:
     """Return whether this is a built-in resource, or an extended one such as ``nvidia.com/gpu``."""
     return name in _RESOURCES or "/" in name or name.startswith(HUGE_PAGES)
@@ -50,7 +58,12 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
     Covers ``validateContainerCommon`` and ``ValidateContainerResourceName`` (unchanged since 1.34), and unknown fields,
     which kubectl rejects by default since 1.27.
     """
-    yield from (message for _, message in find_field_errors(spec))
+    yield from (error.text for error in find_field_errors(spec))
+    yield from find_name_errors(spec)
+
+
+def find_name_errors(spec: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the reasons why the names of a pod's containers are invalid."""
     names = set()
     for key, kind in _LISTS.items():
         for number, entry in enumerate(spec.get(key) or (), 1):
@@ -69,10 +82,10 @@ def find_validation_errors(spec: Mapping[str, Any]) -> Iterator[str]:
             names.add(str(name))
 
 
-def find_field_errors(spec: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int, ...], str]]:
-    """Yield the misspelt and misindented fields that concern resources, each with the path of its container."""
+def find_field_errors(spec: Mapping[str, Any]) -> Iterator[FieldError]:
+    """Yield the misspelt and misindented fields that concern resources."""
     for problem in _check_fields(spec):
-        yield (), f"next to `containers`: {problem}"
+        yield problem._replace(text=f"next to `containers`: {problem.text}")
     for key, kind in _LISTS.items():
         entries = spec.get(key)
         if not isinstance(entries, list):
@@ -83,22 +96,22 @@ def find_field_errors(spec: Mapping[str, Any]) -> Iterator[tuple[tuple[str | int
             for problem in _check_fields(entry):
                 name = entry.get("name")
                 title = index + 1 if name in (None, "") else f"`{name}`"
-                yield (key, index), f"{kind} {title}: {problem}"
+                yield problem._replace(text=f"{kind} {title}: {problem.text}", path=(key, index))
 
 
-def _check_fields(owner: Mapping[str, Any]) -> Iterator[str]:
+def _check_fields(owner: Mapping[str, Any]) -> Iterator[FieldError]:
     yield from _check_names(tuple(owner))
     resources = owner.get("resources")
     if not isinstance(resources, dict):
         return
     for field, value in resources.items():
         if field not in _FIELDS:
-            yield f"`resources` has no field `{field}`: quantities belong under `requests` or `limits`"
+            yield FieldError(f"`resources` has no field `{field}`: quantities belong under `requests` or `limits`")
         if not isinstance(value, dict):
             continue
         for name in value:
             if not is_resource_name(str(name)):
-                yield _describe_unknown_resource(str(name))
+                yield FieldError(_describe_unknown_resource(str(name)))
 
 
 def _describe_unknown_resource(name: str) -> str:
@@ -109,13 +122,13 @@ def _describe_unknown_resource(name: str) -> str:
 
 
 @functools.lru_cache(maxsize=1024)
-def _check_names(fields: tuple[str, ...]) -> tuple[str, ...]:
+def _check_names(fields: tuple[str, ...]) -> tuple[FieldError, ...]:
     problems = []
     for field in fields:
         if field in (*_FIELDS, *_RESOURCES):
-            problems.append(f"`{field}` belongs under `resources`")
+            problems.append(FieldError(f"`{field}` belongs under `resources`"))
         elif correct := _correct_spelling(str(field)):
-            problems.append(f"unknown field `{field}` (did you mean `{correct}`?)")
+            problems.append(FieldError(f"unknown field `{field}` (did you mean `{correct}`?)", suggestion=correct))
     return tuple(problems)
 
 

@@ -225,7 +225,7 @@ class Scan:
             # Its text was scanned, but the answer about the chart's output is not one about this file.
             return entry.file in self._named
         if entry.reason is UnevaluatedReason.SCOPE:
-            return entry.title.startswith("LimitRange")
+            return entry.subject is not None and entry.subject.kind == "LimitRange"
         if entry.reason is UnevaluatedReason.CHART:
             return os.path.realpath(entry.file) not in self._rendered
         return True
@@ -261,9 +261,9 @@ class Scan:
         for workload in self._walker.account(item, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
-            for path, message in find_field_errors(workload.spec):
-                line = item.line((*workload.path, *path))
-                self._walker.skip_field(item, line, message)
+            for error in find_field_errors(workload.spec):
+                line = item.line((*workload.path, *error.path))
+                self._walker.skip_field(item, line, error.text)
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""
@@ -315,7 +315,7 @@ class Scan:
             return None
         if diagnosis.affected and diagnosis.defaults:
             warnings = self._walker.scopes.describe_spread(chosen.item.file, chosen.namespace, chosen.context)
-            return replace(diagnosis, warning=printable("; ".join(warnings)))
+            return replace(diagnosis, warning=printable("; ".join(warning.text for warning in warnings)))
         if diagnosis.affected is not False or diagnosis.after_upgrade:
             return diagnosis
         for variant in variants:

@@ -6,6 +6,7 @@ import json
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from typing import NamedTuple
 
 from lab.core.model import Raw
 from lab.experiment import Experiment
@@ -25,7 +26,7 @@ from lab.observe.node import (
 from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import displacement, inside
-from lab.stages.common.context import StageContext
+from lab.stages.common.context import REJECTED, StageContext
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Stage, Table, Tone, format_known, label_pods
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
@@ -130,7 +131,7 @@ def _iter_settings(pod: ObservedPod, *, names_containers: bool) -> Iterator[Entr
 def _iter_files(owner: str, cgroup: ObservedCgroup, tone: Tone, independent: Sequence[str] = ()) -> Iterator[Entry]:
     """Yield the files of a cgroup. The ``independent`` ones do not depend on the class, and get no tone."""
     for value in CGROUP.list_values(Cgroup(cgroup), key=owner):
-        file = value.quantity.removeprefix(f"{owner} ")
+        file = value.label
         is_default = file in CGROUP_DEFAULTS and cgroup.files[file] in (None, *CGROUP_DEFAULTS[file])
         file_tone: Tone = tone if file in FILES and file not in independent else ""
         text = format_with_unit(value.value, value.unit)
@@ -194,9 +195,17 @@ def collect_for_try(ctx: StageContext) -> None:
     ctx.save(FAILURES_FILE, json.dumps(failures, indent=1) + "\n")
 
 
-def read_failures(raw: Raw) -> dict[str, str]:
+class StartFailure(NamedTuple):
+    """Why a pod is not running. A rejection by the API server is an answer, and anything else is none."""
+
+    is_rejection: bool
+    text: str
+
+
+def read_failures(raw: Raw) -> dict[str, StartFailure]:
     """Return why pods are not running, by name."""
-    return dict(json.loads(raw[FAILURES_FILE]))
+    texts = json.loads(raw[FAILURES_FILE])
+    return {name: StartFailure(text.startswith(REJECTED), text) for name, text in texts.items()}
 
 
 TRY_STAGE = replace(STAGE, title="creating the pods", collect=collect_for_try)

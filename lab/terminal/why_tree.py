@@ -59,7 +59,7 @@ def show_explanation(
 
 
 def _show_heading(record: PodRecord) -> None:
-    title = record.title
+    title = str(record.title)
     if record.is_owned and record.replicas != 1:
         title = f"{record.workload}, {record.replicas} pods"
     console.show(printable(title), "bold")
@@ -266,7 +266,8 @@ def show_caveats(workload: Workload) -> None:
         console.show(printable(f"With {names}."))
     if doubt := find_doubt(workload):
         console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
-    for warning in (*workload.warnings, *find_blank_quantities(workload.spec)):
+    assumptions = [warning.text for warning in workload.warnings]
+    for warning in (*assumptions, *find_blank_quantities(workload.spec)):
         console.show(f"{title}: {printable(warning)}.", "yellow")
     if workload.status.get("qosClass"):
         console.show(f"{title} was created without its `status`; `lab why` takes that into account.", "yellow")

@@ -18,7 +18,16 @@ from lab.manifest.helm_hooks import find_install_hook
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
 from lab.manifest.rollouts import has_controller_among, select_rollout
 from lab.manifest.scope import cite, select_security_labels
-from lab.manifest.workloads import ACCOUNT, SERVICE, Object, Workload, drop_nulls, get_mapping, get_namespace
+from lab.manifest.workloads import (
+    ACCOUNT,
+    SERVICE,
+    Object,
+    ScopeWarning,
+    Workload,
+    drop_nulls,
+    get_mapping,
+    get_namespace,
+)
 from lab.results.reading import Reading
 from lab.rules.quantities import parse_memory_bytes
 from lab.runner.lab import Lab
@@ -93,7 +102,7 @@ def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
     """Return the workloads with warnings about the namespaces in which they will run."""
     result = []
     for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
-        warnings = (*workload.warnings, *namespaces.list_warnings(workload, namespace))
+        warnings = (*workload.warnings, *map(ScopeWarning, namespaces.list_warnings(workload, namespace)))
         result.append(replace(workload, warnings=warnings))
     return result
 

@@ -31,7 +31,7 @@ def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     console.show_table(["pod", "QoS class on your cluster", "because"], rows)
     for workload in workloads:
         # The LimitRanges of the input do not apply here.
-        warnings = tuple(text for text in workload.warnings if not text.startswith("LimitRange"))
+        warnings = tuple(warning for warning in workload.warnings if warning.kind != "LimitRange")
         show_caveats(replace(workload, context=(), warnings=warnings))
     if any(workload.get_context(*NAMESPACED_KINDS, "Namespace") for workload in workloads):
         console.show("Your cluster's LimitRanges, quotas and namespace labels apply, not those in the file.", "dim")

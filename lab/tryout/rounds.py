@@ -51,7 +51,7 @@ class Round:
         """Return the samples of the current instance of each running container."""
         running = {}
         for name, container in self.pods[pod].containers.items():
-            if container.state == "Running":
+            if container.is_running:
                 running[name] = memory.select_last_instance(self.list_samples(pod, name))
         return running
 

@@ -13,6 +13,7 @@ from lab.cluster.client import ClusterReader, KubectlError
 from lab.explain import inventory, table
 from lab.explain.selection import select_from_files
 from lab.explain.why import explain_workload
+from lab.manifest.workloads import Title
 from lab.terminal.why_tree import show_caveats
 from tests.cli.test_why import limit_range, make, pod
 from tests.conftest import ROOT
@@ -210,7 +211,7 @@ def test_conflicting_limit_ranges_give_a_warning_if_their_defaults_apply(why, re
 
 def test_names_are_matched_as_kubectl_writes_them():
     names = ["sts/db", "statefulset.apps/db", "StatefulSets/db", "ds/db", "deployment.apps/db"]
-    assert [name for name in names if inventory.is_named("StatefulSet db", name)] == names[:3]
+    assert [name for name in names if inventory.is_named(Title("StatefulSet", "db"), name)] == names[:3]
 
 
 def test_resources_next_to_the_spec_are_rejected(why):

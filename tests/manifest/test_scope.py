@@ -96,7 +96,7 @@ def test_a_loose_limit_range_reaches_a_kustomization_with_a_warning():
     [workload] = load_workloads(".", namespace="shop")
 
     assert list_context(workload) == ["limits.yaml"]
-    assert "deployed separately" in workload.warnings[0]
+    assert "deployed separately" in workload.warnings[0].text
 
 
 def test_a_namespace_holds_the_nearest_of_several_objects_with_one_name():
@@ -106,7 +106,7 @@ def test_a_namespace_holds_the_nearest_of_several_objects_with_one_name():
     workloads = load_workloads(".", namespace="shop")
 
     assert list(map(list_context, workloads)) == [["a/limits.yaml"], ["c/limits.yaml"], ["c/all.yaml"]]
-    assert all("a different one of the same name" in workload.warnings[0] for workload in workloads)
+    assert all("a different one of the same name" in workload.warnings[0].text for workload in workloads)
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_a_limit_range_in_the_directory_makes_a_pod_possibly_affected(lab, of_po
 
     assert (code, list_answers(report)) == (1, ["possible"])
     assert (explained["answers"][0]["class"], workload.context) == ("BestEffort", ())
-    for text in (report["findings"][0]["note"], explained["warnings"][0], workload.warnings[0]):
+    for text in (report["findings"][0]["note"], explained["warnings"][0], workload.warnings[0].text):
         assert "LimitRange small (app/limits.yaml:" in text
         assert f"`-n {flag}`" in text
     assert list_answers(lab(f"scan . -n {flag.lower()}")[1]) == ["yes"]
@@ -156,7 +156,7 @@ def test_the_limit_range_that_matters_is_named(lab):
     write({"limits.yaml": limits(), "web.yaml": pod()})
 
     assert "with LimitRange small (" in lab("scan .")[1]["findings"][0]["note"]
-    assert "and 20 more would apply" in load_workloads(".")[0].warnings[0]
+    assert "and 20 more would apply" in load_workloads(".")[0].warnings[0].text
 
 
 def test_limit_ranges_may_matter_only_together(lab):

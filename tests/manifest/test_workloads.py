@@ -14,6 +14,7 @@ from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
 from lab.explain import tree, why
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import build_pod
+from lab.observe.events import read_event
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.common.startup import explain_stuck
@@ -259,7 +260,7 @@ def test_try_live_reports_a_missing_cluster(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    reason = explain_stuck({"status": status})
+    reason = explain_stuck({"status": status}).text
 
     assert bool(reason) == bool(part)
     assert part in reason
@@ -292,4 +293,4 @@ def test_a_missing_sysctl_is_attributed_to_the_labs_kernel():
     pod = {"metadata": {"uid": "1"}, "spec": {"containers": []}, "status": {"phase": "Pending"}}
     message = "container init: open sysctl net.ipv4.tcp_syncookies file: openat2: no such file or directory"
     event = {"reason": "FailedCreatePodSandBox", "involvedObject": {"uid": "1"}, "message": message}
-    assert "kernel lacks the sysctl net.ipv4.tcp_syncookies;" in explain_stuck(pod, [event])
+    assert "kernel lacks the sysctl net.ipv4.tcp_syncookies;" in explain_stuck(pod, [read_event(event)]).text

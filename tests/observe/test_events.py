@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.observe.events import list_probe_failures
+from lab.observe.events import list_probe_failures, read_event
 
 ERRORED = "Liveness probe errored and resulted in unknown state: "
 NO_PROGRAM = (
@@ -16,7 +16,8 @@ NO_PROGRAM = (
 def build_event(message, *, count=1, second=0, path="spec.containers{app}"):
     subject = {"name": "web", "uid": "u", "fieldPath": path}
     time = f"2026-01-01T00:00:{second:02}Z"
-    return {"involvedObject": subject, "reason": "Unhealthy", "message": message, "count": count, "lastTimestamp": time}
+    fields = {"reason": "Unhealthy", "message": message, "count": count, "lastTimestamp": time}
+    return read_event({"involvedObject": subject, **fields})
 
 
 def test_a_probe_that_cannot_run_differs_from_one_that_fails():
@@ -42,7 +43,7 @@ def test_the_events_of_a_probe_are_summed_whatever_it_prints(entries, random):
     for second, (output, count, is_combined) in enumerate(entries):
         prefix = "(combined from similar events): " if is_combined else ""
         events.append(build_event(f"{prefix}Readiness probe failed: {output}", count=count, second=second))
-    newest = events[-1]["lastTimestamp"]
+    newest = events[-1].time
     random.shuffle(events)
     (failure,) = list_probe_failures(events)
     assert (failure.count, failure.time) == (sum(count for _, count, _ in entries), newest)

@@ -28,7 +28,7 @@ def drop_lines(raw, file, text):
 
 
 @pytest.mark.parametrize(
-    ("name", "outcome", "shutdown", "exit_code"),
+    ("name", "outcome", "ending", "exit_code"),
     [
         ("polite", "ready", "it stopped in 14 s", 0),
         ("deaf", "ready", "container app did not exit within 9 s of SIGTERM and was killed", 0),
@@ -40,12 +40,12 @@ def drop_lines(raw, file, text):
         ("migration", "completed", None, 0),
     ],
 )
-def test_the_outcome_and_the_shutdown(name, outcome, shutdown, exit_code):
+def test_the_outcome_and_the_shutdown(name, outcome, ending, exit_code):
     pod = read_pod(name)
     sentence = shutdown.describe(pod)
 
     assert stage.describe_outcome(pod) == outcome
-    assert shutdown in sentence if shutdown else sentence == ""
+    assert ending in sentence if ending else sentence == ""
     assert images.choose_exit_code(pod) == exit_code
 
 

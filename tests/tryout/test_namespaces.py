@@ -62,7 +62,7 @@ def test_pods_of_several_files_share_their_own_namespace_and_all_its_objects(loa
     kinds = sorted(obj["kind"] for obj in experiment.cases["default.objects"].objects)
     assert kinds == ["ConfigMap", "LimitRange", "Namespace"]
     assert experiment.cases["default.service.db"].is_optional
-    assert "LimitRange small" in workloads[0].warnings[0]
+    assert "LimitRange small" in workloads[0].warnings[0].text
     assert workloads[1].warnings == ()
 
 
@@ -75,7 +75,7 @@ def test_overlays_that_define_an_object_differently_stay_apart(load):
     base = {"base/kustomization.yaml": [{"resources": ["db.yaml"]}], "base/db.yaml": [build_pod("db")]}
     experiment, workloads = load({**base, **overlay("one", 1), **overlay("two", 2)})
     assert list_namespaces(experiment) == ["shop", "lab-try-1"]
-    assert "it runs in namespace lab-try-1" in workloads[1].warnings[-1]
+    assert "it runs in namespace lab-try-1" in workloads[1].warnings[-1].text
 
 
 def test_only_hosts_without_a_service_and_a_pod_are_named(load):

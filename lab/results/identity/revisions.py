@@ -15,6 +15,7 @@ from lab.claims.judge import MALFORMED
 from lab.core.model import JSON, LabError, Stamp
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
+from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results.identity import recorded
 from lab.results.store import Attempt
@@ -115,6 +116,31 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
         return True
 
 
+def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
+    """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
+    conditions = set()
+    for step in recorded.read_steps(attempt):
+        conditions.update(str(step.get(key)) for key in ("wait", "until"))
+    if not any(condition.endswith(f" {state}") for condition in conditions):
+        return []
+    statuses: list[ContainerStatus] = []
+    for pod in recorded.list_step_pods(attempt):
+        if f"pod {pod['metadata']['name']} {state}" in conditions:
+            statuses += read_status(pod).containers.values()
+    return statuses
+
+
+def _took_eviction_for_restart(attempt: Attempt, experiment: Experiment) -> bool:
+    return any(status.restarts != status.written_restart_count for status in _list_awaited(attempt, "restarted"))
+
+
+def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
+    """Without real images, a pod runs but is not ready only after one of its containers has ended."""
+    if experiment.node.real_images:
+        return False
+    return any(status.terminations for status in _list_awaited(attempt, "Running"))
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -163,6 +189,18 @@ CHANGES = (
         name="windows",
         before="the cpu stage allowed less other work, and did not wait for a quiet machine",
         affects=_ran_out_of_tries,
+    ),
+    Change(
+        revision=6,
+        name="restarted",
+        before="an eviction ended a wait for a restart",
+        affects=_took_eviction_for_restart,
+    ),
+    Change(
+        revision=6,
+        name="Running",
+        before="a wait for the phase Running also waited until all containers were ready",
+        affects=_waited_beyond_the_phase,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -227,7 +227,7 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
     for home in read_homes(raw).values():
-        rollouts |= home.rollouts
+        rollouts |= {pod: verdict.text for pod, verdict in home.rollouts.items()}
     files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):

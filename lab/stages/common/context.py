@@ -22,7 +22,6 @@ from lab.kubernetes.status import read_status
 from lab.nodes import journal
 from lab.nodes.host import Command, Completed, Deadline, Host, wait_until
 from lab.observe.engine import Engine
-from lab.rules.statuses import is_timeout
 from lab.stages.common import admission, displacement, quota_records, quota_trial
 from lab.stages.common.load_log import LoadLog
 from lab.stages.common.quiet import WaitBudget
@@ -38,6 +37,7 @@ USUAL_S = 10.0
 POLICY_S = 3.0
 """``policySource`` in k8s.io/apiserver recompiles changed policies once per second."""
 REJECTED = "rejected: "
+"""It marks a rejection among the stored reasons why pods do not run, so it is a part of the stored format."""
 REJECTED_OBJECTS = "rejected-objects.txt"
 """The raw file with a line for each optional object that could not be created. Usually absent."""
 
@@ -299,7 +299,8 @@ class StageContext:
         def probe() -> tuple[tuple[dict[str, JSON], dict[str, str]] | None, str]:
             pods = self.find_pods(cases)
             absent = {name: "was deleted or preempted" for name in cases if name not in pods}
-            stuck = watch.find_stuck(pods) | absent
+            obstacles = watch.find_stuck(pods)
+            stuck = {name: obstacle.text for name, obstacle in obstacles.items()} | absent
             for name in stuck.keys() - reported:
                 reported.add(name)
                 self.progress(f"{name}: {stuck[name]}")
@@ -307,12 +308,12 @@ class StageContext:
             for name, pod in pods.items():
                 if name in stuck:
                     continue
-                state = read_status(pod).summarize()
-                if state != "Running":
-                    late[name] = f"{state} after {POD_START_S:g} s"
+                status = read_status(pod)
+                if not status.is_running:
+                    late[name] = f"{status.summarize()} after {POD_START_S:g} s"
             if late and deadline.remaining_s():
                 return None, ""
-            late |= {name: text for name, text in stuck.items() if is_timeout(text)}
+            late |= {name: obstacle.text for name, obstacle in obstacles.items() if obstacle.is_timeout}
             explained = {name: self._explain_delay(text) for name, text in late.items()}
             return (pods, stuck | explained), ""
 

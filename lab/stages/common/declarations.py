@@ -92,7 +92,8 @@ NOT_COMPARED = Rule(is_compared=False)
 class Value:
     """A measured value, or None if missing. ``pod`` is empty for the node; ``source`` is like ``cgroups.jsonl:12``.
 
-    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`.
+    ``name``, ``rule`` and ``table_order`` are those of its :class:`Field`. The parts of ``quantity`` are the step,
+    the ``owner``, such as a container, and the ``label``, which ends with the ``key`` of a value in a mapping.
     """
 
     pod: str
@@ -104,6 +105,14 @@ class Value:
     name: str = ""
     rule: Rule = EXACT
     table_order: int = 0
+    owner: str = ""
+    label: str = ""
+    key: str = ""
+
+    @property
+    def quantity_in_step(self) -> str:
+        """The quantity without its step."""
+        return _join_words(self.owner, self.label)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -251,7 +260,10 @@ class Field(Declaration[T]):
         content = None if is_in_doubt else self.read(item)
         if content == "":
             content = NONE
-        for quantity, leaf in _iter_leaves(self._name_quantity(item, place), content):
+        owner, stem = self._name_quantity(item, place)
+        for keys, leaf in _iter_leaves((), content):
+            label = _join_words(stem, *keys)
+            quantity = _join_words(owner, label)
             value = _strip_sources(leaf)
             source = ""
             if value is not None:
@@ -267,6 +279,9 @@ class Field(Declaration[T]):
                 name=self.name,
                 rule=self.rule,
                 table_order=self.table_order,
+                owner=owner,
+                label=label,
+                key=" ".join(keys),
             )
 
     def describe(self, keys: Keys) -> dict[str, Shape]:
@@ -278,11 +293,11 @@ class Field(Declaration[T]):
             return self.convert(value)
         return _to_scalar(value), self.unit
 
-    def _name_quantity(self, item: T, place: Place) -> str:
+    def _name_quantity(self, item: T, place: Place) -> tuple[str, str]:
+        """Return the owner, and the name of the value within it."""
         if callable(self.quantity):
-            return self.quantity(item)
-        quantity = self.name if self.quantity is None else self.quantity
-        return f"{place.title} {quantity}".strip()
+            return "", self.quantity(item)
+        return place.title, self.name if self.quantity is None else self.quantity
 
 
 @dataclass(frozen=True)
@@ -447,12 +462,16 @@ def _strip_sources(content: Any) -> Any:
     return content
 
 
-def _iter_leaves(quantity: str, content: Any) -> Iterator[tuple[str, Any]]:
+def _iter_leaves(keys: tuple[str, ...], content: Any) -> Iterator[tuple[tuple[str, ...], Any]]:
     if not isinstance(content, dict):
-        yield quantity, content
+        yield keys, content
         return
     for key, child in content.items():
-        yield from _iter_leaves(f"{quantity} {key}", child)
+        yield from _iter_leaves((*keys, str(key)), child)
+
+
+def _join_words(*words: str) -> str:
+    return " ".join(filter(None, words))
 
 
 def _to_scalar(value: Any) -> Scalar:

@@ -40,20 +40,28 @@ def _is_used_by_pods(resource: str) -> bool:
     return resource in _POD_RESOURCES or resource.startswith(_POD_PREFIXES)
 
 
+@dataclass(frozen=True, slots=True)
+class RolloutVerdict:
+    """How the rollout of a Deployment fares under the quotas."""
+
+    text: str
+    is_stuck: bool = False
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Home:
     """A namespace with quotas, the pods that it judged, and a remark on the rollout of each Deployment among them."""
 
     pods: list[str]
     quotas: list[Quota]
-    rollouts: dict[str, str]
+    rollouts: dict[str, RolloutVerdict]
     error: str
     """Why the quotas could not be read."""
 
     @property
     def stuck(self) -> list[str]:
         """The pods of the Deployments whose rollout cannot replace a single pod."""
-        return [pod for pod, remark in self.rollouts.items() if remark.startswith(STUCK)]
+        return [pod for pod, verdict in self.rollouts.items() if verdict.is_stuck]
 
 
 def read_homes(raw: Raw) -> dict[str, Home]:
@@ -66,47 +74,52 @@ def read_homes(raw: Raw) -> dict[str, Home]:
             homes[record["namespace"]] = Home(
                 pods=list(record["pods"]),
                 quotas=[Quota.from_object(obj) for obj in record["quotas"]],
-                rollouts={pod: describe_rollout(trial) for pod, trial in record["rollouts"].items()},
+                rollouts={pod: judge_rollout(trial) for pod, trial in record["rollouts"].items()},
                 error=record["error"],
             )
     return homes
 
 
-def describe_rollout(trial: JSON) -> str:
+def judge_rollout(trial: JSON) -> RolloutVerdict:
     """Say how a rollout of the unchanged pod template fares under the quotas."""
     if "error" in trial:
-        return f"cannot tell whether a rollout fits: {trial['error']}"
+        return RolloutVerdict(f"cannot tell whether a rollout fits: {trial['error']}")
     if "rejection" in trial:
-        return f"its replicas are counted, but the API server rejects the Deployment: {trial['rejection']}"
+        return RolloutVerdict(
+            f"its replicas are counted, but the API server rejects the Deployment: {trial['rejection']}"
+        )
     if trial["replicas"] == 0:
-        return "a rollout creates no pods, because replicas is 0"
+        return RolloutVerdict("a rollout creates no pods, because replicas is 0")
     if trial["existing"] < trial["replicas"]:
-        return "a rollout cannot complete, because not all replicas fit"
+        return RolloutVerdict("a rollout cannot complete, because not all replicas fit")
     if trial["strategy"]["type"] == "Recreate":
-        return "a rollout needs no surge, because the strategy is Recreate"
+        return RolloutVerdict("a rollout needs no surge, because the strategy is Recreate")
     if "surge" not in trial:
-        return "a rollout needs no surge, because maxSurge is 0"
-    return _describe_surge(trial)
+        return RolloutVerdict("a rollout needs no surge, because maxSurge is 0")
+    return _judge_surge(trial)
 
 
-def _describe_surge(trial: JSON) -> str:
+def _judge_surge(trial: JSON) -> RolloutVerdict:
     bounds = compute_bounds(trial["replicas"], trial["strategy"])
     admitted = trial["surge"]["admitted"]
     rejection = trial["surge"]["rejection"]
     if admitted == bounds.surge:
-        return f"a rollout's surge of {count(bounds.surge, 'pod')} fits"
+        return RolloutVerdict(f"a rollout's surge of {count(bounds.surge, 'pod')} fits")
     if EXCEEDED not in rejection:
-        return f"cannot tell whether a rollout fits: {rejection}"
+        return RolloutVerdict(f"cannot tell whether a rollout fits: {rejection}")
     if admitted:
-        return f"a rollout proceeds more slowly, because only {admitted} of {bounds.surge} surge pods fit: {rejection}"
+        return RolloutVerdict(
+            f"a rollout proceeds more slowly, because only {admitted} of {bounds.surge} surge pods fit: {rejection}"
+        )
     if bounds.unavailable:
-        return (
+        return RolloutVerdict(
             f"a rollout proceeds more slowly, because no surge pod fits; maxUnavailable lets it replace "
             f"{count(bounds.unavailable, 'pod')} at a time: {rejection}"
         )
-    return (
+    return RolloutVerdict(
         f"{STUCK}, because no surge pod fits and maxUnavailable is {_explain_zero(trial)}: {rejection}. "
-        "Raise the quota, or set maxUnavailable to 1 if one replica may be down"
+        "Raise the quota, or set maxUnavailable to 1 if one replica may be down",
+        is_stuck=True,
     )
 
 

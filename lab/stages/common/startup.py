@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+import enum
 import re
 import time
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 
 from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.observe.events import list_probe_failures, read_container_name
+from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, read_event
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import (
     BACKING_OFF,
@@ -25,22 +27,59 @@ from lab.rules.statuses import (
 CONFIRM_S = 3.0
 """How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
 SLOW_CONFIRM_S = 40.0
-SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available", "FailedMount")
-"""Reasons that are normal while a node, a driver or a namespace is new."""
+SLOW_TO_SCHEDULE = ("untolerated taint", "claim", "no nodes available")
+SLOW_EVENTS = ("FailedMount", "FailedPrepareDynamicResources", "FailedResourceClaimCreation")
+"""The scheduler's words and the reasons of events that are normal while a node, a driver or a namespace is new."""
+START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
-NO_SYSCTL = "the lab node's kernel lacks the sysctl"
-NODE_FAULTS = (
-    "ErrImage",
-    "ImagePull",
-    "ImageInspect",
-    *TIMEOUTS,
-    "code = Unavailable",
-    "failed to setup network",
-    NO_SYSCTL,
-)
-"""Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
+IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
+RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
+"""Reasons and messages that describe the lab's node or images rather than the pod. They must not decide a claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
 """The runtime's wrappers and IDs in an event message."""
+
+
+class StuckCause(enum.Enum):
+    """Where a pod is stuck."""
+
+    POD_FAILED = enum.auto()
+    UNSCHEDULABLE = enum.auto()
+    SANDBOX = enum.auto()
+    MISSING_SYSCTL = enum.auto()
+    CONTAINER = enum.auto()
+    HOOK = enum.auto()
+    PROBE = enum.auto()
+    RESIZE = enum.auto()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Stuck:
+    """Why a pod does not run. ``reason`` and ``message`` are those of Kubernetes; ``text`` is only for people."""
+
+    cause: StuckCause
+    text: str
+    container: str = ""
+    reason: str = ""
+    message: str = ""
+
+    @property
+    def is_timeout(self) -> bool:
+        """Whether the kubelet has run out of time, and will try again. A probe may print anything."""
+        return self.cause not in (StuckCause.PROBE, StuckCause.POD_FAILED) and is_timeout(self.message)
+
+    @property
+    def is_slow_to_clear(self) -> bool:
+        """Whether it may go away by itself after more than a few seconds."""
+        if self.cause is StuckCause.UNSCHEDULABLE:
+            return any(words in self.message for words in SLOW_TO_SCHEDULE)
+        return self.is_timeout or self.reason in SLOW_EVENTS
+
+    @property
+    def is_node_fault(self) -> bool:
+        """Whether it says nothing about the pod."""
+        if self.cause is StuckCause.MISSING_SYSCTL or self.reason in IMAGE_FAULTS:
+            return True
+        return self.cause is not StuckCause.PROBE and any(words in self.message for words in RUNTIME_FAULTS)
 
 
 class StartWatch:
@@ -50,45 +89,45 @@ class StartWatch:
         self._kubectl = kubectl
         self._with_probes = with_probes
         self._since: dict[tuple[str, float], float] = {}
-        self._events: list[JSON] = []
+        self._events: list[ApiEvent] = []
         self._read_at = time.monotonic()
 
-    def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, str]:
+    def find_stuck(self, pods: Mapping[str, JSON]) -> dict[str, Stuck]:
         """Return the lasting reasons by pod name. Call this in every poll."""
         now = time.monotonic()
         if now - self._read_at >= 1:
-            response = self._kubectl.raw("/api/v1/events?fieldSelector=type%3DWarning")
-            self._events = parse_object(response)["items"]
+            self._events = self._read_events("type%3DWarning")
             if any(map(_list_hooked, pods.values())):
-                response = self._kubectl.raw("/api/v1/events?fieldSelector=reason%3DStarted")
-                self._events += parse_object(response)["items"]
+                self._events += self._read_events("reason%3DStarted")
             self._read_at = now
         since = {}
         stuck = {}
         for name, pod in pods.items():
             reason = explain_stuck(pod, self._events)
-            will_be_retried = is_timeout(reason)
             if self._with_probes and not reason:
                 reason = explain_unready(pod, self._events)
             if reason:
-                is_slow = will_be_retried or any(text in reason for text in SLOW_TO_CLEAR)
-                delay = SLOW_CONFIRM_S if is_slow else CONFIRM_S
+                delay = SLOW_CONFIRM_S if reason.is_slow_to_clear else CONFIRM_S
                 since[name, delay] = self._since.get((name, delay), now)
                 if now - since[name, delay] >= delay:
                     stuck[name] = reason
         self._since = since
         return stuck
 
+    def _read_events(self, selector: str) -> list[ApiEvent]:
+        response = self._kubectl.raw(f"/api/v1/events?fieldSelector={selector}")
+        return [read_event(item) for item in parse_object(response)["items"]]
+
     def find_hook(self, pod: JSON) -> str:
         """Return the container that was in its postStart hook at the last :meth:`find_stuck`, if any."""
         return find_running_hook(pod, self._events)
 
 
-def find_running_hook(pod: JSON, events: Sequence[JSON]) -> str:
+def find_running_hook(pod: JSON, events: Sequence[ApiEvent]) -> str:
     """Return a container that is in its postStart hook. Its status is not updated until the hook returns."""
-    own = [event for event in events if event["involvedObject"].get("uid") == pod["metadata"]["uid"]]
-    started = {read_container_name(event) for event in own if event["reason"] == "Started"}
-    failed = {read_container_name(event) for event in own if event["reason"] == "FailedPostStartHook"}
+    own = [event for event in events if event.uid == pod["metadata"]["uid"]]
+    started = {event.container for event in own if event.reason == "Started"}
+    failed = {event.container for event in own if event.failed_hook is Hook.POST_START}
     statuses = read_status(pod).containers
     for name in _list_hooked(pod):
         status = statuses.get(name, NOT_CREATED)
@@ -109,58 +148,61 @@ def describe_hook(container: str) -> str:
     return f"container {container} is still in its postStart hook"
 
 
-def explain_stuck(pod: JSON, events: Sequence[JSON] = ()) -> str:
-    """Return why the scheduler, kubelet or runtime does not run a pod; an empty string if it runs or is starting."""
+def explain_stuck(pod: JSON, events: Sequence[ApiEvent] = ()) -> Stuck | None:
+    """Return why the scheduler, kubelet or runtime does not run a pod; None if it runs or is starting."""
     status = read_status(pod)
     if status.is_running:
-        return ""
+        return None
     failure = status.message or status.reason
     if status.phase == "Failed" and failure:
-        return f"failed: {failure}"
+        text = f"failed: {failure}"
+        return Stuck(cause=StuckCause.POD_FAILED, text=text, reason=status.reason, message=status.message)
     scheduler_message = status.find("PodScheduled").message
     if scheduler_message and not status.nominated_node_name:
         return _explain_unschedulable(scheduler_message)
     if hooked := find_running_hook(pod, events):
-        return describe_hook(hooked)
-    for name, container in status.containers.items():
-        may_exit = container in status.init_container_statuses
-        if text := _explain_container(container, may_exit=may_exit):
-            return f"container {name} {text}"
+        return Stuck(cause=StuckCause.HOOK, text=describe_hook(hooked), container=hooked)
+    for container in status.containers.values():
+        if stuck := _explain_container(container, may_exit=container in status.init_container_statuses):
+            return stuck
     has_sandbox = status.find("PodReadyToStartContainers").status == "True"
-    if not has_sandbox and (text := _explain_failure_event(pod, events)):
-        return f"does not start: {text}"
-    return "failed: no reason given" if status.phase == "Failed" else ""
+    if not has_sandbox and (stuck := _explain_failure_event(pod, events)):
+        return stuck
+    return Stuck(cause=StuckCause.POD_FAILED, text="failed: no reason given") if status.phase == "Failed" else None
 
 
-def _explain_unschedulable(message: str) -> str:
-    reason = shorten_scheduler_message(message)
-    if "Insufficient hugepages" in reason:
-        reason += HUGE_PAGES_HINT
-    return f"cannot be scheduled: {reason}"
+def _explain_unschedulable(full_message: str) -> Stuck:
+    message = shorten_scheduler_message(full_message)
+    hint = HUGE_PAGES_HINT if "Insufficient hugepages" in message else ""
+    return Stuck(cause=StuckCause.UNSCHEDULABLE, text=f"cannot be scheduled: {message}{hint}", message=message)
 
 
-def _explain_failure_event(pod: JSON, events: Sequence[JSON]) -> str:
+def _explain_failure_event(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | None:
     """Return the newest failure that the kubelet has reported for a pod, if any."""
     for event in reversed(events):
-        reason = event["reason"]
-        if not is_start_failure(reason) or event["involvedObject"].get("uid") != pod["metadata"]["uid"]:
+        if not is_start_failure(event.reason) or event.uid != pod["metadata"]["uid"]:
             continue
-        if match := re.search(r"open sysctl (\S+) file: .*no such file", event["message"]):
-            return f"{NO_SYSCTL} {match[1]}; try without it"
-        message = _NOISE.sub("", event["message"])
-        return f"{reason}: {message}{_hint_units(pod)}"
-    return ""
+        if match := re.search(r"open sysctl (\S+) file: .*no such file", event.message):
+            text = f"does not start: the lab node's kernel lacks the sysctl {match[1]}; try without it"
+            return Stuck(cause=StuckCause.MISSING_SYSCTL, text=text)
+        message = _NOISE.sub("", event.message)
+        text = f"does not start: {event.reason}: {message}{_hint_units(pod)}"
+        return Stuck(cause=StuckCause.SANDBOX, text=text, reason=event.reason, message=message)
+    return None
 
 
-def explain_unready(pod: JSON, events: Sequence[JSON]) -> str:
+def explain_unready(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | None:
     """Return the newest failure of a startup or readiness probe of a container that is not ready."""
     containers = read_status(pod).containers
     for failure in reversed(list_probe_failures(events)):
-        if failure.uid != pod["metadata"]["uid"] or failure.probe == "liveness":
+        if failure.uid != pod["metadata"]["uid"] or failure.failed_probe is Probe.LIVENESS:
             continue
         if failure.container in containers and not containers[failure.container].ready:
-            return f"container {failure.container} is not ready: {failure.message}"
-    return ""
+            # If the runtime could not run the probe, the message is the runtime's.
+            cause = StuckCause.PROBE if failure.could_run else StuckCause.CONTAINER
+            text = f"container {failure.container} is not ready: {failure.message}"
+            return Stuck(cause=cause, text=text, container=failure.container, message=failure.message)
+    return None
 
 
 def _hint_units(pod: JSON) -> str:
@@ -172,16 +214,20 @@ def _hint_units(pod: JSON) -> str:
     return ""
 
 
-def _explain_container(status: ContainerStatus, *, may_exit: bool) -> str:
+def _explain_container(status: ContainerStatus, *, may_exit: bool) -> Stuck | None:
+    def build(state: StateDetails, text: str, message: str = "") -> Stuck:
+        text = f"container {status.name} {text}"
+        return Stuck(cause=StuckCause.CONTAINER, text=text, container=status.name, reason=state.reason, message=message)
+
     waiting = status.state.waiting or StateDetails()
     state = status.last_state if waiting.reason == BACKING_OFF else status.state
     terminated = state.terminated
     if terminated and terminated.meaning.is_placeholder:
-        return f"terminated: {terminated.reason}"
+        return build(terminated, f"terminated: {terminated.reason}")
     if terminated and (terminated.exit_code or not may_exit):
         if terminated.reason == START_ERROR and terminated.message:
-            return f"terminated: {terminated.reason}: {terminated.message}"
-        return f"terminated: {terminated.reason}: exit code {terminated.exit_code}"
+            return build(terminated, f"terminated: {terminated.reason}: {terminated.message}", terminated.message)
+        return build(terminated, f"terminated: {terminated.reason}: exit code {terminated.exit_code}")
     if waiting.reason in STARTING:
-        return ""
-    return f"does not start: {waiting.reason}: {waiting.message}"
+        return None
+    return build(waiting, f"does not start: {waiting.reason}: {waiting.message}", waiting.message)

@@ -57,7 +57,8 @@ def _explain_stopped(ctx: StageContext, names: Sequence[str]) -> str:
             if name not in pods:
                 reasons[name] = "was deleted"
                 continue
-            reasons[name] = explain_stuck(pods[name]) or "stopped"
+            stuck = explain_stuck(pods[name])
+            reasons[name] = stuck.text if stuck else "stopped"
             if not read_status(pods[name]).is_finished:
                 is_final = False
         return is_final, ""

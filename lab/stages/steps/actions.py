@@ -12,7 +12,7 @@ from lab.core.model import WaitTimeout
 from lab.experiment import NAMESPACE, NODE
 from lab.experiment.schema import Press, Resize, Step, to_tuple
 from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
-from lab.kubernetes.status import read_status
+from lab.kubernetes.status import ABSENT, Status, read_status
 from lab.nodes.host import Command, Completed, Deadline, put_texts
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.common.admission import wait_for_namespace
@@ -85,17 +85,19 @@ def _start_static_pod(ctx: StageContext, name: str) -> None:
     manifest = ctx.experiment.render(name)
     put_texts(ctx.host, {path: (manifest, 0o600)})
 
+    def read_mirror() -> Status:
+        return read_status(ctx.list_pods().get(f"{name}-{NODE}"))
+
     def probe() -> tuple[bool, str]:
-        mirror = ctx.list_pods().get(f"{name}-{NODE}")
-        state = read_status(mirror).summarize()
-        return not state.startswith(("absent", "Pending")), state
+        status = read_mirror()
+        return status.phase not in (ABSENT, "Pending"), status.summarize()
 
     try:
         poll(ctx, f"the mirror pod of {name}", probe, Deadline.after(MIRROR_POD_S))
     except WaitTimeout:
         # If the kubelet computes another QoS class than the API server, the status is never updated.
-        _, state = probe()
-        if state != "Pending":
+        status = read_mirror()
+        if status.phase != "Pending" or status.container_statuses:
             raise
 
 

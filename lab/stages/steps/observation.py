@@ -95,11 +95,11 @@ class PodSnapshot:
         text = f"{cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}"
         if status.qos_class != cgroup_class:
             text += f" (status: {status.qos_class})"
-        restarted = [item for item in self.listed.containers if item.status.restart_count]
+        restarted = [item for item in self.listed.containers if item.status.restarts]
         if restarted:
             text += f", {count(status.restarts, 'restart')}"
             if len(self.listed.containers) > 1:
-                counts = [f"{item.name} {item.status.restart_count}" for item in restarted]
+                counts = [f"{item.name} {item.status.restarts}" for item in restarted]
                 text += f" ({', '.join(counts)})"
         return text
 

@@ -129,10 +129,9 @@ def _describe_event(event: Event) -> str:
     if event.kind is Kind.TERMINATED and event.exit_code is not None:
         return f"{text} with exit code {event.exit_code}"
     if event.kind is Kind.PROBE_FAILED:
-        probe = event.message.split()[0].lower()
-        return f"container {event.container} failed its {probe} probe"
+        return f"container {event.container} failed its {event.probe} probe"
     if event.kind is Kind.PROBE_KILL:
-        return f"{text}: the {event.message}"
+        return f"{text}: the {event.probe} probe"
     return text
 
 
@@ -153,7 +152,7 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
     for container in listed.containers:
         column = f"Restarts of {container.name}" if names_containers else "Restarts"
-        restarts = container.status.restart_count
+        restarts = container.status.restarts
         yield Entry(row, format_known(restarts), column, is_default=not restarts)
 
 

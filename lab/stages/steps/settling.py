@@ -5,24 +5,23 @@ from __future__ import annotations
 import re
 import time
 from collections.abc import Mapping
+from dataclasses import replace
 
 from lab.core.model import JSON, NodeError
 from lab.experiment import NODE
 from lab.kubernetes.status import NOT_CREATED, Condition, ContainerStatus, StateDetails, Status, read_status
 from lab.rules.quantities import parse_quantity
 from lab.stages.common.context import StageContext
-from lab.stages.common.startup import CONFIRM_S, NODE_FAULTS, StartWatch
+from lab.stages.common.startup import CONFIRM_S, START_ERRORS, StartWatch, Stuck, StuckCause
 
 RETRY_S = 15.0
 """The kubelet retries a failed pod within this time (``backOffPeriod`` with jitter)."""
-START_ERRORS = ("StartError", "RunContainerError", "CreateContainer")
 UNSCHEDULABLE = "is unschedulable"
 RESIZE_PENDING = "has a pending resize"
 RESIZING = "is being resized"
 _FAILING = "cannot start"
 ROUNDING = {"cpu": parse_quantity("10m"), "memory": parse_quantity("4Ki")}
 """The resizable resources, with the granularity of their cgroup limits."""
-PROBE_FAILURE = re.compile(r"^container \S+ is not ready: \w+ probe failed")
 NO_STATISTICS = re.compile(r"missing (pod|container).* memory usage|unable to read memory usage")
 """The kubelet cannot lower a memory limit until it has statistics of a new pod."""
 NOT_READY_TAINT = "node.kubernetes.io/not-ready"
@@ -53,7 +52,7 @@ class SettleWatch:
         self._announce(failing)
         ages_s = self._update_ages(blocked | dict.fromkeys(failing, _FAILING), now)
 
-        reasons = {}
+        reasons: dict[str, Stuck | None] = {}
         for name in states:
             is_blocked_for_good = name in blocked and ages_s[name] >= CONFIRM_S
             if not is_blocked_for_good:
@@ -62,23 +61,23 @@ class SettleWatch:
             return True, ""
         text = _describe_unsettled(states, reasons)
         is_lasting = is_last or all(ages_s.get(name, 0) >= RETRY_S for name in reasons)
-        is_explained = all(reason and not _blames_node(reason) for reason in reasons.values())
+        is_explained = all(reason and not reason.is_node_fault for reason in reasons.values())
         if is_lasting and is_explained:
             raise PodsStuck(text)
         return False, text
 
-    def _announce(self, failing: dict[str, str]) -> None:
+    def _announce(self, failing: dict[str, Stuck]) -> None:
         """Report the pods that were not yet failing at the previous probe."""
         for name, reason in failing.items():
             if (name, _FAILING) not in self._since:
-                self._ctx.progress(f"{name}: {reason}")
+                self._ctx.progress(f"{name}: {reason.text}")
 
     def _update_ages(self, states: dict[str, str], now: float) -> dict[str, float]:
         """Return how long each pod has been in its state, and forget all other states."""
         self._since = {key: self._since.get(key, now) for key in states.items()}
         return {name: now - since for (name, _), since in self._since.items()}
 
-    def _find_failing(self, pods: dict[str, JSON]) -> dict[str, str]:
+    def _find_failing(self, pods: dict[str, JSON]) -> dict[str, Stuck]:
         """Return why pods cannot start. A load that ran and is about to restart does not count."""
         stuck = self._starts.find_stuck(pods)
         if self._ctx.experiment.node.real_images:
@@ -86,7 +85,7 @@ class SettleWatch:
         failing = {}
         for name, reason in stuck.items():
             is_pending = read_status(pods[name]).phase == "Pending"
-            if is_pending or any(error in reason for error in START_ERRORS):
+            if is_pending or reason.reason in START_ERRORS:
                 failing[name] = reason
         return failing
 
@@ -101,7 +100,7 @@ def _select_transient_states(pods: Mapping[str, JSON]) -> dict[str, str]:
     return {name: state for name, state in states.items() if state}
 
 
-def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, str]:
+def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, Stuck]:
     """Return the kubelet's error for the current resize of each pod. It tries again only about once a minute."""
     refused = {}
     for name, pod in pods.items():
@@ -109,21 +108,20 @@ def _find_refused_resizes(pods: Mapping[str, JSON]) -> dict[str, str]:
         is_current = condition.observed_generation in (None, pod["metadata"].get("generation"))
         is_refusal = condition.reason == "Error" and not NO_STATISTICS.search(condition.message)
         if is_current and is_refusal and get_transient_state(pod) == RESIZING:
-            refused[name] = f"{condition.reason}: {condition.message}"
+            refused[name] = _build_stuck(StuckCause.RESIZE, condition)
     return refused
 
 
-def _describe_unsettled(states: Mapping[str, str], reasons: Mapping[str, str]) -> str:
+def _build_stuck(cause: StuckCause, state: Condition | StateDetails) -> Stuck:
+    return Stuck(cause=cause, text=f"{state.reason}: {state.message}", reason=state.reason, message=state.message)
+
+
+def _describe_unsettled(states: Mapping[str, str], reasons: Mapping[str, Stuck | None]) -> str:
     texts = []
     for name, reason in reasons.items():
-        text = f"{name} {states[name]}: {reason}"
-        texts.append(text.removesuffix(": "))
+        text = f"{name} {states[name]}"
+        texts.append(f"{text}: {reason.text}".removesuffix(": ") if reason else text)
     return "; ".join(texts)
-
-
-def _blames_node(reason: str) -> bool:
-    """A probe may time out or print anything without the node being at fault."""
-    return not PROBE_FAILURE.search(reason) and any(fault in reason for fault in NODE_FAULTS)
 
 
 def get_transient_state(pod: JSON) -> str:
@@ -190,9 +188,14 @@ def _has_pod_limits(spec: JSON, status: Status) -> bool:
     return True
 
 
-def _explain_delay(status: Status) -> str:
-    """Return the kubelet's reasons for an unfinished resize and for waiting containers."""
-    waiting = [container.state.waiting for container in status.containers.values()]
-    states: list[Condition | StateDetails | None] = [status.find("PodResizeInProgress"), *waiting]
-    reasons = [f"{state.reason}: {state.message}" for state in states if state and state.message]
-    return "; ".join(reasons)
+def _explain_delay(status: Status) -> Stuck | None:
+    """Return the kubelet's reasons for an unfinished resize and for waiting containers. A fault of the node decides."""
+    reasons = [_build_stuck(StuckCause.RESIZE, status.find("PodResizeInProgress"))]
+    for container in status.containers.values():
+        if container.state.waiting:
+            reasons.append(_build_stuck(StuckCause.CONTAINER, container.state.waiting))
+    reasons = [reason for reason in reasons if reason.message]
+    if not reasons:
+        return None
+    deciding = max(reasons, key=lambda reason: reason.is_node_fault)
+    return replace(deciding, text="; ".join(reason.text for reason in reasons))

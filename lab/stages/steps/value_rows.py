@@ -33,7 +33,7 @@ def list_value_entries(results: StepResults, labels: Labels, claimed: Set[str]) 
     step_names = list(results.steps)
     for value in RECORD.select(is_candidate, with_keyed=True).list_values(results):
         step = step_names[value.repetition - 1]
-        quantity = value.quantity.removeprefix(f"{step}: ")
+        quantity = value.quantity_in_step
         if quantity not in IN_STATE_TABLE:
             series.setdefault((value.pod, quantity), []).append((step, value))
     entries = []
@@ -62,5 +62,4 @@ def _is_claimed(value: Value, claimed: Set[str]) -> bool:
     """Of a file with keys, as in ``pod cpu_stat nr_periods``, a claim has to name the key too."""
     if value.name not in claimed or not value.rule.is_compared:
         return False
-    _, _, key = value.quantity.partition(f" {value.name} ")
-    return not key or key in claimed
+    return not value.key or value.key in claimed

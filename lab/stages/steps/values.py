@@ -10,7 +10,8 @@ from lab.core.partial_text import Gap, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
 from lab.observe.pods import Container
 from lab.observe.starvation import Starvation, to_gap
-from lab.observe.timeline import REJECTED_MESSAGE, UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.rules.messages import REJECTED
 from lab.rules.statuses import OOM_KILLED, SIGKILL_EXIT_CODE
 from lab.stages.common import pod_values
 from lab.stages.common.declarations import (
@@ -215,7 +216,7 @@ def _view_rejected(state: Snapshot) -> list[str] | Gap:
     for pod in state.pods.values():
         gap = find_gap(pod.message)
         start = get_visible_start(pod.message)
-        may_be_rejected = start != REJECTED_MESSAGE and REJECTED_MESSAGE.startswith(start)
+        may_be_rejected = start != REJECTED and REJECTED.startswith(start)
         if gap and may_be_rejected:
             return replace(gap, remedy="read the pod's reason instead")
     return list(_list_pods(state, Kind.REJECTED))
@@ -309,7 +310,7 @@ CONTAINER = Record[StepContainer](
         Include(pod_values.CONTAINER, lambda item: item.measured),
         Field(
             "restarts",
-            lambda item: item.listed.status.restart_count,
+            lambda item: item.listed.status.restarts,
             lambda item: item.locate("restartCount"),
             doubt=_doubt_state,
         ),

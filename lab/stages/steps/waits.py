@@ -79,17 +79,9 @@ def _probe_pod(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tu
 
 def _is_in_state(status: Status, wanted: str, *, has_real_images: bool) -> bool:
     # Only pods with their own probes can run for long without being ready.
-    if has_real_images and wanted == "Ready":
-        return bool(status.is_ready)
-    if has_real_images and wanted == "Running":
-        return status.phase == "Running"
-    states = re.split(r"[ ()]", status.summarize())
-    # A pod can be Running while a sidecar is waiting.
-    for container in status.containers.values():
-        if container.state.waiting:
-            states.append(container.state.waiting.reason)
-    # The state is Running only if all containers are ready.
-    return wanted.replace("Ready", "Running") in states
+    if wanted == "Ready":
+        return bool(status.is_ready) if has_real_images else status.is_running
+    return wanted in (status.phase, status.reason, *status.waiting_reasons)
 
 
 def _probe_unready(ctx: StageContext, args: tuple[str, ...], before: Baseline) -> tuple[bool, str]:

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass
 
 from lab.core.model import JSON, Raw
 from lab.kubernetes.status import NOT_CREATED, read_status
 from lab.manifest.workloads import Object, get_mapping
 from lab.nodes.host import Deadline
+from lab.observe.events import Hook
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.observe.starvation import Starvation, Waits
 from lab.observe.timeline import Event, Evidence, Kind, Timeline
@@ -113,8 +114,13 @@ class Shutdown:
     """The evidence that its programs lacked CPU time. A slow runtime delays SIGTERM, but SIGKILL by as much."""
 
 
-def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits: Waits) -> dict[str, Shutdown]:
-    """Add the shutdown to the timeline of the watch, and return it by pod."""
+def parse(
+    raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits: Waits, exited: Set[str]
+) -> dict[str, Shutdown]:
+    """Add the shutdown to the timeline of the watch, and return it by pod.
+
+    ``exited`` has the IDs of the containers that had exited before, whatever their status said.
+    """
     if SHUTDOWN_FILE not in raw:
         return {}
     record = json.loads(raw[SHUTDOWN_FILE])
@@ -130,7 +136,7 @@ def parse(raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits:
         pod = at_deletion[name]
         own = [event for event in events if event.uid == pod.uid]
         origin = _find_time(own, Kind.DELETED)
-        stops = _read_stops([pod, unfinished.get(pod.uid, pod)], watched[name], own, grace_s)
+        stops = _read_stops([pod, unfinished.get(pod.uid, pod)], watched[name], own, grace_s, exited)
         ends = [stop.end_s for stop in stops.values() if stop.end_s is not None]
         have_all_ended = bool(stops) and len(ends) == len(stops)
         duration_s = max(ends) if have_all_ended else None
@@ -160,7 +166,7 @@ def _select_period(record: JSON, origin: float | None, duration_s: float | None)
 
 
 def _read_stops(
-    statuses: Sequence[ListedPod], watched: ListedPod, events: Sequence[Event], grace_s: int
+    statuses: Sequence[ListedPod], watched: ListedPod, events: Sequence[Event], grace_s: int, exited: Set[str]
 ) -> dict[str, Stop]:
     """Read the last instance of each container: the kubelet may still complete a restart after the deletion."""
     origin = _find_time(events, Kind.DELETED)
@@ -168,7 +174,7 @@ def _read_stops(
     for container in watched.containers:
         own = [event for event in events if event.container == container.name]
         instance_id = _find_last_instance(container.name, statuses, own)
-        if instance_id is None:
+        if instance_id is None or instance_id in exited:
             continue
         instance = [event for event in own if event.container_id == instance_id]
         ends = [event for event in instance if event.kind is Kind.TERMINATED]
@@ -179,7 +185,7 @@ def _read_stops(
             exit_code=ends[-1].exit_code if ends else None,
             is_oom_killed=Kind.OOM_KILL in kinds,
             pre_stop=get_mapping(get_mapping(container.spec, "lifecycle"), "preStop"),
-            has_hook_failed=any(event.kind is Kind.HOOK_FAILED and "PreStop" in event.message for event in own),
+            has_hook_failed=any(event.hook is Hook.PRE_STOP for event in own),
             has_hook_overrun=Kind.HOOK_OVERRAN in kinds,
             grace_s=grace_s,
         )

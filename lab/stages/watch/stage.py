@@ -9,6 +9,7 @@ from lab.core.model import JSON, canonical_json
 from lab.core.texts import printable
 from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
+from lab.observe.events import Hook, Probe
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT
 from lab.rules.statuses import OOM_KILLED, REMOVED, START_ERROR
@@ -16,7 +17,7 @@ from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
-from lab.stages.watch.observation import Usage, Watched, WatchedContainer, WatchedPod, parse
+from lab.stages.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod, parse
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
 
 WINDOW_OVERHEAD_S = 10.0
@@ -103,10 +104,10 @@ def _describe_delay(pod: WatchedPod) -> str:
 
 def _describe_waiting(pod: WatchedPod, name: str, container: WatchedContainer) -> str:
     if not container.was_created:
-        cause = container.message or container.state or "no status"
+        cause = container.message or container.describe_state() or "no status"
         return f"container {name} never started: {cause}"
     if container.ready is None:
-        return f"cannot tell: container {name} is {container.state}"
+        return f"cannot tell: container {name} is {container.describe_state()}"
     if container.kind == INIT:
         return f"never started: init container {name} is still running"
     if any(event.kind is Kind.UNREADY for event in pod.events):
@@ -115,7 +116,7 @@ def _describe_waiting(pod: WatchedPod, name: str, container: WatchedContainer) -
 
 
 def _describe_success(pod: WatchedPod) -> str:
-    if all(container.state != "Running" for container in pod.containers.values()):
+    if all(container.phase is not ContainerPhase.RUNNING for container in pod.containers.values()):
         return "completed"
     for name, container in pod.containers.items():
         if container.find(Kind.PROBE_ERROR):
@@ -129,7 +130,7 @@ def _describe_failure(container: WatchedContainer) -> str:
         causes.append(f"was OOM-killed (peak: {format_memory(container.usage)})")
     probe = container.find(Kind.PROBE_KILL)
     if probe and not container.delay:
-        causes.append(f"was killed after its {probe.message} failed")
+        causes.append(f"was killed after its {probe.probe} probe failed")
     if _has_failed_post_start(container):
         causes.append("was killed after its postStart hook failed")
     if causes:
@@ -142,7 +143,7 @@ def _describe_failure(container: WatchedContainer) -> str:
 
 
 def _has_failed_post_start(container: WatchedContainer) -> bool:
-    return any(event.kind is Kind.HOOK_FAILED and "PostStart" in event.message for event in container.events)
+    return any(event.hook is Hook.POST_START for event in container.events)
 
 
 def list_exit_causes(container: WatchedContainer) -> list[str]:
@@ -157,7 +158,7 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
         if Kind.OOM_KILL in kinds and end.exit_code != 0:
             causes.append("OOM kill")
         elif Kind.SIGNALLED in kinds and probe_kills:
-            probes = {event.message for event in probe_kills}
+            probes = {f"{event.probe} probe" for event in probe_kills}
             cause = " or ".join(sorted(probes))
             causes.append(f"{cause} on a starved node" if container.delay else cause)
         elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
@@ -205,24 +206,24 @@ def _was_late(pod: WatchedPod, container: WatchedContainer) -> bool:
 def _was_killed_while_starting(pod: WatchedPod, container: WatchedContainer) -> bool:
     kill = container.find(Kind.PROBE_KILL)
     was_ready = any(event.kind is Kind.READY for event in pod.events)
-    failures = [event.message for event in container.events if event.kind is Kind.PROBE_FAILED]
-    was_unready = any(message.startswith("Readiness") for message in failures)
-    return kill is not None and kill.message == "liveness probe" and was_unready and not was_ready
+    failed = {event.probe for event in container.events if event.kind is Kind.PROBE_FAILED}
+    was_unready = Probe.READINESS in failed
+    return kill is not None and kill.probe is Probe.LIVENESS and was_unready and not was_ready
 
 
 HEALTHY = {"ready": "true", "restarts": "0", "reason": "Completed", "exit_code": "0", "oom_kills": "0"}
 """The values that can show the failure of a container, and their text if they do not."""
 
 
-def _collect_texts(watched: Watched) -> dict[tuple[str, str], list[str]]:
-    """Return the text of every repetition by pod and quantity. A pod has its own values only with a pod-level limit."""
-    points: dict[tuple[str, str], list[str]] = {}
+def _collect_texts(watched: Watched) -> dict[tuple[str, str, str], list[str]]:
+    """Return the text of every repetition by pod, owner and label. A pod has its own values only with a limit."""
+    points: dict[tuple[str, str, str], list[str]] = {}
     for index, run in enumerate(watched.runs):
         for name, pod in run.items():
             for value in POD.list_table_values(pod):
-                is_hidden = value.quantity.startswith(POD_TITLE) and not pod.usage.limit_mib
+                is_hidden = value.owner == POD_TITLE and not pod.usage.limit_mib
                 if value.value is not None and not is_hidden:
-                    texts = points.setdefault((name, value.quantity), [UNKNOWN] * len(watched.runs))
+                    texts = points.setdefault((name, value.owner, value.label), [UNKNOWN] * len(watched.runs))
                     texts[index] = str(value.value)
     return points
 
@@ -230,8 +231,7 @@ def _collect_texts(watched: Watched) -> dict[tuple[str, str], list[str]]:
 def tables(watched: Watched, labels: Labels) -> list[Table]:
     """Return a column per container, with the values of all repetitions where they differ."""
     entries = []
-    for (pod, quantity), texts in _collect_texts(watched).items():
-        container, _, name = quantity.partition(" ")
+    for (pod, container, name), texts in _collect_texts(watched).items():
         row = name
         if watched.is_user_mode and name in ("run_s", "throttled_periods"):
             row += " (unrepresentative)"

@@ -11,7 +11,7 @@ from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
+from lab.stages.watch.observation import ContainerPhase, Usage, WatchedContainer, WatchedPod
 from lab.stages.watch.stage import describe_outcome
 from lab.tryout.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.tryout.rounds import POD_LEVEL, Round
@@ -85,7 +85,7 @@ def _measure(watch: Round, target: Target, names: Sequence[str]) -> Trial:
         cached_peak_mib=usage.peak_mib,
         final_mib=peak_mib + unfilled_mib if peak_mib and unfilled_mib else None,
         duration_s=watch.duration_s,
-        has_completed=all(pod.containers[name].state == "Terminated" for name in names),
+        has_completed=all(pod.containers[name].phase is ContainerPhase.TERMINATED for name in names),
     )
 
 

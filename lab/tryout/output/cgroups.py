@@ -17,7 +17,6 @@ from lab.results.reading import Reading
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import read_admissions
-from lab.stages.common.context import REJECTED
 from lab.stages.cpu.observation import Shares, explain_missing
 from lab.stages.kernel import read_failures
 from lab.terminal import console
@@ -51,12 +50,12 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
     running = []
     versions_by_message: dict[tuple[str, str], list[str]] = {}
     for run in readings:
-        error = read_failures(run.raw()).get(make_pod_name(workload), "")
-        if not error:
+        failure = read_failures(run.raw()).get(make_pod_name(workload))
+        if failure is None:
             running.append(run)
-        elif not error.startswith(REJECTED):
+        elif not failure.is_rejection:
             code = EXIT_UNKNOWN
-        for message in _list_messages(workload, run, error):
+        for message in _list_messages(workload, run, failure.text if failure else ""):
             versions_by_message.setdefault(message, []).append(run.cell.version)
     for (text, style), versions in versions_by_message.items():
         console.show(f"{' and '.join(versions)}: {printable(text)}", style)

@@ -354,7 +354,7 @@ def _format_container(pod: WatchedPod, name: str, mark: str) -> dict[str, str]:
     }
     if not container.was_created:
         values = dict.fromkeys(values, "")
-    state = "in its postStart hook" if name == pod.in_hook else container.state
+    state = "in its postStart hook" if name == pod.in_hook else container.describe_state()
     return {"state": state or "not started", **values}
 
 
@@ -378,7 +378,7 @@ def show_logs(containers: Mapping[str, WatchedContainer]) -> None:
     for place, container in containers.items():
         if not container.was_created:
             continue
-        is_previous = container.state == "Running" and container.exit_code is not None
+        is_previous = container.is_running and container.exit_code is not None
         title = "log before the last exit" if is_previous else "log"
         lines = tuple(_select_log_lines(container))
         places_by_log.setdefault((title, lines), []).append(place)

@@ -5,6 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from lab.observe.events import read_event
 from lab.stages.common import startup
 
 
@@ -52,6 +53,15 @@ def test_a_started_container_that_is_still_being_created_is_in_its_hook(reasons,
     status = {"name": "app", "restartCount": 0, "state": {"waiting": {"reason": "ContainerCreating"}}}
     pod = {"metadata": {"uid": "1"}, "spec": {"containers": [container]}, "status": {"containerStatuses": [status]}}
     subject = {"uid": "1", "fieldPath": "spec.containers{app}"}
-    events = [{"reason": reason, "message": "", "involvedObject": subject} for reason in reasons]
+    events = [read_event({"reason": reason, "involvedObject": subject}) for reason in reasons]
 
-    assert ("is still in its postStart hook" in startup.explain_stuck(pod, events)) == is_in_hook
+    stuck = startup.explain_stuck(pod, events)
+    assert (stuck is not None and stuck.cause is startup.StuckCause.HOOK) == is_in_hook
+
+
+@pytest.mark.parametrize("name", ["claims-api", "imagepull", "deadline"])
+def test_the_name_of_a_container_decides_nothing(name):
+    state = {"terminated": {"reason": "Error", "exitCode": 1}}
+    status = {"containerStatuses": [{"name": name, "restartCount": 0, "state": state}]}
+    stuck = startup.explain_stuck({"status": status})
+    assert (stuck.container, stuck.is_slow_to_clear, stuck.is_node_fault) == (name, False, False)

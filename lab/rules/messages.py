@@ -1,0 +1,24 @@
+"""The kubelet's own words in messages, where no field says the same.
+
+Sources: ``pkg/kubelet/prober/prober.go`` and ``pkg/kubelet/kuberuntime/kuberuntime_manager.go``. The lab decides from
+these words, so it never masks them: they are the same with any Secret, and tell nothing about one.
+"""
+
+import re
+
+from lab.rules.statuses import KILLED_AT_START, TIMEOUTS
+
+COMBINED = "(combined from similar events): "
+PROBE_FAILURE = re.compile(r"(Liveness|Readiness|Startup) probe (failed|errored)")
+PROBE_KILL = re.compile(r" failed (liveness|startup) probe")
+CONTAINER_ENDED = re.compile(
+    r"CONTAINER_EXITED|cannot exec in a (stopped|deleted)|no running task found|code = NotFound"
+)
+"""The kubelet may probe a container once more after it has exited, which says nothing about the probe."""
+RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"')
+REJECTED = "Pod was rejected"
+"""The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
+
+_PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CONTAINER_ENDED, RESIZE_ERROR)]
+_TEXTS = [re.escape(text) for text in (COMBINED, REJECTED, KILLED_AT_START, *TIMEOUTS)]
+FIXED_WORDS = re.compile("|".join([*_PATTERNS, *_TEXTS]))
