@@ -18,7 +18,11 @@ CONTAINER_ENDED = re.compile(
 RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"')
 REJECTED = "Pod was rejected"
 """The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
+RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
+"""These describe the lab's node rather than the pod, and must not decide a claim."""
+MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")
 
 _PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CONTAINER_ENDED, RESIZE_ERROR)]
-_TEXTS = [re.escape(text) for text in (COMBINED, REJECTED, KILLED_AT_START, *TIMEOUTS)]
+_SYSCTL_WORDS = ("open sysctl ", " file: ", "no such file")
+_TEXTS = [re.escape(text) for text in (*_SYSCTL_WORDS, COMBINED, REJECTED, KILLED_AT_START, *RUNTIME_FAULTS)]
 FIXED_WORDS = re.compile("|".join([*_PATTERNS, *_TEXTS]))

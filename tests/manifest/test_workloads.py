@@ -260,7 +260,8 @@ def test_try_live_reports_a_missing_cluster(cluster, monkeypatch, capsys):
     ],
 )
 def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
-    reason = explain_stuck({"status": status}).text
+    stuck = explain_stuck({"status": status})
+    reason = stuck.text if stuck else ""
 
     assert bool(reason) == bool(part)
     assert part in reason

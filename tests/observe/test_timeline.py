@@ -486,7 +486,7 @@ def test_a_stop_is_attributed_to_a_failed_probe_only_if_nothing_else_explains_it
     if is_killed:
         expected.insert(0, f"58:{33 + delay_s} probe-once-6/app PROBE_KILL")
     assert summarize(kills) == expected
-    assert {event.message for event in kills} == {"liveness probe"}
+    assert {event.probe for event in kills} == {"liveness"}
 
 
 def test_a_failed_resize_is_reported_once_if_its_condition_repeats_the_event():

@@ -162,3 +162,27 @@ def test_an_earlier_attempt_that_waited_for_a_hook_gets_its_own_table(make_lab, 
     assert list_missed_changes(new, lab.experiment) == ()
     assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected
     assert len(select_stored(lab).groups) == 1 + len(expected)
+
+
+LOST = {"terminated": {"reason": "ContainerStatusUnknown", "exitCode": 137}}
+EXITED = {"terminated": {"reason": "Error", "exitCode": 1}}
+
+
+@pytest.mark.parametrize(
+    ("state", "last_state", "expected"),
+    [
+        ("restarted", LOST, ["restarted"]),
+        ("restarted", EXITED, []),
+        ("Running", EXITED, ["Running"]),
+        ("Running", {}, []),
+    ],
+)
+def test_an_earlier_attempt_is_set_apart_if_its_wait_could_differ(make_lab, tmp_path, state, last_state, expected):
+    pod = write_pod(tmp_path)
+    container = {"name": "app", "restartCount": 1, "state": {"waiting": {}}, "lastState": last_state}
+    lab = make_lab(f'{START}until = "pod web {state}"\n')
+    pods = {"items": [pod | {"status": {"containerStatuses": [container]}}]}
+    raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables}), "1-pods.json": json.dumps(pods)}
+    old = measure(lab, OLD, stage=STEPS, raw=raw, extra={REVISION: 5})
+
+    assert [change.name for change in list_missed_changes(old, lab.experiment)] == expected

@@ -118,7 +118,7 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
 
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
     """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
-    conditions = set()
+    conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
         conditions.update(str(step.get(key)) for key in ("wait", "until"))
     if not any(condition.endswith(f" {state}") for condition in conditions):

@@ -13,12 +13,12 @@ from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
 from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, read_event
+from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import (
     BACKING_OFF,
     START_ERROR,
     STARTING,
-    TIMEOUTS,
     is_start_failure,
     is_timeout,
     shorten_scheduler_message,
@@ -33,8 +33,7 @@ SLOW_EVENTS = ("FailedMount", "FailedPrepareDynamicResources", "FailedResourceCl
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
-RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
-"""Reasons and messages that describe the lab's node or images rather than the pod. They must not decide a claim."""
+"""Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')
 """The runtime's wrappers and IDs in an event message."""
 
@@ -182,7 +181,7 @@ def _explain_failure_event(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | Non
     for event in reversed(events):
         if not is_start_failure(event.reason) or event.uid != pod["metadata"]["uid"]:
             continue
-        if match := re.search(r"open sysctl (\S+) file: .*no such file", event.message):
+        if match := MISSING_SYSCTL.search(event.message):
             text = f"does not start: the lab node's kernel lacks the sysctl {match[1]}; try without it"
             return Stuck(cause=StuckCause.MISSING_SYSCTL, text=text)
         message = _NOISE.sub("", event.message)
