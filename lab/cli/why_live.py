@@ -58,9 +58,15 @@ def _describe_absent_kills(report: LiveReport, workload: Workload) -> str:
         return ""
     if not report.has_oom_counters:
         return "Cannot tell whether processes were OOM-killed: the status shows none, but the counter was not read."
+    # The kubelet does not count a kill by the node in the victim's cgroup.
+    started = str(workload.status.get("startTime") or "")
+    if times := [time for time in report.system_ooms or () if time >= started]:
+        return printable(f"Cannot tell whether a process was OOM-killed: the node ran out of memory at {max(times)}.")
+    if report.system_ooms is None:
+        return "No OOM kill in the kubelet's counters or the pod's status, but they miss a process that the node kills."
     return (
         "No OOM kill in the kubelet's counters, which restart with a container or the kubelet, or in the pod's status, "
-        "which keeps only each container's last termination."
+        "which keeps only each container's last termination. The node has no recent SystemOOM event."
     )
 
 

@@ -7,7 +7,7 @@ import math
 import re
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import ParseError
@@ -90,8 +90,15 @@ def find_cgroup(cgroups: Mapping[str, CadvisorCgroup], identifier: str) -> Cadvi
     for path, cgroup in cgroups.items():
         name = path.rpartition("/")[2].replace("_", "-")
         if identifier and identifier in name and "conmon" not in name:
-            return cgroup
+            return replace(cgroup, oom_events=_count_kills(cgroups, path))
     return None
+
+
+def _count_kills(cgroups: Mapping[str, CadvisorCgroup], path: str) -> int | None:
+    """The kubelet counts a kill only in the victim's own cgroup. With crun, that is a child of the container's."""
+    counts = [cgroup.oom_events for name, cgroup in cgroups.items() if f"{name}/".startswith(f"{path}/")]
+    known = [count for count in counts if count is not None]
+    return sum(known) if known else None
 
 
 def _build_cgroup(values: Mapping[str, float], weights: Mapping[int, int | None]) -> CadvisorCgroup:

@@ -15,6 +15,7 @@ from lab.explain.why import FINISHED, explain_workload
 from lab.manifest.fragments import find_doubt
 from lab.manifest.read import Item
 from lab.manifest.workloads import Object, ScopeWarning, Title, Workload, get_controller, get_mapping, list_mappings
+from lab.rules.downward_api import list_limit_variables
 from lab.rules.validation import find_validation_errors
 from lab.rules.volumes import list_sized_volumes
 
@@ -194,7 +195,10 @@ def _is_relevant(field: str) -> bool:
 
 
 def _reduce(owner: Object) -> dict[str, Any]:
-    return {field: value for field, value in owner.items() if _is_relevant(field)}
+    reduced = {field: value for field, value in owner.items() if _is_relevant(field)}
+    if "env" in owner and (variables := list_limit_variables(owner)):
+        reduced["env"] = variables
+    return reduced
 
 
 def _reduce_spec(spec: Object) -> Object:

@@ -80,7 +80,7 @@ class LiveReport:
     node: NodeInfo | None = None
     last_oom_kill: OomKill | None
     system_ooms: list[str] | None = None
-    """When the node ran out of memory. Read only for a pod with an OOM kill."""
+    """When the node ran out of memory. Read only for a pod that runs or has an OOM kill."""
     start_failure: StartFailure | None = None
     """Read only for a pending pod whose status does not say why it waits."""
     cgroups: list[CgroupComparison] = field(default_factory=list)
@@ -104,7 +104,8 @@ def inspect_pod(pod: Object, reader: ClusterReader) -> LiveReport:
     if node:
         report.node = _fetch(report, "the node's size and version", "get nodes", lambda: reader.get_node(node))
     incidents = read_incidents(pod, pod["status"])
-    if node and any(incident.kind is IncidentKind.OOM_KILL for incident in incidents):
+    has_oom_kill = any(incident.kind is IncidentKind.OOM_KILL for incident in incidents)
+    if node and (has_oom_kill or pod["status"].get("phase") == "Running"):
         report.system_ooms = _fetch(
             report,
             "whether the node ran out of memory",

@@ -85,6 +85,10 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
         # It would be read as the reason for the problem.
         header[header.index("REASON")] = "REASON FOR THE CLASS"
     body = [list(compress(_format_cells(row), is_shown.values())) for row in rows]
+    if _is_class_hidden(header, body, width):
+        order = sorted(range(len(header)), key=lambda index: header[index] != "CLASS")
+        header = [header[index] for index in order]
+        body = [[cells[index] for index in order] for cells in body]
     starts = _place_columns(header, body, width)
     is_rendered = has_files and any(record.line is None for record, _ in rows)
     if is_rendered and len(starts) < len(header):
@@ -93,6 +97,22 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
     yield from _format_row(header, starts, width)
     for cells, (_, summary) in zip(body, rows, strict=True):
         yield from _format_entry(cells, summary, starts, width)
+
+
+def _is_class_hidden(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> bool:
+    """Return whether long names would push the class off the line. It then becomes the first column."""
+    end = header.index("CLASS") + 1
+    return _measure_line(_measure_usual_widths(header, body)[:end]) > width
+
+
+def _measure_usual_widths(header: Sequence[str], body: Sequence[Sequence[str]]) -> list[int]:
+    """In a long table, a few long names shift their own rows instead of widening all."""
+    widths = []
+    for column in zip(header, *body, strict=True):
+        sizes = sorted(map(cell_len, column))
+        ninetieth_percentile = sizes[len(sizes) * 9 // 10]
+        widths.append(max(ninetieth_percentile, len(column[0])))
+    return widths
 
 
 def _format_by_source(
@@ -117,16 +137,10 @@ def _format_entry(cells: Sequence[str], summary: Summary, starts: Sequence[int],
 
 
 def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> list[int]:
-    """Return where the columns start that fit on a line. Those up to the class are always among them."""
-    longest = []
-    usual = []
-    for column in zip(header, *body, strict=True):
-        sizes = sorted(map(cell_len, column))
-        longest.append(sizes[-1])
-        # In a long table, a few long names shift their own rows instead of widening all.
-        ninetieth_percentile = sizes[len(sizes) * 9 // 10]
-        usual.append(max(ninetieth_percentile, len(column[0])))
-    required = header.index("CLASS") + 1
+    """Return where the columns start that fit on a line. The class and the workload are always among them."""
+    longest = [max(map(cell_len, column)) for column in zip(header, *body, strict=True)]
+    usual = _measure_usual_widths(header, body)
+    required = max(header.index("CLASS"), header.index("WORKLOAD")) + 1
     count = len(header)
     while count > required and _measure_line(usual[:count]) > width:
         count -= 1

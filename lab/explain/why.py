@@ -35,10 +35,16 @@ from lab.rules.defaults import (
     read_pod,
     select_defaulting,
 )
+from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import Key, NodeRules, PodTree, compute_expected
 from lab.rules.formulas import explain_container_values, explain_pod_values
 from lab.rules.limit_ranges import read_constraints
-from lab.rules.mistakes import find_blank_quantities, find_conflicting_defaults, find_unit_mistakes
+from lab.rules.mistakes import (
+    find_blank_quantities,
+    find_conflicting_defaults,
+    find_unit_mistakes,
+    find_zero_storage_limit,
+)
 from lab.rules.notation import Notation, format_quantity, get_name
 from lab.rules.overhead import apply_overhead, find_overhead_errors, find_runtime_class
 from lab.rules.pods import compute_pod_request
@@ -103,9 +109,9 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
     memory, too_large = _size_node(spec, pod, node_memory)
     answers = explain_versions(workload, minors, memory, brief=brief)
     notation = Notation(spec, limit_ranges)
-    mistakes = list(find_unit_mistakes(spec, pod, notation))
+    mistakes = [*find_unit_mistakes(spec, pod, notation), *find_zero_storage_limit(pod)]
     if mistakes:
-        # Advice would copy the wrong unit from a request to a limit.
+        # Advice would copy the mistake.
         answers = [drop_advice(answer) for answer in answers]
     return Explanation(
         answers=answers,
@@ -113,6 +119,7 @@ def _explain_new(workload: Workload, minors: Sequence[int], node_memory: int | N
             *mistakes,
             *find_oversized_volumes(spec, pod, notation, minors[-1]),
             *too_large,
+            *find_node_sized_variables(spec, pod),
             *find_conflicting_defaults(spec, limit_ranges),
             *_find_omissions(workload, minors),
         ],
@@ -143,13 +150,14 @@ def _explain_running(workload: Workload, minors: Sequence[int], node_memory: int
         answers = _explain_kubelets(spec, pod, reason, minors, memory)
 
     notation = Notation(spec, ())
-    warnings = list(find_unit_mistakes(spec, pod, notation))
+    warnings = [*find_unit_mistakes(spec, pod, notation), *find_zero_storage_limit(pod)]
     if changes:
         state = read_resize_state(status) or "Proposed"
         warnings.append(f"a resize is pending ({state}): {', '.join(changes)}")
     if warnings or is_outdated:
         answers = [drop_advice(answer) for answer in answers]
     warnings += find_oversized_volumes(spec, pod, notation, minors[-1])
+    warnings += find_node_sized_variables(spec, pod)
     may_differ = computed is None or pod.block or changes or limit_ranges
     recreated = classify_recreated(workload, minors) if may_differ else {}
     for new_qos, group in recreated.items():

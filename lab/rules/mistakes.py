@@ -45,6 +45,16 @@ def _describe_unit_mistake(name: str, kind: str, size: Fraction, written: str) -
     return f"{text}; use a unit such as Mi or Gi, as in {match[1]}Mi"
 
 
+def find_zero_storage_limit(pod: PodResources) -> Iterator[str]:
+    """Yield one warning if the pod's storage limits total 0 (``podEphemeralStorageLimitEviction``)."""
+    limits = [item.limits["ephemeral-storage"] for item in pod.all_containers if "ephemeral-storage" in item.limits]
+    if limits and not any(limits):
+        yield (
+            "an ephemeral-storage limit of 0 is enforced: the kubelet evicts the pod as soon as it uses any storage, "
+            "even for its log; remove the limit, or raise it"
+        )
+
+
 def find_blank_quantities(spec: Mapping[str, Any]) -> Iterator[str]:
     """Yield one warning if requests or limits have no value, because clients treat them differently."""
     names = dict.fromkeys(_iter_blank_names(spec))

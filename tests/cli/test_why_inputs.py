@@ -254,3 +254,20 @@ def test_live_selects_pods_and_uses_the_clusters_version(why, monkeypatch):
     assert (named["answers"][0]["containers"][0]["oom_score_adj"], named["live"]["node"]["name"]) == (900, "n")
     assert why(f"{live} -n other", code=2) == "error: cluster: Forbidden"
     assert "require --live" in why(". -l a=b", code=2)
+
+
+def test_the_class_stays_in_its_column_beside_long_names(tmp_path):
+    spec = {"containers": [{"name": "app", "image": "app"}]}
+    names = [
+        {"name": f"node-feature-discovery-worker-{number}-of-many", "namespace": "node-feature-discovery"}
+        for number in range(4)
+    ]
+    write(
+        tmp_path / "pods.yaml", *({"apiVersion": "v1", "kind": "Pod", "metadata": name, "spec": spec} for name in names)
+    )
+    rows = table.summarize_all(select_from_files([str(tmp_path)], None, None).records, inventory.Explainer([37], None))
+
+    header, *lines = table.format_table(rows, 80, has_files=False)
+
+    assert sum(line.find("BestEffort") == header.index("CLASS") for line in lines) == 4
+    assert max(map(len, lines)) <= 80

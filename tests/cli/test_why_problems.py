@@ -348,3 +348,17 @@ def test_a_pod_that_is_being_created_gets_the_event_of_the_kubelet(why, cluster)
     cluster["api/v1/namespaces/shop/events"] = {"items": events}
 
     assert "Cannot start (FailedMount). configmap a not found" in why(flags="--live -n shop web-5d-a")
+
+
+@pytest.mark.parametrize(("year", "is_in_doubt"), [(2027, True), (2025, False)])
+def test_a_running_pod_is_not_cleared_if_its_node_has_run_out_of_memory(why, cluster, year, is_in_doubt):
+    pod = make_pod()
+    pod["status"] |= {"phase": "Running", "startTime": "2026-01-01T00:00:00Z"}
+    cluster["api/v1/namespaces/shop/pods/web-5d-a"] = pod
+    cluster["api/v1/nodes/n/proxy/metrics/cadvisor"] = 'container_oom_events_total{id="/abc"} 0'
+    cluster["api/v1/events"] = {"items": [{"lastTimestamp": f"{year}-01-01T00:00:00Z"}]}
+
+    output = why(flags="--live -n shop web-5d-a")
+
+    assert ("the node ran out of memory at" in output) == is_in_doubt
+    assert ("No OOM kill" in output) != is_in_doubt

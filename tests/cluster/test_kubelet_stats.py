@@ -6,7 +6,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from lab.cluster.kubelet_stats import Throttling, find_cgroup, parse_cgroups, parse_working_sets, recover_weight
+from lab.cluster.kubelet_stats import (
+    CadvisorCgroup,
+    Throttling,
+    find_cgroup,
+    parse_cgroups,
+    parse_working_sets,
+    recover_weight,
+)
 from lab.core.model import ParseError
 
 COUNTS = st.integers(1, 1 << 50)
@@ -50,8 +57,9 @@ def test_shares_of_cgroup_v1_are_not_weights():
 
 @given(st.permutations(["/pod1_2.slice", "/pod1_2.slice/crio-conmon-ab.scope", "/pod1_2.slice/crio-ab.scope"]))
 def test_cgroups_are_identified_in_any_order(paths):
-    cgroups = {path: path for path in paths}
-    assert [find_cgroup(cgroups, key) for key in ("1-2", "ab", "")] == [
+    cgroups = {path: CadvisorCgroup({"path": path}, None) for path in paths}
+    found = [find_cgroup(cgroups, key) for key in ("1-2", "ab", "")]
+    assert [cgroup and cgroup.files["path"] for cgroup in found] == [
         "/pod1_2.slice",
         "/pod1_2.slice/crio-ab.scope",
         None,
@@ -76,3 +84,9 @@ def test_a_malformed_summary_raises_only_parse_error(size, containers):
     except ParseError:
         return
     assert all(isinstance(value, int) for value in sizes["a"].values())
+
+
+def test_the_kills_of_a_container_include_those_in_the_cgroups_below_it():
+    counts = {"/pod/crio-ab.scope": 0, "/pod/crio-ab.scope/container": 2, "/pod/crio-ab.scope2": 5}
+    cgroups = parse_cgroups("".join(render(path, oom_events_total=count) for path, count in counts.items()))
+    assert find_cgroup(cgroups, "ab").oom_events == 2
