@@ -14,6 +14,7 @@ from lab.cli import provider_options
 from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
 from lab.cli.provider_options import NODES, NodeFlags
 from lab.cli.scan import RenderOption
+from lab.cli.setup import set_verbose
 from lab.cli.try_plan import TryFlags, check_flags, choose_default_versions, make_plan
 from lab.core.model import (
     EXIT_OK,
@@ -110,6 +111,9 @@ def try_pod(
     region: provider_options.RegionOption = None,
     image: provider_options.ImageOption = None,
     allow_from: provider_options.AllowFromOption = None,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", "-v", help="Log every command; show the details and logs of all pods.")
+    ] = False,
 ) -> int:
     """Run your pods on real nodes of several versions and compare their cgroups.
 
@@ -119,13 +123,15 @@ def try_pod(
     Exit code:
       0  measured or rejected
          with --find-limit: every container has a tested limit
-      1  with --real-images: a container was killed, failed or restarted
+      1  with --real-images: a container was killed, failed or restarted,
+         or a deadline passed
       2  invalid input
       3  a pod did not run
-         with --real-images: a container did not start or is not ready
+         with --real-images: a pod is neither ready nor completed
          with --find-limit: a container has no tested limit
       5  a node failed
     """
+    set_verbose(verbose or console.is_verbose())
     flags = TryFlags.from_arguments(locals())
     nodes = NodeFlags.from_arguments(locals())
     check_flags(flags, nodes)

@@ -39,6 +39,11 @@ def group_pairs(pairs: Iterable[tuple[K, V]]) -> dict[K, list[V]]:
     return groups
 
 
+def format_size(size_mib: float, unit: str = " MiB") -> str:
+    """Return a measured size, such as ``183 MiB`` or ``2.8 MiB``."""
+    return f"{size_mib:.0f}{unit}" if round(size_mib, 1) >= 10 else f"{size_mib:.1f}{unit}"
+
+
 def wrap(text: str, width: int, indent: str = "", hang: int = 0) -> list[str]:
     """Wrap a text between words, so that paths and flags stay whole. Later lines are indented by ``hang`` more."""
     later = indent + " " * hang

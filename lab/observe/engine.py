@@ -27,6 +27,7 @@ _CRASH_CODES = (128 + signal.SIGILL, 128 + signal.SIGABRT, 128 + signal.SIGSEGV)
 LIST_CONTROLLERS = "cgroup_v1_proc=true"
 """The kernel parameter that lists the memory controller in /proc/cgroups, as all kernels before 6.12 do."""
 _LISTS_CONTROLLERS = re.compile(r"\bcgroup_v1_proc=(1|y|t|on)", re.I)
+_BEFORE_SUB_PATHS = re.compile(r" v?(1\.\d+|2\.[01])\.\d")
 _FIXED_HEAP = re.compile(r"-Xmx[\d$]|-XX:(MaxHeapSize|MaxRAM)=")
 
 
@@ -40,6 +41,8 @@ class Engine:
     """Whether the lab had to build its kernel without ``kernel.patch``."""
     hides_controllers: bool = False
     """Whether /proc/cgroups lacks the memory controller. Only local nodes run a JVM, and both their kernels do."""
+    ignores_sub_paths: bool = False
+    """Whether its containerd is older than 2.2, and mounts the whole of an image volume (containerd#11578)."""
 
     @classmethod
     def from_raw(cls, raw: Raw) -> Engine:
@@ -53,7 +56,19 @@ class Engine:
             kernel_lacks=raw.get(KERNEL_LACKS, "").strip(),
             is_unpatched=sections.get("kernel", "").endswith("-unpatched"),
             hides_controllers=not _LISTS_CONTROLLERS.search(sections.get("cmdline", "")),
+            ignores_sub_paths=bool(_BEFORE_SUB_PATHS.search(sections.get("containerd", ""))),
         )
+
+    def list_ignored_sub_paths(self, spec: Object) -> list[str]:
+        """Return the image volumes that a container mounts with a ``subPath``, which this node's runtime ignores."""
+        if not self.ignores_sub_paths:
+            return []
+        with_sub_path = set()
+        for container in list_mappings(spec, "initContainers") + list_mappings(spec, "containers"):
+            mounts = list_mappings(container, "volumeMounts")
+            with_sub_path |= {mount["name"] for mount in mounts if mount.get("subPath") or mount.get("subPathExpr")}
+        volumes = [volume["name"] for volume in list_mappings(spec, "volumes") if "image" in volume]
+        return [name for name in volumes if name in with_sub_path]
 
     def explain_jvm_kills(self, spec: Object, events: Iterable[Event]) -> list[str]:
         """Return a sentence for each container whose OOM-killed JVM may not have seen its limit."""

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
-from lab.core.formatting import MIB
+from lab.core.formatting import MIB, format_size
 from lab.observe.lines import filter_by_kind, parse_records
 
 LEAST_SAMPLES = 6
@@ -30,6 +30,8 @@ class Sample:
     shared_size_mib: float = 0.0
     reread_mib: float | None = None
     stall_s: float | None = None
+    volumes_mib: Mapping[str, float] = field(default_factory=dict)
+    """What the files of a pod take in each of its mounted emptyDir volumes."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -44,7 +46,7 @@ class Growth:
 
     def describe(self) -> str:
         """Return a text such as ``62 to 95 MiB in the last 10 s``."""
-        text = f"{self.from_mib:.0f} to {self.to_mib:.0f} MiB in the last {self.seconds:.0f} s"
+        text = f"{format_size(self.from_mib, '')} to {format_size(self.to_mib)} in the last {self.seconds:.0f} s"
         if self.final_mib is None:
             return text
         return f"{text}, towards {self.final_mib:.0f} MiB when its shared memory is full"
@@ -79,6 +81,7 @@ def parse_samples(text: str) -> dict[tuple[str, str], list[Sample]]:
             shared_size_mib=record.get("shared_size", 0) / MIB,
             reread_mib=_divide(record.get("reread"), MIB),
             stall_s=_divide(record.get("stall_us"), 1_000_000),
+            volumes_mib={name: size / MIB for name, size in record.get("volumes", {}).items()},
         )
         samples.setdefault((record["uid"], record["container"]), []).append(sample)
     return samples

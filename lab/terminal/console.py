@@ -72,9 +72,9 @@ def show(text: str, style: str = "") -> None:
     output().print(Text(sanitize(text), style))
 
 
-def show_line(text: str) -> None:
+def show_line(text: str, style: str = "") -> None:
     """Print a line without wrapping, so that commands in it can be pasted."""
-    output().print(Text(sanitize(text)), soft_wrap=True)
+    output().print(Text(sanitize(text), style), soft_wrap=True)
 
 
 @contextmanager

@@ -259,15 +259,24 @@ def show_tree(
 
 
 def show_caveats(workload: Workload) -> None:
-    """Name the objects that `lab try` applies to a pod, and warn if the pod may differ from the real one."""
+    """Print :func:`list_caveats`."""
+    for text, style in list_caveats(workload):
+        console.show(text, style)
+
+
+def list_caveats(workload: Workload) -> list[tuple[str, str]]:
+    """Return styled lines on the objects that `lab try` applies, and on how the pod may differ from the real one."""
     title = printable(workload.title)
+    lines = []
     if objects := workload.get_context("Namespace", *NAMESPACED_KINDS):
         names = ", ".join(map(cite, objects))
-        console.show(printable(f"With {names}."))
+        lines.append((printable(f"With {names}."), ""))
+    warnings = []
     if doubt := find_doubt(workload):
-        console.show(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.", "yellow")
+        warnings.append(f"Cannot tell the class of {title}: {doubt}. This result is for the template alone.")
     assumptions = [warning.text for warning in workload.warnings]
     for warning in (*assumptions, *find_blank_quantities(workload.spec)):
-        console.show(f"{title}: {printable(warning)}.", "yellow")
+        warnings.append(f"{title}: {printable(warning)}.")
     if workload.status.get("qosClass"):
-        console.show(f"{title} was created without its `status`; `lab why` takes that into account.", "yellow")
+        warnings.append(f"{title} was created without its `status`; `lab why` takes that into account.")
+    return [*lines, *((text, "yellow") for text in warnings)]

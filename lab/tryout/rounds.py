@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import json
+import math
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from lab.core.model import JSON, Raw
 from lab.kubernetes.contract import PROJECT_FOLDER
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.nodes.host import Command
 from lab.observe import memory
 from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
+from lab.observe.traffic import Traffic, is_idle, parse_traffic
 from lab.stages.common.context import StageContext
-from lab.stages.watch.observation import WatchedPod, parse
+from lab.stages.watch.observation import Usage, WatchedPod, parse
 
 SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"
@@ -40,6 +43,46 @@ class Round:
     was_cut: bool
     watched_s: float = 0.0
     """How long it really lasted. ``duration_s`` counts from the start of the last container."""
+    traffic: Mapping[tuple[str, str], Traffic] = field(default_factory=dict)
+
+    def read_usage(self, pod: str, container: str) -> Usage:
+        """Return the counters of a container. Its peak includes the samples that were taken after they were read."""
+        usage = self.pods[pod].containers[container].usage
+        sampled_mib = max((sample.used_mib for sample in self.list_samples(pod, container)), default=None)
+        if sampled_mib is None or sampled_mib <= (usage.peak_mib or 0):
+            return usage
+        return replace(usage, peak_mib=math.ceil(sampled_mib * 10) / 10)
+
+    def measure_volumes(self, pod: str) -> dict[str, float | None]:
+        """Return the most that each memory-backed volume was seen to hold."""
+        samples = self.list_samples(pod, POD_LEVEL)
+        held = {}
+        for volume in list_mappings(self.pods[pod].spec, "volumes"):
+            if get_mapping(volume, "emptyDir").get("medium") == "Memory":
+                sizes = [
+                    sample.volumes_mib[volume["name"]] for sample in samples if volume["name"] in sample.volumes_mib
+                ]
+                held[volume["name"]] = max(sizes, default=None)
+        return held
+
+    def list_listening(self, pod: str) -> dict[str, Traffic]:
+        """Return the running containers of a pod that listen on a TCP port."""
+        uid = self.stored[pod].uid if pod in self.stored else ""
+        return {name: self.traffic[uid, name] for name in self.list_running(pod) if (uid, name) in self.traffic}
+
+    def list_idle(self, pod: str) -> dict[str, Traffic]:
+        """Return those of them that were not seen to serve anything except probes."""
+        watched = self.pods[pod]
+        idle = {}
+        for name, traffic in self.list_listening(pod).items():
+            if watched.spec.get("hostNetwork"):
+                # The counters are those of the node.
+                traffic = replace(traffic, connections=None, received_bytes=None)
+            life_s = traffic.time_s - (watched.started_s or traffic.time_s)
+            start_s = life_s if watched.ready_s is None else watched.ready_s
+            if is_idle(traffic, watched.spec, life_s=life_s, start_s=start_s):
+                idle[name] = traffic
+        return idle
 
     def list_samples(self, pod: str, container: str) -> Sequence[Sample]:
         """Return the samples of all instances of a container, or of the pod."""
@@ -162,4 +205,5 @@ def parse_round(raw: Raw) -> Round:
         duration_s=record.get("duration_s", watched.duration_s),
         was_cut=record.get("was_cut", False),
         watched_s=watched.watched_s,
+        traffic=parse_traffic(raw[SAMPLES_FILE]),
     )

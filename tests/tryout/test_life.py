@@ -9,7 +9,10 @@ from lab.cli.main import main
 from lab.observe.timeline import Kind
 from lab.stages.watch import stage
 from lab.stages.watch.history import MOST_CHANGES, History
-from lab.tryout.output import images, shutdown
+from lab.stages.watch.outcome import decide as decide_outcome
+from lab.tryout.output import cells, shutdown
+from lab.tryout.output.cells import Measurement
+from tests.captures_helper import edit_records
 from tests.conftest import NEWEST, ROOT
 from tests.raw_helper import decide, read_raw
 
@@ -30,23 +33,23 @@ def drop_lines(raw, file, text):
 @pytest.mark.parametrize(
     ("name", "outcome", "ending", "exit_code"),
     [
-        ("polite", "ready", "it stopped in 14 s", 0),
+        ("polite", "ready", None, 0),
         ("deaf", "ready", "container app did not exit within 9 s of SIGTERM and was killed", 0),
         ("overrun", "ready", "used up the grace period of 4 s, and the container was killed", 0),
         ("no-program", "ready", "the preStop hook of container app failed", 0),
         ("in-hook", "container app is still in its postStart hook", "still there after 28 s", 3),
-        ("all-again", "container app exited with code 7", "it stopped in 6 s", 1),
+        ("all-again", "container app exited with code 7", None, 1),
         ("evicted", "Evicted: Pod ephemeral local storage usage exceeds the total limit of containers 1Mi.", None, 1),
         ("migration", "completed", None, 0),
     ],
 )
 def test_the_outcome_and_the_shutdown(name, outcome, ending, exit_code):
     pod = read_pod(name)
-    sentence = shutdown.describe(pod)
+    sentence = shutdown.describe_problems(pod)
 
     assert stage.describe_outcome(pod) == outcome
     assert ending in sentence if ending else sentence == ""
-    assert images.choose_exit_code(pod) == exit_code
+    assert decide_outcome(pod).exit_code == exit_code
 
 
 def test_the_shutdown_changes_no_value_of_the_watch():
@@ -73,8 +76,8 @@ def test_every_restart_has_its_cause():
 def test_readiness_is_timed_at_the_start_and_in_the_shutdown():
     pod = read_pod("polite")
     assert pod.ready_s == 10
-    assert shutdown.format_pod_rows(pod, "")["readiness in shutdown"] == "lost after 5 s"
-    assert shutdown.format_pod_rows(read_pod("deaf"), "")["readiness in shutdown"] == "stayed ready"
+    assert cells.list_pod_details(pod, "")["readiness in shutdown"].text == "lost after 5 s"
+    assert cells.list_pod_details(read_pod("deaf"), "")["readiness in shutdown"].text == "stayed ready"
 
 
 def test_a_shutdown_that_was_not_seen_is_not_called_clean():
@@ -83,7 +86,7 @@ def test_a_shutdown_that_was_not_seen_is_not_called_clean():
     raw = drop_lines(RAW, "kubelet-shutdown.log", "container finished")
     raw["history-shutdown.json"] = json.dumps({"items": list(at_deletion.values())})
 
-    assert shutdown.describe(read_pod("deaf", raw)) == "cannot tell how it stopped when deleted"
+    assert shutdown.describe_problems(read_pod("deaf", raw)) == "when deleted, the lab cannot tell how it stopped"
 
 
 def change_stop(name, **fields):
@@ -93,11 +96,13 @@ def change_stop(name, **fields):
 
 
 def test_exit_code_137_before_the_grace_period_ends_is_no_kill():
-    assert shutdown.describe(change_stop("deaf", end_s=3.0)) == "when deleted, container app exited with code 137"
+    assert (
+        shutdown.describe_problems(change_stop("deaf", end_s=3.0)) == "when deleted, container app exited with code 137"
+    )
 
 
 def test_an_exit_long_after_the_grace_period_is_not_called_clean():
-    assert "beyond the grace period of 6 s" in shutdown.describe(change_stop("deaf", end_s=15.0, exit_code=0))
+    assert "beyond the grace period of 6 s" in shutdown.describe_problems(change_stop("deaf", end_s=15.0, exit_code=0))
 
 
 def test_an_instance_that_starts_after_the_deletion_decides_the_shutdown():
@@ -105,7 +110,7 @@ def test_an_instance_that_starts_after_the_deletion_decides_the_shutdown():
     pod["status"]["containerStatuses"][0]["containerID"] = "containerd://new"
     raw = {**RAW, "pods-shutdown.json": json.dumps({"items": [pod]})}
 
-    assert "container app still ran after 28 s" in shutdown.describe(read_pod("deaf", raw))
+    assert "container app still ran after 28 s" in shutdown.describe_problems(read_pod("deaf", raw))
 
 
 def test_a_pre_install_hook_ends_before_the_other_pods_start():
@@ -128,20 +133,26 @@ def test_the_names_of_the_steps_stage_work(expression):
 
 
 @pytest.mark.parametrize(
-    ("key", "texts", "differs"),
+    ("first", "second", "differs"),
     [
-        ("shutdown*", ["1.2 s of 30 s", "3.0 s of 30 s"], False),
-        ("shutdown*", ["1.2 s of 30 s", "31.0 s of 30 s"], True),
-        ("readiness in shutdown", ["stayed ready", "lost after 1 s"], True),
-        ("peak memory", ["100 MiB", "at least 110 MiB"], False),
-        ("peak memory", ["40 of 64 MiB", "40 of 128 MiB"], True),
-        ("ready after*", ["3 s", ""], True),
-        ("run time*", ["3.00 s", ""], False),
-        ("restarts", ["0", "1"], True),
+        ((30, 1.2), (30, 3.0), False),
+        ((30, 1.2), (30, 31.0), True),
+        ((None, 100), (None, 110), False),
+        ((64, 40), (128, 40), True),
+        ((None, 3.0), (None, None), False),
     ],
 )
-def test_versions_differ_by_more_than_noise(key, texts, differs):
-    assert images.differ(key, texts) == differs
+def test_versions_differ_by_more_than_noise(first, second, differs):
+    assert cells.differ([Measurement("", *first), Measurement("", *second)]) == differs
+
+
+def test_a_container_whose_status_lagged_behind_its_exit_is_not_blamed_for_its_shutdown():
+    identifier = read_pod("deaf").containers["app"].status.id
+    raw = dict(RAW)
+    edit_records(
+        raw, "watch-1.jsonl", lambda record: record | {"populated": 0} if record.get("id") == identifier else record
+    )
+    assert shutdown.list_problems(read_pod("deaf", raw)) == []
 
 
 def test_the_history_has_each_change_once_and_is_bounded():

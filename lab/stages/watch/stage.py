@@ -11,14 +11,14 @@ from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.events import Hook, Probe
 from lab.observe.timeline import Kind
-from lab.rules.expected import INIT
-from lab.rules.statuses import OOM_KILLED, REMOVED, START_ERROR
+from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
-from lab.stages.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod, parse
+from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod, parse
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
+from lab.stages.watch.wording import describe_outcome, format_memory
 
 WINDOW_OVERHEAD_S = 10.0
 ONLY_OWN_NAMES = "only the Services of the input resolve, and a headless one only once its pod is ready"
@@ -55,91 +55,6 @@ def estimate(experiment: Experiment, options: Options) -> float:
     windows = len(select_watched(experiment)) if settings.sequential else 1
     repetition_s = windows * (settings.duration_s + WINDOW_OVERHEAD_S)
     return float(repetition_s * params(options)["repetitions"])
-
-
-def format_memory(usage: Usage) -> str:
-    """Return a text such as ``255.8 of 256 MiB``."""
-    if usage.peak_mib is None:
-        return "not measured"
-    limit = f" of {usage.limit_mib:g}" if usage.limit_mib else ""
-    text = f"{usage.peak_mib:g}{limit} MiB"
-    return text if usage.is_exact else f"at least {text}"
-
-
-def format_throttling(usage: Usage) -> str:
-    """Return the throttled periods, out of all periods if there is a CPU limit."""
-    if usage.throttled_periods is None:
-        return "not measured"
-    if not usage.is_exact:
-        return f"at least {usage.throttled_periods}"
-    return f"{usage.throttled_periods} of {usage.periods}" if usage.periods else "0"
-
-
-def describe_outcome(pod: WatchedPod) -> str:
-    """Say in one sentence, without its subject, what became of a pod."""
-    containers = pod.containers.items()
-    failures = [f"container {name} {_describe_failure(item)}" for name, item in containers if item.is_at_fault]
-    if pod.delay and not failures:
-        return _describe_delay(pod)
-    if pod.problem and not failures:
-        has_started = pod.in_hook or pod.was_evicted or any(event.kind is Kind.STARTED for event in pod.events)
-        return pod.problem if has_started else f"never started: {pod.problem}"
-    if failures:
-        if pod.problem:
-            failures.insert(0, pod.problem.rstrip(". "))
-        return "; ".join(failures)
-    for name, container in containers:
-        if not container.ready and container.exit_code is None:
-            return _describe_waiting(pod, name, container)
-    return _describe_success(pod)
-
-
-def _describe_delay(pod: WatchedPod) -> str:
-    name, container = next(entry for entry in pod.containers.items() if entry[1].delay)
-    question = "passes its probes" if container.has_failed else "becomes ready"
-    if container.has_timed_out:
-        question = "starts"
-    return f"cannot tell whether container {name} {question}, because the node was starved"
-
-
-def _describe_waiting(pod: WatchedPod, name: str, container: WatchedContainer) -> str:
-    if not container.was_created:
-        cause = container.message or container.describe_state() or "no status"
-        return f"container {name} never started: {cause}"
-    if container.ready is None:
-        return f"cannot tell: container {name} is {container.describe_state()}"
-    if container.kind == INIT:
-        return f"never started: init container {name} is still running"
-    if any(event.kind is Kind.UNREADY for event in pod.events):
-        return f"container {name} is no longer ready"
-    return f"container {name} never became ready"
-
-
-def _describe_success(pod: WatchedPod) -> str:
-    if all(container.phase is not ContainerPhase.RUNNING for container in pod.containers.values()):
-        return "completed"
-    for name, container in pod.containers.items():
-        if container.find(Kind.PROBE_ERROR):
-            return f"ready, but a probe of container {name} could not run, and the kubelet ignored that"
-    return "ready"
-
-
-def _describe_failure(container: WatchedContainer) -> str:
-    causes = []
-    if container.find(Kind.OOM_KILL):
-        causes.append(f"was OOM-killed (peak: {format_memory(container.usage)})")
-    probe = container.find(Kind.PROBE_KILL)
-    if probe and not container.delay:
-        causes.append(f"was killed after its {probe.probe} probe failed")
-    if _has_failed_post_start(container):
-        causes.append("was killed after its postStart hook failed")
-    if causes:
-        return " and ".join(causes)
-    if container.reason == START_ERROR:
-        return "never started: its command could not be run"
-    if container.exit_code and not (probe and container.delay):
-        return f"exited with code {container.exit_code}"
-    return "was restarted with all containers" if container.reason == REMOVED else "restarted"
 
 
 def _has_failed_post_start(container: WatchedContainer) -> bool:

@@ -2,15 +2,23 @@
 
 from __future__ import annotations
 
+from lab.core.formatting import format_size
+from lab.manifest.expectations import Expectations
 from lab.observe.memory import has_pressure_counters
+from lab.observe.traffic import Traffic
+from lab.stages.watch.outcome import Cause, decide
+from lab.stages.watch.wording import describe_outcome
 from lab.tryout.limits import choice
 from lab.tryout.limits.bounds import FULL_NODE
 from lab.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
-from lab.tryout.limits.narration import describe_limit, format_limit, format_size
+from lab.tryout.limits.narration import describe_limit, format_limit
 from lab.tryout.limits.search import EXTENSION, Search
 from lab.tryout.limits.state import LimitSearch, Standing
 from lab.tryout.limits.trials import Target, is_meant_to_complete, read_mib
+from lab.tryout.rounds import POD_LEVEL, Round
 
+LOAD_EXAMPLE = "examples/server-under-load.yaml"
+_NOT_ABOUT_MEMORY = (Cause.DEADLINE, Cause.NEAR_DEADLINE, Cause.KEPT_RUNNING, Cause.UNCLEAR_PROBE, Cause.STARVED)
 _BASES = {
     Basis.PEAK: "its peak of {size}",
     Basis.SHARED_MEMORY: "the {size} that it will use when its shared memory is full",
@@ -19,13 +27,13 @@ _BASES = {
 }
 
 
-def describe_found(search: Search, target: Target) -> tuple[str, list[str]]:
+def describe_found(search: Search, target: Target, expected: Expectations) -> tuple[str, list[str]]:
     """Return what a container has survived and why it gets that limit, and the sentences that qualify this."""
     item = search.targets[target]
     last = choice.list_survivors(item.trials)[-1]
     outcome = "completed" if last.has_completed else f"survived {last.duration_s:g} s"
     text = f"{outcome} with a memory limit of {format_limit(last.limit_mib)}"
-    doubts = _list_doubts(search, target)
+    doubts = _list_doubts(search, target) + _describe_reservations(search, target, expected)
     if item.limit_mib < last.limit_mib:
         margin = _describe_margin(last.limit_mib, choice.find_need(item.trials))
         return f"{text}. {margin} That limit grew by as much as those of its containers.", doubts
@@ -43,6 +51,44 @@ def describe_found(search: Search, target: Target) -> tuple[str, list[str]]:
             0, f"The margin is below {MARGIN * 100:g} % because {item.obstacle.reason}: {item.obstacle.remedy}."
         )
     return " ".join(sentences), doubts
+
+
+def _describe_reservations(search: Search, target: Target, expected: Expectations) -> list[str]:
+    """A container can survive its limit in a pod whose controller is not satisfied."""
+    pod = _find_last_survived(search, target).pods[target.pod]
+    outcome = decide(pod, expected)
+    if outcome.reservations or any(finding.cause in _NOT_ABOUT_MEMORY for finding in outcome.findings):
+        return [f"The outcome of its pod: {describe_outcome(pod, outcome)}."]
+    return []
+
+
+def find_idle(search: Search, target: Target) -> dict[str, Traffic]:
+    """Return the servers under a limit that were idle in the round that confirmed it."""
+    idle = _find_last_survived(search, target).list_idle(target.pod)
+    return {name: traffic for name, traffic in idle.items() if target.container in (name, POD_LEVEL)}
+
+
+def _find_last_survived(search: Search, target: Target) -> Round:
+    trials = search.targets[target].trials
+    return search.rounds[max(index for index, trial in enumerate(trials) if trial.outcome.is_survival)]
+
+
+def describe_idle(search: Search, target: Target) -> str:
+    """Say why a server gets no limit although it has survived one, and what is known."""
+    trials = search.targets[target].trials
+    idle = find_idle(search, target).values()
+    ports = ", ".join(map(str, sorted({port for traffic in idle for port in traffic.ports})))
+    sentences = [f"was idle: it listens on port {ports}, but served nothing except probes."]
+    if not all(traffic.is_counted for traffic in idle):
+        sentences = [f"may have been idle: it listens on port {ports}, and the lab cannot count its traffic."]
+    if floor := choice.find_floor(trials):
+        sentences.append(f"Even so, it {_describe_failure(floor)}.")
+    last = choice.list_survivors(trials)[-1]
+    usage = "Its usage was not measured" if last.peak_mib is None else f"Its peak was {format_size(last.peak_mib)}"
+    bound = "" if last.peak_mib is None else ": take that as a lower bound"
+    sentences.append(f"{usage} {describe_limit(last.limit_mib)}{bound}.")
+    sentences.append(f"To get a limit, add a load, as in {LOAD_EXAMPLE}.")
+    return " ".join(sentences)
 
 
 def _describe_as_written(item: LimitSearch, text: str, doubts: list[str]) -> tuple[str, list[str]]:
@@ -72,7 +118,7 @@ def _explain_minimum(search: Search, target: Target, limit_mib: float) -> list[s
         request = format_limit(read_mib(search.rounds[0], target, "requests") or 0)
         return [f"It is that large because the limit has to exceed the request of {request}."]
     if limit_mib == LEAST_MIB:
-        return [f"The lab recommends no limit below {format_limit(LEAST_MIB)}."]
+        return [f"{format_limit(LEAST_MIB)} is the lowest limit that the lab recommends."]
     return []
 
 
@@ -96,6 +142,11 @@ def _list_doubts(search: Search, target: Target) -> list[str]:
     broken = search.select(Standing.AT_BOUND, Standing.OTHER_PROBLEM)
     if names := [other.title for other in search.list_related(target) if other in broken]:
         doubts.append(f"It may need more once {', '.join(names)} works.")
+    listening = _find_last_survived(search, target).list_listening(target.pod)
+    if len(listening) > 1 and target.container in listening:
+        doubts.append(f"The lab cannot tell which of {', '.join(listening)} served the pod's traffic.")
+    if last.peak_mib is None and search.targets[target].limit_mib != trials[0].limit_mib:
+        doubts.append("Its peak was not measured.")
     samples = [sample for watch in search.rounds for sample in watch.list_samples(*target)]
     if samples and not has_pressure_counters(samples):
         doubts.append("The kernel has no pressure counters, so the lab cannot tell whether it stalls on memory.")

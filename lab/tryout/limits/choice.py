@@ -226,7 +226,7 @@ def find_need(trials: Sequence[Trial]) -> Need:
     if final_mib > peak_mib:
         return Need(max(final_mib, floor_mib), Basis.SHARED_MEMORY)
     # A lower peak has missed what the kernel saw.
-    if 0.9 * floor_mib <= peak_mib < need.size_mib:
+    if peak_mib and 0.9 * floor_mib <= peak_mib < need.size_mib:
         return Need(max(peak_mib, floor_mib), Basis.PEAK)
     return need
 

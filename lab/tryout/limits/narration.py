@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from lab.core.formatting import format_size
 from lab.tryout.limits.choice import NO_LIMIT, Purpose, Trial, TrialOutcome
 from lab.tryout.limits.search import Search, is_cut_short
 from lab.tryout.limits.state import Standing
@@ -21,11 +22,6 @@ def format_limit(limit_mib: float) -> str:
 def describe_limit(limit_mib: float) -> str:
     """Return ``with 128Mi`` or ``without a limit``."""
     return "without a limit" if limit_mib == NO_LIMIT else f"with {format_limit(limit_mib)}"
-
-
-def format_size(size_mib: float) -> str:
-    """Return a measured size, such as ``183 MiB`` or ``2.8 MiB``."""
-    return f"{size_mib:.0f} MiB" if size_mib >= 10 else f"{size_mib:.1f} MiB"
 
 
 def format_peak(trial: Trial) -> str:

@@ -11,13 +11,11 @@ from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.watch.observation import ContainerPhase, Usage, WatchedContainer, WatchedPod
-from lab.stages.watch.stage import describe_outcome
+from lab.stages.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
+from lab.stages.watch.outcome import Cause, decide
+from lab.stages.watch.wording import describe_outcome
 from lab.tryout.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.tryout.rounds import POD_LEVEL, Round
-
-FULL = 0.9
-"""The share of its limit from which a cgroup counts as the one that ran out of memory."""
 
 
 class Target(NamedTuple):
@@ -129,25 +127,26 @@ def _is_at_pod_level(pod: WatchedPod, container: WatchedContainer) -> bool:
     """Return whether the pod's limit, rather than the container's own, is the one that can be too low."""
     if container.usage.limit_mib is None:
         return True
-    return _is_full(pod.usage) and not _is_full(container.usage)
-
-
-def _is_full(usage: Usage) -> bool:
-    return bool(usage.limit_mib and usage.peak_mib and usage.peak_mib >= FULL * usage.limit_mib)
+    return pod.usage.is_full and not container.usage.is_full
 
 
 def _is_healthy(watch: Round, pod_name: str, name: str) -> bool:
     """Return whether a container is ready, or has ended for good. One that is about to be restarted has failed."""
     pod = watch.pods[pod_name]
     container = pod.containers[name]
-    if container.has_failed:
+    if container.has_failed or (pod.status and pod.status.reason):
         return False
     if container.exit_code is None:
-        return bool(container.ready) and not pod.problem
+        return bool(container.ready) and not pod.problem and not _is_about_to_fail(pod, name)
     if container.kind == SIDECAR:
         regular = [item for item in pod.containers.values() if item.kind == REGULAR_CONTAINER]
         return all(item.exit_code is not None for item in regular)
     return container.kind == INIT or is_meant_to_complete(watch, pod_name)
+
+
+def _is_about_to_fail(pod: WatchedPod, name: str) -> bool:
+    causes = {finding.cause for finding in decide(pod).findings if finding.container == name}
+    return not causes.isdisjoint({Cause.FAILING_PROBE, Cause.BEING_KILLED})
 
 
 def is_meant_to_complete(watch: Round, pod: str) -> bool:

@@ -14,6 +14,8 @@ from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.node import NodeSnapshot, build_node_rules
 from lab.results.reading import Reading
+from lab.rules.defaults import read_pod
+from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import read_admissions
@@ -55,7 +57,8 @@ def _show_pod(workload: Workload, title: str, readings: Sequence[Reading]) -> in
             running.append(run)
         elif not failure.is_rejection:
             code = EXIT_UNKNOWN
-        for message in _list_messages(workload, run, failure.text if failure else ""):
+        error = failure.text if failure else ""
+        for message in _list_messages(workload, run, error):
             versions_by_message.setdefault(message, []).append(run.cell.version)
     for (text, style), versions in versions_by_message.items():
         console.show(f"{' and '.join(versions)}: {printable(text)}", style)
@@ -72,6 +75,9 @@ def _list_messages(workload: Workload, run: Reading, error: str) -> list[tuple[s
         deciding = substitutions.list_deciding(workload, admission, substitutions.CGROUP_VALUES)
         for text in admission.remarks + deciding:
             messages.append((text, "yellow"))
+    if isinstance(run.observation, NodeSnapshot) and not error:
+        if listed := run.observation.pods[make_pod_name(workload)].listed:
+            messages += [(text, "yellow") for text in find_node_sized_variables(listed.spec, read_pod(listed.spec))]
     if error and admission and admission.qos:
         messages.append((f"admitted as {admission.qos}", "bold"))
     if error:

@@ -10,16 +10,18 @@ import yaml
 from lab.core.formatting import count
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, combine_exit_codes
 from lab.core.texts import printable
+from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.engine import LIST_CONTROLLERS
 from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
+from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.watch.stage import list_remarks
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
-from lab.tryout.limits.answers import describe_found, explain_no_limit
+from lab.tryout.limits.answers import describe_found, describe_idle, explain_no_limit, find_idle
 from lab.tryout.limits.bounds import find_violation
 from lab.tryout.limits.choice import TrialOutcome
 from lab.tryout.limits.narration import describe_trial, format_limit, format_peak
@@ -27,7 +29,7 @@ from lab.tryout.limits.resources import list_changes, merge_memory
 from lab.tryout.limits.search import Search, is_cut_short
 from lab.tryout.limits.state import LimitSearch, Standing
 from lab.tryout.limits.trials import Target
-from lab.tryout.output import images, quotas
+from lab.tryout.output import advice, conditions, logs, quotas
 from lab.tryout.rounds import POD_LEVEL, split_raw
 
 OWN_LOAD = (
@@ -46,21 +48,33 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
         last = max(len(item.trials) for item in _select_searches(search, name).values()) - 1
-        remarks = list_remarks(search.rounds[last].pods[name]) + images.list_remarks(workload, admissions.get(name))
+        remarks = list_remarks(search.rounds[last].pods[name]) + conditions.list_remarks(workload, admissions.get(name))
         for watch in search.rounds:
             remarks += watch.pods[name].jvm_kills
+        remarks += search.rounds[last].pods[name].node_sized_variables
         for remark in dict.fromkeys(remarks):
             console.show(printable(remark), "yellow")
         _show_rounds(search, name)
     quotas.show(workloads, [reading])
-    images.show_conditions(titles, [reading], max(watch.watched_s for watch in search.rounds))
-    console.show(OWN_LOAD, "yellow")
+    _show_notes(search, titles, reading)
     codes = []
     for workload in workloads:
         name = make_pod_name(workload)
         console.show("")
         codes.append(_show_answer(search, name, printable(titles[name]), workload))
     return combine_exit_codes(codes)
+
+
+def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading) -> None:
+    """Print the footnotes that apply."""
+    console.show("")
+    conditions.show_changes(titles, [reading])
+    console.show(conditions.describe_node([reading], max(watch.watched_s for watch in search.rounds)), "dim")
+    outcomes = {trial.outcome for item in search.targets.values() for trial in item.trials}
+    if conditions.get_watched(reading).is_user_mode and TrialOutcome.FAILED in outcomes:
+        console.show(UNREPRESENTATIVE, "dim")
+    if any(not find_idle(search, target) for target in search.select(Standing.FOUND)):
+        console.show(OWN_LOAD, "yellow")
 
 
 def show_unfinished(titles: Mapping[str, str], reading: Reading, *, is_kept: bool) -> None:
@@ -116,7 +130,7 @@ def _show_logs(search: Search, target: Target, index: int) -> None:
     for name, watched in search.rounds[index].pods[target.pod].containers.items():
         has_trouble = watched.has_failed or not (watched.ready or watched.exit_code == 0)
         if has_trouble and target.container in (name, POD_LEVEL):
-            images.show_logs({f"in container {name}, round {index + 1}": watched})
+            logs.show({f"in container {name}, round {index + 1}": watched})
 
 
 def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> int:
@@ -125,11 +139,17 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
     if pod not in search.rounds[0].stored:
         console.show(printable(f"{title}: no limit was tested: {search.rounds[0].pods[pod].problem}"), "bold red")
         return EXIT_UNKNOWN
-    found = [name for name, item in searches.items() if item.standing is Standing.FOUND]
+    tested = [name for name, item in searches.items() if item.standing is Standing.FOUND]
+    idle = [name for name in tested if find_idle(search, Target(pod, name))]
+    found = [name for name in tested if name not in idle]
+    for name in idle:
+        console.show(printable(f"{title}: {_name_target(name)} {describe_idle(search, Target(pod, name))}"), "yellow")
     for name in found:
-        text, doubts = describe_found(search, Target(pod, name))
+        text, doubts = describe_found(search, Target(pod, name), read_expectations(workload))
         line = " ".join([f"{title}: {_name_target(name)} {text}", *doubts])
         console.show(printable(line), "yellow" if doubts else "green")
+    for sentence in advice.list_low_requests(search.rounds[-1], pod):
+        console.show(printable(sentence), "yellow")
     changes = list_changes(search.rounds[0], search.limits, pod)
     unfound = changes.keys() & (searches.keys() - set(found))
     pasted = search.limits | {Target(pod, name): searches[name].trials[0].limit_mib for name in unfound}
@@ -139,13 +159,13 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
     elif changes.keys() & set(found):
         _show_yaml(search, pod, {name: change for name, change in changes.items() if name not in unfound}, workload)
     for name in searches:
-        if name not in found:
+        if name not in tested:
             text = explain_no_limit(search, Target(pod, name))
             console.show(printable(f"{title}: no limit is recommended for {_name_target(name)}: {text}"), "bold red")
     if any(watch.pods[pod].jvm_kills for watch in search.rounds):
-        advice = f"compare with --kernel-parameter {LIST_CONTROLLERS}"
-        console.show(f"The JVM may need less on a node with another kernel: {advice}.", "yellow")
-    return EXIT_OK if len(found) == len(searches) else EXIT_UNKNOWN
+        flag = f"compare with --kernel-parameter {LIST_CONTROLLERS}"
+        console.show(f"The JVM may need less on a node with another kernel: {flag}.", "yellow")
+    return EXIT_OK if len(tested) == len(searches) else EXIT_UNKNOWN
 
 
 def _show_yaml(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]], workload: Workload) -> None:

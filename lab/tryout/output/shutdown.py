@@ -22,42 +22,13 @@ LONGER_GRACE = "Raise terminationGracePeriodSeconds."
 MORE_MEMORY = "It needs more memory to shut down."
 
 
-def format_pod_rows(pod: WatchedPod, mark: str) -> dict[str, str]:
-    """Return the rows about the whole pod. An empty text means that a row does not apply."""
-    shutdown = pod.shutdown
-    return {
-        f"shutdown{mark}": _format_duration(shutdown) if shutdown else "",
-        "readiness in shutdown": _format_readiness(shutdown) if shutdown else "",
-    }
-
-
-def _format_duration(shutdown: Shutdown) -> str:
-    place = ", node starved" if _is_in_doubt(shutdown) else ""
-    if not shutdown.has_ended:
-        return f"not over after {shutdown.wait_s:.0f} s{place}"
-    if not shutdown.containers:
-        return ""
-    if shutdown.duration_s is None:
-        return "not measured"
-    return f"{shutdown.duration_s:.1f} s of {shutdown.grace_s} s{place}"
-
-
-def _is_in_doubt(shutdown: Shutdown) -> bool:
+def is_in_doubt(shutdown: Shutdown) -> bool:
     """Return whether a shutdown was slow on a starved node. A quick one needs no excuse."""
     if shutdown.starvation is None:
         return False
     stops = shutdown.containers.values()
     was_killed = any(stop.was_killed or stop.has_hook_overrun for stop in stops)
     return was_killed or not shutdown.has_ended or (shutdown.duration_s or 0) >= BRIEF_S
-
-
-def _format_readiness(shutdown: Shutdown) -> str:
-    is_brief = shutdown.has_ended and (shutdown.duration_s or 0) < BRIEF_S
-    if not shutdown.was_ready or is_brief:
-        return ""
-    if shutdown.unready_s is None:
-        return "stayed ready"
-    return f"lost after {shutdown.unready_s:.0f} s"
 
 
 def format_stop(pod: WatchedPod, container: str) -> str:
@@ -76,7 +47,7 @@ def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
     shutdown = pod.shutdown
     if shutdown is None:
         return []
-    if shutdown.starvation and _is_in_doubt(shutdown):
+    if shutdown.starvation and is_in_doubt(shutdown):
         return _list_problems_when_starved(pod, shutdown, shutdown.starvation)
     if pod.in_hook and not shutdown.has_ended:
         clause = f"it was still there after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
@@ -87,6 +58,9 @@ def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
             problems.append((f"the preStop hook of container {name} failed", _explain_hook_failure(stop)))
         if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
             problems.append(problem)
+    is_unseen = shutdown.duration_s is None or any(stop.exit_code is None for stop in shutdown.containers.values())
+    if shutdown.containers and is_unseen and not problems:
+        return [("the lab cannot tell how it stopped", "")]
     return problems
 
 
@@ -166,16 +140,7 @@ def _describe_running(name: str, stop: Stop, shutdown: Shutdown) -> tuple[str, s
     return clause, "It has not got SIGTERM yet. A sidecar gets it when the other containers have exited."
 
 
-def describe(pod: WatchedPod) -> str:
-    """Return the sentence about the shutdown for the pod's last line; empty if no container had to stop."""
-    shutdown = pod.shutdown
-    if problems := list_problems(pod):
-        return "when deleted, " + "; ".join(clause for clause, _ in problems)
-    if shutdown is None or not shutdown.containers:
-        return ""
-    codes = [stop.exit_code for stop in shutdown.containers.values()]
-    if shutdown.duration_s is None or None in codes:
-        return "cannot tell how it stopped when deleted"
-    if shutdown.may_complete and shutdown.duration_s >= BRIEF_S:
-        return f"when deleted, it ended after {shutdown.duration_s:.0f} s, possibly by itself"
-    return f"when deleted, it stopped in {shutdown.duration_s:.0f} s"
+def describe_problems(pod: WatchedPod) -> str:
+    """Return the sentence about what went wrong in the shutdown; empty if nothing did."""
+    clauses = [clause for clause, _ in list_problems(pod)]
+    return f"when deleted, {'; '.join(clauses)}" if clauses else ""

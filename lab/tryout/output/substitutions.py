@@ -43,4 +43,4 @@ def show(by_pod: Mapping[str, Admission]) -> None:
     for admission in by_pod.values():
         names |= dict.fromkeys(row.name for row, _ in list_applied(admission.effects))
     if names:
-        console.show(printable(f"Substituted: {', '.join(names)}. `lab --verbose try` has the details."), "dim")
+        console.show(printable(f"Substituted: {', '.join(names)}. --verbose has the details."), "dim")

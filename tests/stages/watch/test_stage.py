@@ -11,7 +11,7 @@ import pytest
 from lab.core.model import Outcome
 from lab.core.partial_text import CUT, Gap
 from lab.stages.watch import stage
-from lab.tryout.output.images import choose_exit_code
+from lab.stages.watch.outcome import decide as decide_outcome
 from tests.captures_helper import cut, edit_json, edit_records, edit_text, emptied, read_tables, without
 from tests.raw_helper import ABSENT, decide, edit_pod, read_raw, set_fields
 
@@ -69,7 +69,7 @@ def read_container(raw, pod, container="app"):
 
 def read_outcome(raw, name):
     pod = stage.parse(raw).runs[0][name]
-    return stage.describe_outcome(pod), choose_exit_code(pod)
+    return stage.describe_outcome(pod), decide_outcome(pod).exit_code
 
 
 @pytest.fixture(scope="module")
@@ -136,7 +136,7 @@ def test_log_values_are_those_of_the_last_termination(watched, pod, log):
 def test_the_outcome_names_its_cause(watched, name, pattern, code):
     pod = watched.runs[0][name]
     assert re.search(pattern, stage.describe_outcome(pod))
-    assert choose_exit_code(pod) == code
+    assert decide_outcome(pod).exit_code == code
 
 
 @pytest.mark.parametrize(

@@ -7,10 +7,13 @@ from unittest.mock import Mock
 import pytest
 
 from lab.core.model import Outcome
+from lab.manifest.expectations import Expectations
+from lab.observe.memory import Thrashing
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
 from lab.stages.watch import stage
-from lab.tryout.output import images, shutdown
+from lab.stages.watch.outcome import decide as decide_outcome
+from lab.tryout.output import advice, shutdown
 from tests.load_helper import format_load, starve
 from tests.raw_helper import decide, edit_pod, read_raw
 
@@ -28,7 +31,7 @@ def read_pod(raw, name):
 
 def read_outcome(raw, name):
     pod = read_pod(raw, name)
-    return stage.describe_outcome(pod), images.choose_exit_code(pod)
+    return stage.describe_outcome(pod), decide_outcome(pod).exit_code
 
 
 @pytest.mark.parametrize(("name", "question"), [("probe-5", "passes its probes"), ("never-ready-7", "becomes ready")])
@@ -99,10 +102,10 @@ def read_life(raw, name):
     ("name", "doubt"), [("polite", "how fast"), ("deaf", "whether it stops cleanly"), ("overrun", "whether it stops")]
 )
 def test_a_slow_shutdown_on_a_starved_node_is_not_blamed(name, doubt):
-    ((clause, advice),) = shutdown.list_problems(read_life(starve_watch(LIFE), name))
+    ((clause, remedy),) = shutdown.list_problems(read_life(starve_watch(LIFE), name))
 
     assert f"cannot tell {doubt}" in clause
-    assert advice.startswith("The node ran at 25% of its speed")
+    assert remedy.startswith("The node ran at 25% of its speed")
 
 
 def test_a_slow_runtime_does_not_excuse_an_ignored_sigterm():
@@ -115,8 +118,8 @@ def test_a_slow_runtime_does_not_excuse_an_ignored_sigterm():
     ]
     raw = {**LIFE, LOAD_FILE: format_load(records)}
 
-    assert "did not exit within 9 s of SIGTERM" in shutdown.describe(read_life(raw, "deaf"))
-    assert "cannot tell" in shutdown.describe(read_life(raw, "overrun"))
+    assert "did not exit within 9 s of SIGTERM" in shutdown.describe_problems(read_life(raw, "deaf"))
+    assert "cannot tell" in shutdown.describe_problems(read_life(raw, "overrun"))
 
 
 def test_a_container_that_outlives_its_grace_period_shows_that_the_node_was_late():
@@ -124,9 +127,9 @@ def test_a_container_that_outlives_its_grace_period_shows_that_the_node_was_late
     stop = replace(pod.shutdown.containers["app"], end_s=None, exit_code=None)
     pod = replace(pod, shutdown=replace(pod.shutdown, has_ended=False, containers={"app": stop}))
 
-    ((_, advice),) = shutdown.list_problems(pod)
-    assert "the node was late" in advice
-    assert "SIGTERM" not in advice
+    ((_, remedy),) = shutdown.list_problems(pod)
+    assert "the node was late" in remedy
+    assert "SIGTERM" not in remedy
 
 
 def test_the_watch_has_its_real_duration():
@@ -196,8 +199,10 @@ def test_a_container_that_a_starved_runtime_had_no_time_to_start_is_late(error, 
     assert (verdict.outcome is Outcome.UNKNOWN) == (exit_code == 3)
 
 
-def test_a_shortage_of_memory_is_named_although_the_node_was_starved(monkeypatch):
-    monkeypatch.setattr(images, "_list_thrashing", lambda watch, name: ["container app is short of memory"])
-    watch = Mock(pods=stage.parse(starve_watch(WATCH)).runs[0], find_growth=lambda name: {})
-    outcome = images._describe_outcome(watch, "never-ready-7", is_hook=False)
-    assert outcome.endswith("the node was starved, and container app is short of memory")
+def test_a_shortage_of_memory_is_named_although_the_node_was_starved():
+    watch = Mock(
+        pods=stage.parse(starve_watch(WATCH)).runs[0], find_growth=lambda name: {}, list_running=lambda name: {}
+    )
+    watch.find_thrashing.return_value = Thrashing(reread_mib=90, stall_s=1, seconds=10)
+    answer = advice.Answer.from_round(watch, "never-ready-7", Expectations())
+    assert "the node was starved, and container app is short of memory" in advice.describe("Pod", {"v1": answer})

@@ -46,6 +46,8 @@ class Life:
     log: str = ""
     needs: str = ""
     """The container without which it exits."""
+    connections: int | None = None
+    """How many its pod has accepted, if it listens."""
 
 
 def holds(size_mib, after_s=0, **fields):
@@ -321,6 +323,9 @@ class ContainerRun:
                 "reread": life.reread(second) * MIB,
                 "stall_us": life.stall(second) * 1e6,
             }
+        if life.connections is not None and seconds < self.end_s:
+            counters = {"ports": [80], "connections": life.connections, "received": 100 * life.connections}
+            yield {"kind": "traffic", "uid": self.target.pod, "container": self.target.container, **counters}
 
 
 def format_records(program, records):

@@ -11,6 +11,7 @@ from lab.manifest.pods import make_pod_name
 from lab.observe.starvation import Cause, Starvation
 from lab.stages.watch import observation
 from lab.stages.watch.observation import parse
+from lab.tryout.limits import trials
 from lab.tryout.limits.search import MOST_ROUNDS
 from lab.tryout.limits.state import Standing
 from lab.tryout.output import limit
@@ -52,6 +53,31 @@ def answer(capsys):
         return code, " ".join(node.output.rpartition("production metrics.")[2].split())
 
     return run
+
+
+@pytest.mark.parametrize("limit_mib", [None, 16, 64])
+def test_an_idle_server_gets_no_limit_to_paste(answer, limit_mib):
+    node = make_node(holds(20, connections=1), limit=limit_mib)
+    code, text = answer(node)
+    assert code == 0
+    assert "was idle: it listens on port 80" in text
+    assert "Its peak was 20 MiB" in text
+    assert "write:" not in text
+    assert "VPA" not in node.output
+
+
+def test_a_server_under_load_gets_a_limit_and_its_low_request_is_named(answer):
+    code, text = answer(make_node(holds(150, connections=1000), request=16))
+    assert code == 0
+    assert "uses 150 MiB but requests 16Mi" in text
+    assert "write:" in text
+
+
+def test_a_missing_peak_is_not_zero(answer, monkeypatch):
+    monkeypatch.setattr(trials, "estimate_peak", lambda peak_mib, samples: None)
+    job = pod("web", container("app"), restartPolicy="Never")
+    _, text = answer(SimulatedNode([job], {"web/app": exits(0)}))
+    assert "Its peak was not measured" in text
 
 
 def test_a_killed_container_gets_a_quarter_more_than_its_peak(answer):
@@ -223,7 +249,7 @@ def test_a_bound_is_named_with_its_remedy(answer, objects, options, reason):
 @pytest.mark.parametrize(
     ("size", "request_mib", "reason"),
     [(37, 60, "64Mi. The margin is 72 % above its peak of 37 MiB. It is that large because the limit has to exceed"),
-     (3, 8, "32Mi. The margin is 29 MiB above its peak of 3.0 MiB. The lab recommends no limit below 32Mi.")],
+     (3, 8, "32Mi. The margin is 29 MiB above its peak of 3.0 MiB. 32Mi is the lowest limit that the lab recommends.")],
 )  # fmt: skip
 def test_a_large_margin_has_its_true_reason(answer, size, request_mib, reason):
     assert reason in answer(make_node(holds(size), limit=None, request=request_mib))[1]

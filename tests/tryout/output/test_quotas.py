@@ -61,7 +61,7 @@ def test_an_uncertain_share_of_a_quota_is_named(tmp_path, capsys, workload, doub
 def test_substitutions_take_one_line(capsys, monkeypatch):
     monkeypatch.setattr(substitutions, "is_verbose", lambda: False)
     substitutions.show(SUBSTITUTIONS)
-    assert capsys.readouterr().out == "Substituted: defaults, placement. `lab --verbose try` has the details.\n"
+    assert capsys.readouterr().out == "Substituted: defaults, placement. --verbose has the details.\n"
 
 
 def test_verbose_lists_the_substitutions_by_pod(capsys, monkeypatch):

@@ -1,0 +1,118 @@
+"""Tell from a ready container's events whether its probes pass. The kubelet reports only their failures."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from lab.manifest.workloads import Object, get_mapping
+from lab.observe.events import Probe
+from lab.observe.starvation import Starvation
+from lab.observe.timeline import Event, Kind
+
+LAG_S = 2
+"""The times of events are rounded down to seconds, and the kubelet needs a moment to send one."""
+EVENT_BURST = 25
+"""After so many events about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Schedule:
+    """When a probe runs, and after how many failures the kubelet acts."""
+
+    delay_s: int
+    period_s: int
+    timeout_s: int
+    threshold: int
+    is_command: bool
+
+    def compute_time_s(self, runs: int) -> int:
+        """Return the longest time until so many further results are reported."""
+        return runs * max(self.period_s, self.timeout_s) + self.timeout_s + LAG_S
+
+
+def read_schedule(container: Object, probe: Probe) -> Schedule | None:
+    """Return the schedule of a probe, if the container has it."""
+    spec = get_mapping(container, f"{probe}Probe")
+    if not spec:
+        return None
+    return Schedule(
+        delay_s=spec.get("initialDelaySeconds") or 0,
+        period_s=spec.get("periodSeconds") or 10,
+        timeout_s=spec.get("timeoutSeconds") or 1,
+        threshold=spec.get("failureThreshold") or 3,
+        is_command="exec" in spec,
+    )
+
+
+class ProbeState(enum.Enum):
+    """Why a probe is not known to pass."""
+
+    FAILING = enum.auto()
+    UNCLEAR = enum.auto()
+    """It has failed, and its next result may be late or dropped."""
+    NOT_SEEN = enum.auto()
+    """It may not have run yet, or the kubelet has dropped its events."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class OpenProbe:
+    """A probe that the watch has not decided. A watch until ``decided_s``, a Unix time, would."""
+
+    probe: Probe
+    state: ProbeState
+    since_s: float
+    """When it last failed, or when it could first run."""
+    decided_s: float
+    starvation: Starvation | None = None
+    """The evidence that the node may have made it fail."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Life:
+    """When the running instance of a container started, when its pod became ready, and when the watch ended."""
+
+    started_s: float
+    ready_s: float | None
+    end_s: float
+    has_dropped_events: bool
+
+
+def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> list[OpenProbe]:
+    """Return the probes of a ready container that are not known to pass. ``events`` are the container's own.
+
+    For example, a liveness probe with a period of 10 s that last failed 25 s before the end has passed since.
+    """
+    found = []
+    if liveness := read_schedule(container, Probe.LIVENESS):
+        # A startup probe holds it back until about the time when the pod became ready.
+        held_s = (life.ready_s or life.end_s) if read_schedule(container, Probe.STARTUP) else 0
+        first_s = max(life.started_s + liveness.delay_s, held_s)
+        failed_s = _find_last_failure(Probe.LIVENESS, events, life.started_s, life)
+        if failed_s is None:
+            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.NOT_SEEN, first_s, life))
+        else:
+            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.FAILING, failed_s, life))
+    readiness = read_schedule(container, Probe.READINESS)
+    # Its failures are normal until it first passes.
+    if readiness and life.ready_s and (failed_s := _find_last_failure(Probe.READINESS, events, life.ready_s + 1, life)):
+        found.append(_judge(Probe.READINESS, readiness, ProbeState.FAILING, failed_s, life))
+    return [item for item in found if item]
+
+
+def _find_last_failure(probe: Probe, events: Sequence[Event], since_s: float, life: Life) -> float | None:
+    times = [event.time_s or life.end_s for event in events if event.kind is Kind.PROBE_FAILED and event.probe is probe]
+    return max((time_s for time_s in times if time_s >= since_s), default=None)
+
+
+def _judge(probe: Probe, schedule: Schedule, state: ProbeState, since_s: float, life: Life) -> OpenProbe | None:
+    """Return None if a failure after ``since_s`` would have shown: by its event, or else by the kubelet's reaction."""
+    runs = schedule.threshold if life.has_dropped_events else 1
+    if life.end_s > since_s + schedule.compute_time_s(runs):
+        return None
+    is_recent = life.end_s <= since_s + max(schedule.period_s, schedule.timeout_s) + LAG_S
+    if state is ProbeState.FAILING and not is_recent:
+        state = ProbeState.UNCLEAR
+    decided_s = since_s + schedule.compute_time_s(schedule.threshold)
+    return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s)
