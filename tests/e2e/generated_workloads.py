@@ -1,0 +1,98 @@
+"""Workloads from a seed: kinds, restart policies, init containers, sidecars, probes, hooks, deadlines and exits."""
+
+import random
+
+from tests.kubernetes.kept import IMAGE
+
+SERVE = "trap 'exit 0' TERM; httpd -f -p 8080 -h /etc & wait"
+IDLE = "trap 'exit 0' TERM; sleep 9999 & wait"
+FAILS_ONCE = "mkdir /state/once && exit 5; "
+OOM = "dd if=/dev/zero of=/dev/null bs=64M count=1"
+OPEN = {"tcpSocket": {"port": 8080}, "timeoutSeconds": 5}
+CLOSED = {"tcpSocket": {"port": 81}}
+SERVERS = ("Pod", "Deployment", "StatefulSet", "DaemonSet")
+
+
+def build_container(name, script, **fields):
+    command = ["sh", "-c", script] if script else ["/absent"]
+    mounts = [{"name": "state", "mountPath": "/state"}]
+    resources = {"requests": {"cpu": "50m", "memory": "32Mi"}, "limits": {"memory": "32Mi"}}
+    fixed = {"image": IMAGE, "imagePullPolicy": "Never", "volumeMounts": mounts, "resources": resources}
+    return {"name": name, "command": command, **fixed, **fields}
+
+
+def choose(rng, harmless, harmful, share=0.1):
+    """Most choices are harmless, so that about half of the workloads are healthy."""
+    return rng.choice(harmful if rng.random() < share else harmless)
+
+
+def build_server(rng):
+    script = choose(rng, [SERVE], ["sleep 3", "sleep 3; exit 4", FAILS_ONCE + SERVE, OOM, ""], 0.2)
+    probes = choose(
+        rng,
+        [
+            {},
+            {"readinessProbe": OPEN | {"periodSeconds": 2, "initialDelaySeconds": 4}},
+            {"livenessProbe": OPEN | {"periodSeconds": 5, "initialDelaySeconds": 5}},
+            {"livenessProbe": CLOSED | {"initialDelaySeconds": 600}},
+            {"startupProbe": OPEN | {"periodSeconds": 2, "failureThreshold": 30}, "livenessProbe": OPEN},
+        ],
+        [
+            {"readinessProbe": CLOSED | {"periodSeconds": 3}},
+            {"livenessProbe": CLOSED | {"periodSeconds": 3}},
+            # It kills only after the lab's watch.
+            {"livenessProbe": CLOSED | {"periodSeconds": 5, "failureThreshold": 9}},
+            {"startupProbe": CLOSED | {"periodSeconds": 3}},
+        ],
+        0.25,
+    )
+    return build_container("app", script, **probes)
+
+
+def build_task(rng):
+    script = choose(rng, ["sleep 3", "sleep 14"], ["exit 4", FAILS_ONCE + "true", OOM, ""], 0.25)
+    return build_container("app", script)
+
+
+def build_spec(rng, *, is_task):
+    app = build_task(rng) if is_task else build_server(rng)
+    if hook := choose(rng, [None, None, "true"], ["false"], 0.06):
+        # A task's hook could outlive its container.
+        if not is_task or hook == "false":
+            app["lifecycle"] = {"postStart": {"exec": {"command": [hook]}}}
+    spec = {"containers": [app], "initContainers": [], "volumes": [{"name": "state", "emptyDir": {}}]}
+    if script := choose(rng, [None, None, "true"], ["exit 2", IDLE]):
+        spec["initContainers"].append(build_container("setup", script))
+    if script := choose(rng, [None, None, IDLE], ["sleep 1; exit 6"], 0.05):
+        spec["initContainers"].append(build_container("sidecar", script, restartPolicy="Always"))
+    if rng.random() < 0.2:
+        spec["containers"].append(build_container("proxy", IDLE))
+    return spec | {"terminationGracePeriodSeconds": 2}
+
+
+def build_workload(rng, name):
+    kind = rng.choice([*SERVERS, "Deployment", "Pod", "Job", "Job", "Job", "CronJob"])
+    is_task = kind not in SERVERS or (kind == "Pod" and rng.random() < 0.4)
+    spec = build_spec(rng, is_task=is_task)
+    if is_task:
+        spec["restartPolicy"] = rng.choice(["Never", "OnFailure"])
+    metadata = {"name": name, "labels": {"app": name}}
+    if kind == "Pod":
+        if rng.random() < 0.15:
+            spec["activeDeadlineSeconds"] = 8
+        return {"apiVersion": "v1", "kind": kind, "metadata": metadata, "spec": spec}
+    template = {"metadata": {"labels": {"app": name}}, "spec": spec}
+    if kind in SERVERS:
+        fields = {"selector": {"matchLabels": {"app": name}}, "minReadySeconds": rng.choice([0, 0, 5])}
+        return {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": fields | {"template": template}}
+    job = {"template": template, "backoffLimit": rng.choice([0, 1, 2])}
+    if deadline_s := rng.choice([None, 300, 8]):
+        job["activeDeadlineSeconds"] = deadline_s
+    if kind == "CronJob":
+        job = {"schedule": "0 0 29 2 *", "jobTemplate": {"spec": job}}
+    return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": job}
+
+
+def generate(seed, count):
+    rng = random.Random(seed)
+    return {f"w{number}": build_workload(rng, f"w{number}") for number in range(1, count + 1)}

@@ -1,0 +1,113 @@
+"""`lab try --real-images` against an outside oracle: the same workloads under the controllers of a kept cluster.
+
+It needs an idle machine. LAB_TEST_SEED selects other workloads.
+"""
+
+import itertools
+import json
+import os
+import subprocess
+import sys
+import time
+
+import pytest
+
+from lab.core.model import combine_exit_codes
+from lab.manifest.expectations import read_expectations
+from lab.manifest.pods import make_pod_name
+from lab.results.store import Store
+from lab.stages.watch.outcome import Verdict, decide
+from lab.stages.watch.wording import describe_outcome
+from lab.tryout.rounds import parse_round
+from tests.conftest import NEWEST
+from tests.e2e.generated_workloads import generate
+from tests.engines import Engine
+from tests.kubernetes.kept import build_pod, keep_cluster
+from tests.manifest_helper import load_workloads
+
+pytestmark = pytest.mark.e2e
+
+WORKLOADS = generate(int(os.environ.get("LAB_TEST_SEED", "1")), 40)
+BATCH = 8
+WATCH_S = 25
+ORACLE_S = 75
+"""From the creation of a batch. The slowest probe kills 45 s after the start of its container."""
+
+
+def list_batches():
+    names = iter(WORKLOADS)
+    while batch := list(itertools.islice(names, BATCH)):
+        yield batch
+
+
+def ask_the_lab(names, folder, cache, artifacts):
+    """Return the verdict and the sentence for each workload."""
+    folder.mkdir()
+    manifest = folder / "workloads.json"
+    manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [WORKLOADS[name] for name in names]}))
+    flags = [f"--duration={WATCH_S}", f"--versions={NEWEST}", "--node-cpus=2", f"--results={folder / 'results'}"]
+    environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "COLUMNS": "80"}
+    argv = [sys.executable, "-m", "lab", "try", str(manifest), "--real-images", *flags]
+    result = subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=900)
+    print(result.stdout)
+    (attempt,) = Store(folder / "results").attempts(quick=True)
+    pods = parse_round(attempt.raw()).pods
+    answers = {}
+    codes = []
+    for workload in load_workloads(str(manifest)):
+        pod = pods[make_pod_name(workload)]
+        outcome = decide(pod, read_expectations(workload))
+        answers[workload.name] = (outcome, describe_outcome(pod, outcome))
+        codes.append(outcome.exit_code)
+    assert result.returncode == combine_exit_codes(codes), result.stderr
+    return answers
+
+
+def ask_the_cluster(names, cluster):
+    """Return whether the news about each workload is good."""
+    cluster.apply(*(WORKLOADS[name] for name in names))
+    for name in names:
+        if WORKLOADS[name]["kind"] == "CronJob":
+            cluster.kubectl("create", "job", name, f"--from=cronjob/{name}")
+    time.sleep(ORACLE_S)
+    objects = json.loads(cluster.kubectl("get", "pods,jobs", "-o", "json"))["items"]
+    news = {name: is_good(name, objects, cluster) for name in names}
+    cluster.kubectl("delete", "pods,jobs,cronjobs,deployments,statefulsets,daemonsets", "--all")
+    return news
+
+
+def is_good(name, objects, cluster):
+    pods = [obj for obj in objects if obj["kind"] == "Pod" and obj["metadata"]["labels"]["app"] == name]
+    for pod in pods:
+        statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
+        if any(status["restartCount"] for status in statuses):
+            return False
+    kind = WORKLOADS[name]["kind"]
+    if kind == "Pod":
+        return pods[0]["status"]["phase"] == "Succeeded" or has_condition(pods[0], "Ready")
+    if kind in ("Job", "CronJob"):
+        (job,) = [obj for obj in objects if obj["kind"] == "Job" and obj["metadata"]["name"] == name]
+        return has_condition(job, "Complete")
+    return cluster.try_kubectl("rollout", "status", f"{kind}/{name}", "--timeout=2s").returncode == 0
+
+
+def has_condition(obj, name):
+    return any(item["type"] == name and item["status"] == "True" for item in obj["status"].get("conditions", ()))
+
+
+def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
+    answers = {}
+    for batch in list_batches():
+        answers |= ask_the_lab(batch, tmp_path / batch[0], cache, artifacts)
+    (tmp_path / "idle.json").write_text(json.dumps(build_pod("idle")))
+    news = {}
+    with keep_cluster(Engine(), cache, artifacts, str(tmp_path / "idle.json"), "--node-cpus=2") as cluster:
+        for batch in list_batches():
+            news |= ask_the_cluster(batch, cluster)
+
+    for name, (outcome, sentence) in answers.items():
+        print(name, WORKLOADS[name]["kind"], "good" if news[name] else "bad", outcome.verdict.name, sentence)
+    decided = {name: outcome for name, (outcome, _) in answers.items() if outcome.verdict is not Verdict.UNKNOWN}
+    assert [name for name, outcome in decided.items() if outcome.is_good != news[name]] == []
+    assert len(decided) >= 0.9 * len(WORKLOADS)
+    assert 8 <= sum(news.values()) <= 32
