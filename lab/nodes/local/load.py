@@ -53,13 +53,13 @@ def find_busiest(seconds: float = 1.0) -> BusyProcess | None:
     import psutil
 
     own = {os.getpid(), *(child.pid for child in psutil.Process().children(recursive=True))}
-    before_s = _read_cpu_seconds()
+    before_s, _ = _read_processes()
     time.sleep(seconds)
-    used_s = _read_cpu_seconds() - before_s
-    for (pid, name), cpu_s in used_s.most_common():
+    after_s, names = _read_processes()
+    for pid, cpu_s in (after_s - before_s).most_common():
         cores = cpu_s / seconds
         if cores >= LEAST_NAMED_CORES and pid not in own and _shares_cpus(pid):
-            return BusyProcess(name, pid, cores)
+            return BusyProcess(names[pid], pid, cores)
     return None
 
 
@@ -70,14 +70,17 @@ def describe_busiest(process: BusyProcess | None) -> str:
     return f"the busiest process is {printable(process.name)} (PID {process.pid}, {process.cores:.1f} cores)"
 
 
-def _read_cpu_seconds() -> Counter[tuple[int, str]]:
+def _read_processes() -> tuple[Counter[int], dict[int, str]]:
+    """Return the CPU seconds and the names by PID. A name can change, as that of a kernel worker does."""
     import psutil
 
-    seconds: Counter[tuple[int, str]] = Counter()
+    seconds: Counter[int] = Counter()
+    names = {}
     for process in psutil.process_iter(["name", "cpu_times"]):
         if times := process.info["cpu_times"]:
-            seconds[process.pid, process.info["name"] or "?"] = times.user + times.system
-    return seconds
+            seconds[process.pid] = times.user + times.system
+            names[process.pid] = process.info["name"] or "?"
+    return seconds, names
 
 
 def _shares_cpus(pid: int) -> bool:

@@ -5,6 +5,7 @@ import subprocess
 import sys
 import time
 from contextlib import contextmanager
+from unittest.mock import Mock
 
 import pytest
 
@@ -47,10 +48,23 @@ def test_a_group_that_has_exited_has_no_times():
 def test_the_busiest_process_is_none_of_the_labs_own(monkeypatch):
     with run_group("sleep 600") as own:
         other = os.getppid()
-        readings = iter([{}, {(own.pid, "node"): 2.0, (other, "fire\x1bfox"): 0.9, (1, "init"): 0.1}])
-        monkeypatch.setattr(load, "_read_cpu_seconds", lambda: load.Counter(next(readings)))
+        names = {own.pid: "node", other: "fire\x1bfox", 1: "init"}
+        readings = iter([{}, {1: 0.1, own.pid: 2.0, other: 0.9}])
+        monkeypatch.setattr(load, "_read_processes", lambda: (load.Counter(next(readings)), names))
         monkeypatch.setattr(time, "sleep", lambda seconds: None)
         clause = load.describe_busiest(load.find_busiest())
 
     assert clause.endswith(f"fox (PID {other}, 0.9 cores)")
     assert "\x1b" not in clause
+
+
+def test_a_process_that_changes_its_name_is_not_charged_for_its_whole_life(monkeypatch):
+    def build(pid, name, cpu_s):
+        return Mock(pid=pid, info={"name": name, "cpu_times": Mock(user=cpu_s, system=0)})
+
+    before = [build(-1, "kworker/0:0-events", 90), build(-2, "sh", 1)]
+    after = [build(-1, "kworker/0:0-flush", 90), build(-2, "sh", 2)]
+    monkeypatch.setattr("psutil.process_iter", Mock(side_effect=[before, after]))
+    monkeypatch.setattr(load, "_shares_cpus", lambda pid: True)
+
+    assert load.find_busiest(0.01).name == "sh"
