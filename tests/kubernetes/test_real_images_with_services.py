@@ -103,11 +103,11 @@ def cluster(engine, cache, artifacts):
 def test_every_pod_works_as_on_an_ordinary_node(cluster):
     cluster.wait_ready("pod/web-2")
     assert cluster.kubectl("logs", "web-2", "-c", "wait").endswith("rows\n")
+    assert cluster.kubectl("logs", "orphans-3") == "processes=2 first=pause\n"
     for text in (
         "StatefulSet db: ready.",
         "Pod orphans: completed.",
         "Pod own-users: completed.",
-        "processes=2 first=pause",
     ):
         assert text in cluster.output
     assert "with the Services of the input" in cluster.output

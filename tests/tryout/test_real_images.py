@@ -47,7 +47,7 @@ def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, ca
     results = tmp_path / "results"
     flags = [f"--image-archive=lab.local/shell:1={image}", f"--results={results}", f"--artifacts={artifacts}"]
 
-    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=20", "--versions", NEWEST, *flags])
+    code = main(["try", MANIFEST, STOCK_PODS, "--real-images", "--duration=20", "--versions", NEWEST, "-v", *flags])
 
     output = " ".join(capsys.readouterr().out.split())
     assert code == 1
