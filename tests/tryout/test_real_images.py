@@ -41,7 +41,9 @@ def test_a_version_that_alone_had_no_services_is_named(has_services):
 
 
 @pytest.mark.alone
-def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys):
+def test_a_real_node_runs_the_images(cache, artifacts, tmp_path, monkeypatch, capsys, caplog):
+    # This restores the level that --verbose sets.
+    caplog.set_level("ERROR", "lab")
     monkeypatch.setenv("LAB_CACHE", str(cache))
     image = build_shell_image(tmp_path / "shell.tar")
     results = tmp_path / "results"
