@@ -90,10 +90,10 @@ def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> 
         held_s = (life.ready_s or life.end_s) if read_schedule(container, Probe.STARTUP) else 0
         first_s = max(life.started_s + liveness.delay_s, held_s)
         failed_s = _find_last_failure(Probe.LIVENESS, events, life.started_s, life)
-        if failed_s is None:
-            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.NOT_SEEN, first_s, life))
-        else:
+        if failed_s is not None:
             found.append(_judge(Probe.LIVENESS, liveness, ProbeState.FAILING, failed_s, life))
+        elif not any(event.kind is Kind.PROBE_ERROR and event.probe is Probe.LIVENESS for event in events):
+            found.append(_judge(Probe.LIVENESS, liveness, ProbeState.NOT_SEEN, first_s, life))
     readiness = read_schedule(container, Probe.READINESS)
     # Its failures are normal until it first passes.
     if readiness and life.ready_s and (failed_s := _find_last_failure(Probe.READINESS, events, life.ready_s + 1, life)):

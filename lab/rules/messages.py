@@ -24,5 +24,7 @@ MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")
 
 _PATTERNS = [pattern.pattern for pattern in (PROBE_FAILURE, PROBE_KILL, CONTAINER_ENDED, RESIZE_ERROR)]
 _SYSCTL_WORDS = ("open sysctl ", " file: ", "no such file")
-_TEXTS = [re.escape(text) for text in (*_SYSCTL_WORDS, COMBINED, REJECTED, KILLED_AT_START, *RUNTIME_FAULTS)]
+_TEXTS = [
+    re.escape(text) for text in (*_SYSCTL_WORDS, "rpc error: ", COMBINED, REJECTED, KILLED_AT_START, *RUNTIME_FAULTS)
+]
 FIXED_WORDS = re.compile("|".join([*_PATTERNS, *_TEXTS]))

@@ -112,6 +112,11 @@ class Outcome:
         return self.verdict in (Verdict.READY, Verdict.COMPLETED)
 
     @property
+    def is_plain(self) -> bool:
+        """Whether it is good without any reservation."""
+        return self.is_good and not self.reservations
+
+    @property
     def exit_code(self) -> int:
         """That of `lab try --real-images` for this pod alone."""
         if self.verdict is Verdict.FAILED:

@@ -120,7 +120,7 @@ def _describe_answer(answer: Answer) -> str:
         text += ", but it started before all other pods were ready"
     if not answer.doubts:
         return text
-    joint = "but" if outcome.is_good and not outcome.reservations else "and"
+    joint = "but" if outcome.is_plain else "and"
     return f"{text}, {joint} {'; '.join(answer.doubts)}"
 
 
@@ -155,7 +155,10 @@ def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
 def _iter_advice(answer: Answer) -> Iterator[str]:
     findings = (*answer.outcome.findings, *answer.outcome.reservations)
     for finding in findings:
-        if finding.starvation:
+        if finding.starvation and answer.pod.starvation:
+            # A note above the table has the figures of the whole watch.
+            yield "Measure again."
+        elif finding.starvation:
             yield f"{_capitalize(finding.starvation.describe_figures())}; {finding.starvation.advise()}."
         elif finding.cause is Cause.OOM_KILL:
             yield from _iter_oom_advice(answer, finding)

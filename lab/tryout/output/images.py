@@ -11,6 +11,7 @@ from lab.core.texts import printable
 from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
@@ -96,13 +97,14 @@ def _list_remarks(answer: Answer) -> list[str]:
     """What a healthy pod reported during its start is a detail. The table repeats why a pod does not run."""
     pod = answer.pod
     remarks = list(pod.node_sized_variables)
-    if console.is_verbose() or answer.outcome.reservations or not answer.outcome.is_good:
+    if console.is_verbose() or not answer.outcome.is_plain:
         repeated = [printable(pod.problem), pod.delay.explain() if pod.delay else ""]
         remarks += [text for text in stage.list_remarks(pod) if text not in repeated]
     for name, container in pod.containers.items():
         if len(set(stage.list_exit_causes(container))) > 1 and not console.is_verbose():
             remarks.append(f"{name} was restarted after: {cells.format_causes(container)}")
-    if pod.shutdown:
+    is_reported = any(container.find(Kind.PROBE_ERROR) for container in pod.containers.values())
+    if pod.shutdown and not is_reported:
         remarks += [f"during the shutdown: {message}" for message in pod.shutdown.probe_errors]
     return remarks
 

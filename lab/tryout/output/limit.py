@@ -18,6 +18,7 @@ from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
+from lab.stages.watch.outcome import decide
 from lab.stages.watch.stage import list_remarks
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
@@ -48,10 +49,12 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         console.show(f"\n{printable(titles[name])}", "bold")
         show_caveats(workload)
         last = max(len(item.trials) for item in _select_searches(search, name).values()) - 1
-        remarks = list_remarks(search.rounds[last].pods[name]) + conditions.list_remarks(workload, admissions.get(name))
+        pod = search.rounds[last].pods[name]
+        remarks = list_remarks(pod) if console.is_verbose() or not decide(pod).is_plain else []
+        remarks += conditions.list_remarks(workload, admissions.get(name))
         for watch in search.rounds:
             remarks += watch.pods[name].jvm_kills
-        remarks += search.rounds[last].pods[name].node_sized_variables
+        remarks += pod.node_sized_variables
         for remark in dict.fromkeys(remarks):
             console.show(printable(remark), "yellow")
         _show_rounds(search, name)
