@@ -10,9 +10,12 @@ from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in
 
 DEFAULT_BACKOFF_LIMIT = 6
 DEFAULT_PROGRESS_DEADLINE_S = 600
-_BORROWED_FIELDS = ("minReadySeconds", "progressDeadlineSeconds", "activeDeadlineSeconds", "suspend", "paused")
-"""Custom workloads, such as an Argo Rollout, have these too, but the lab does not know their controllers."""
 _POLICIES = ("podFailurePolicy", "successPolicy", "backoffLimitPerIndex", "maxFailedIndexes")
+_BORROWED_FIELDS = (
+    *("minReadySeconds", "progressDeadlineSeconds", "activeDeadlineSeconds", "suspend", "paused"),
+    *("backoffLimit", "completions", "parallelism", *_POLICIES),
+)
+"""Custom workloads, such as an Argo Rollout, have these too, but the lab does not know their controllers."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,16 +46,15 @@ def read_expectations(workload: Workload) -> Expectations:
     spec = get_mapping(workload.owner, "spec")
     if spec is workload.spec:
         return Expectations(is_hook=is_hook)
+    unapplied = ["replicas"] if spec.get("replicas") == 0 else []
     if not is_built_in(workload.owner):
-        return Expectations(unapplied=tuple(key for key in _BORROWED_FIELDS if spec.get(key)))
-    unapplied = [key for key in ("suspend", "paused") if spec.get(key) is True]
+        return Expectations(unapplied=(*unapplied, *filter(spec.get, _BORROWED_FIELDS)))
+    unapplied += [key for key in ("suspend", "paused") if spec.get(key) is True]
     if workload.kind == "CronJob":
         job = get_mapping(get_mapping(spec, "jobTemplate"), "spec")
         return _read_job(job, unapplied, is_hook=False)
     if workload.kind == "Job":
         return _read_job(spec, unapplied, is_hook=is_hook)
-    if spec.get("replicas") == 0:
-        unapplied.append("replicas")
     deadline_s = _get_count(spec, "progressDeadlineSeconds", DEFAULT_PROGRESS_DEADLINE_S)
     return Expectations(
         deadline_s=deadline_s if workload.kind == "Deployment" else None,

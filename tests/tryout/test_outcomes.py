@@ -15,7 +15,8 @@ from lab.stages.watch import stage
 from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
-from lab.tryout.output import images
+from lab.tryout.limits.trials import Target, read_trial
+from lab.tryout.output import answer, images
 from lab.tryout.rounds import parse_round
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -228,6 +229,23 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
         "app v1",
         "app v2",
     ]
+
+
+def test_the_templates_of_one_object_have_distinct_titles():
+    twins = [WORKLOADS["used"], replace(WORKLOADS["used"], number=99)]
+    assert len(set(answer._choose_titles(twins).values())) == 2
+
+
+def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_in_doubt():
+    assert list_causes(judge("migrate", deadline_s=300, turns=99)) == [Cause.KEPT_RUNNING]
+
+
+def test_a_failing_probe_is_no_survival_beside_a_failed_container():
+    name = make_pod_name(WORKLOADS["wrong-port"])
+    pod = read_pod("wrong-port")
+    both = replace(pod, containers={"other": read_pod("tools").containers["app"], **pod.containers})
+    trial = read_trial(replace(WATCH, pods={name: both}), Target(name, "app"), has_pod_limit=False)
+    assert not trial.outcome.is_survival
 
 
 def test_a_peak_is_never_below_a_sample():

@@ -120,7 +120,7 @@ def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
     """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
     conditions: set[str] = set()
     for step in recorded.read_steps(attempt):
-        conditions.update(str(step.get(key)) for key in ("wait", "until"))
+        conditions.update(str(step.get(key)) for key in ("after", "wait", "until"))
     if not any(condition.endswith(f" {state}") for condition in conditions):
         return []
     statuses: list[ContainerStatus] = []

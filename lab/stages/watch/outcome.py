@@ -143,11 +143,13 @@ def _find_verdict(pod: WatchedPod, expected: Expectations) -> Outcome:
             return _cannot_tell(Finding(Cause.STARVED, name, starvation=container.delay))
     if pod.problem:
         return Outcome(Verdict.NOT_READY if pod.is_problem_own else Verdict.UNKNOWN, (Finding(Cause.OBSTACLE),))
-    if verdict := _check_signals(pod) or _check_deadline(pod, expected):
-        return verdict
-    if _has_completed(pod):
-        return Outcome(Verdict.COMPLETED)
-    return _check_containers(pod, expected) or _check_probes(pod) or _check_readiness(pod, expected)
+    if killing := _check_signals(pod):
+        return killing
+    outcome = Outcome(Verdict.COMPLETED)
+    if not _has_completed(pod):
+        outcome = _check_containers(pod, expected) or _check_probes(pod) or _check_readiness(pod, expected)
+    overrun = _check_deadline(pod, expected)
+    return overrun if overrun and overrun.verdict <= outcome.verdict else outcome
 
 
 def _cannot_tell(finding: Finding) -> Outcome:
@@ -206,8 +208,10 @@ def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
 
 def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Finding]:
     """See ``pastBackoffLimitOnFailure`` and ``exceedsBackoffLimit`` in pkg/controller/job/job_controller.go."""
-    if expected.is_job and (overrun := _check_deadline(pod, expected)):
-        yield from overrun.findings
+    overrun = _check_deadline(pod, expected) if expected.is_job else None
+    if overrun:
+        if overrun.verdict is Verdict.FAILED:
+            yield from overrun.findings
         return
     limit = expected.backoff_limit
     if limit is None or pod.status is None:

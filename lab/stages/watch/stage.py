@@ -10,7 +10,6 @@ from lab.core.texts import printable
 from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.events import Hook, Probe
-from lab.observe.probes import ProbeState
 from lab.observe.timeline import Kind
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
@@ -116,8 +115,7 @@ def list_remarks(pod: WatchedPod) -> list[str]:
 def _was_late(pod: WatchedPod, container: WatchedContainer) -> bool:
     """Return whether a container has recovered from the failed probes of a starved watch."""
     was_starved = pod.starvation or pod.slow_start
-    still_fails = any(item.state is ProbeState.FAILING and not item.starvation for item in container.open_probes)
-    return bool(was_starved and container.ready) and not container.has_failed and not still_fails
+    return bool(was_starved and container.ready) and not container.has_failed and not container.has_failing_probe
 
 
 def _was_killed_while_starting(pod: WatchedPod, container: WatchedContainer) -> bool:

@@ -12,7 +12,6 @@ from lab.observe.timeline import Kind
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
-from lab.stages.watch.outcome import Cause, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.tryout.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.tryout.rounds import POD_LEVEL, Round
@@ -137,16 +136,12 @@ def _is_healthy(watch: Round, pod_name: str, name: str) -> bool:
     if container.has_failed or (pod.status and pod.status.reason):
         return False
     if container.exit_code is None:
-        return bool(container.ready) and not pod.problem and not _is_about_to_fail(pod, name)
+        is_stopped = container.was_signalled and container.kind != SIDECAR
+        return bool(container.ready) and not (pod.problem or is_stopped or container.has_failing_probe)
     if container.kind == SIDECAR:
         regular = [item for item in pod.containers.values() if item.kind == REGULAR_CONTAINER]
         return all(item.exit_code is not None for item in regular)
     return container.kind == INIT or is_meant_to_complete(watch, pod_name)
-
-
-def _is_about_to_fail(pod: WatchedPod, name: str) -> bool:
-    causes = {finding.cause for finding in decide(pod).findings if finding.container == name}
-    return not causes.isdisjoint({Cause.FAILING_PROBE, Cause.BEING_KILLED})
 
 
 def is_meant_to_complete(watch: Round, pod: str) -> bool:

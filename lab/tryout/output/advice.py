@@ -24,12 +24,12 @@ LEAST_VOLUME_SHARE = 0.1
 FAR_BELOW = 0.5
 LEAST_SHORTFALL_MIB = 16
 """A memory request is far below the usage if it is less than this share of it, and short by this much."""
+KEEP_RUNNING = "Its program has to keep running; one that ends belongs in a Job or an init container."
 _REMEDIES = {
     Cause.PROBE_KILL: "Check the probe, or give it more time.",
     Cause.HOOK_KILL: "Check the hook's command.",
     Cause.START_ERROR: "Check its command.",
-    Cause.RESTART: "Its program has to keep running; one that ends belongs in a Job or an init container.",
-    Cause.COMING_RESTART: "Its program has to keep running; one that ends belongs in a Job or an init container.",
+    Cause.COMING_RESTART: KEEP_RUNNING,
     Cause.BEING_KILLED: "A longer --duration shows how it ends.",
     Cause.DEADLINE: "Raise the deadline.",
     Cause.STILL_INITIALIZING: "If it is only slow, use a longer --duration.",
@@ -168,6 +168,9 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
             return
         elif finding.cause is Cause.ERROR_EXIT:
             yield _advise_on_exit(answer.pod, answer.pod.containers[finding.container])
+        elif finding.cause is Cause.RESTART:
+            container = answer.pod.containers[finding.container]
+            yield KEEP_RUNNING if container.restart_policy == "Always" else "An earlier instance had failed."
         elif finding.cause in _REMEDIES:
             yield _REMEDIES[finding.cause]
     if needed_s := max((finding.needed_s or 0 for finding in findings if not finding.starvation), default=0):

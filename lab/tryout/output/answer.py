@@ -35,7 +35,7 @@ def show_unfinished_search(workloads: Sequence[Workload], plan: Plan, lab: Lab, 
 
 
 def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
-    """Return a title by pod name. Workloads with the same kind and name get their location and namespace."""
+    """Return a distinct title by pod name. Workloads with the same kind and name get their location."""
     counts = Counter(workload.title for workload in workloads)
     titles = {}
     for workload in workloads:
@@ -46,4 +46,10 @@ def _choose_titles(workloads: Sequence[Workload]) -> dict[str, str]:
         else:
             title = workload.origin
         titles[make_pod_name(workload)] = title
+    # One object can have several pod templates.
+    repeated = Counter(titles.values())
+    for workload in workloads:
+        name = make_pod_name(workload)
+        if repeated[titles[name]] > 1:
+            titles[name] += f", pod {workload.number}"
     return titles

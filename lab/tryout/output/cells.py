@@ -57,7 +57,7 @@ class Measurement:
 
 
 def differ(cells: Sequence[Measurement]) -> bool:
-    """Return whether the cells of several versions differ. A few seconds or MiB, or a fifth, are noise."""
+    """Return whether the cells of several versions differ. A few seconds, MiB or percent, or a fifth, are noise."""
     if len({cell.exact for cell in cells}) > 1:
         return True
     values = [cell.value for cell in cells if cell.value is not None]
@@ -77,7 +77,7 @@ def build_row(watch: Round, pod_name: str, name: str, outcome: Outcome) -> list[
         label,
         ready,
         _compare_peak(watch.read_usage(pod_name, name)),
-        Measurement(_compare_cpu(container, requests.get("cpu"))),
+        _compare_cpu(container, requests.get("cpu")),
         # A crash loop reaches another count in every run.
         Measurement(str(container.restarts), bool(container.restarts)),
         _measure_stop(pod, name),
@@ -117,10 +117,11 @@ def _compare_peak(usage: Usage) -> Measurement:
     return Measurement(f"{bound}{peak}/{limit}", usage.limit_mib, usage.peak_mib)
 
 
-def _compare_cpu(container: WatchedContainer, request: str | None) -> str:
+def _compare_cpu(container: WatchedContainer, request: str | None) -> Measurement:
     requested = f"{float(parse_quantity(request) * 1000):.0f}m" if request else "-"
     used = NOT_MEASURED if container.cores is None else f"{container.cores * 1000:.0f}m"
-    return f"{used}/{requested}"
+    percent = None if container.cores is None else 100 * container.cores
+    return Measurement(f"{used}/{requested}", requested, percent)
 
 
 def _measure_stop(pod: WatchedPod, name: str) -> Measurement:

@@ -176,7 +176,9 @@ def _list_notes(
         sentences.append(f"Containers that still ran after {watched[0].duration_s:g} s may fail later.")
     *others, last = rounds
     if others:
-        sentences.append(f"A row without a version is that of {last}, and {' and '.join(others)} did not differ.")
+        sentences.append(
+            f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
+        )
     notes = [Line(" ".join(sentences), "dim")]
     idle = [section.title for section in sections if rounds[last].list_idle(section.answers[last].name)]
     if idle:
