@@ -62,7 +62,7 @@ def test_live_report_agrees_with_the_kubelet(kubernetes, node_with, monkeypatch,
         kubectl.apply(build_pod("under", 20, requests={"memory": "400Mi"}))
         kubectl.apply(build_pod("resized", 40, requests={"memory": "8Mi"}, limits={"cpu": "500m", "memory": "1Gi"}))
         run("create rolebinding viewer --clusterrole=view --user=viewer")
-        run("create clusterrole operator --verb=get,list --resource=pods,limitranges,nodes,nodes/proxy")
+        run("create clusterrole operator --verb=get,list --resource=pods,limitranges,events,nodes,nodes/proxy")
         run("create clusterrolebinding operator --clusterrole=operator --user=operator")
         wait_for_condition(kubectl, "Ready", "pods", "--all")
         patch = '{"spec":{"containers":[{"name":"app","resources":{"requests":{"memory":"400Mi"}}}]}}'
@@ -76,7 +76,8 @@ def test_live_report_agrees_with_the_kubelet(kubernetes, node_with, monkeypatch,
         header = f"Authorization: Bearer {run('create token default')}"
         curl = Command(argv=("curl", "-sk", "-H", "@-", f"{KUBELET_URL}/healthz"), stdin=header)
         assert node.host.run(curl).stdout == "Unauthorized"
-        assert [gap["permission"] for gap in explain("viewer")["missing"]] == ["get nodes", "get nodes/proxy"]
+        permissions = [gap["permission"] for gap in explain("viewer")["missing"]]
+        assert permissions == ["get nodes", "list events in all namespaces", "get nodes/proxy"]
 
         report = wait_until(
             "steady working sets and CPU counters", probe_usage, Deadline.after(PATIENCE_S), interval_s=2
