@@ -18,7 +18,8 @@ from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.observe.traffic import Traffic, is_idle, parse_traffic
 from lab.stages.common.context import StageContext
-from lab.stages.watch.observation import Usage, WatchedPod, parse
+from lab.stages.watch.observation import Usage, WatchedPod
+from lab.stages.watch.parser import parse
 
 SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"

@@ -16,7 +16,8 @@ from lab.stages.common.contention import summarize_load
 from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
 from lab.stages.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
-from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod, parse
+from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
+from lab.stages.watch.parser import parse
 from lab.stages.watch.values import POD, POD_TITLE, RECORD
 from lab.stages.watch.wording import describe_outcome, format_memory
 

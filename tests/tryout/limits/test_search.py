@@ -12,7 +12,7 @@ import yaml
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.walk import Walker
-from lab.stages.watch.observation import parse
+from lab.stages.watch.parser import parse
 from lab.tryout.limits.choice import TrialOutcome
 from lab.tryout.limits.resources import apply_changes, list_changes
 from lab.tryout.limits.search import Search

@@ -9,8 +9,8 @@ import yaml
 from lab.core.model import Interrupted
 from lab.manifest.pods import make_pod_name
 from lab.observe.starvation import Cause, Starvation
-from lab.stages.watch import observation
-from lab.stages.watch.observation import parse
+from lab.stages.watch import parser
+from lab.stages.watch.parser import parse
 from lab.tryout.limits import trials
 from lab.tryout.limits.search import MOST_ROUNDS
 from lab.tryout.limits.state import Standing
@@ -465,7 +465,7 @@ def starved_if_unready(monkeypatch):
     def find_delays(listed, *_):
         return {item.name: starvation for item in listed.containers if item.status.is_running and not item.status.ready}
 
-    monkeypatch.setattr(observation, "find_delays", find_delays)
+    monkeypatch.setattr(parser, "find_delays", find_delays)
 
 
 def test_a_round_on_a_starved_node_is_repeated_with_the_same_limit(answer, starved_if_unready):
