@@ -66,7 +66,8 @@ def _describe_absent_kills(report: LiveReport, workload: Workload) -> str:
         return "No OOM kill in the kubelet's counters or the pod's status, but they miss a process that the node kills."
     return (
         "No OOM kill in the kubelet's counters, which restart with a container or the kubelet, or in the pod's status, "
-        "which keeps only each container's last termination. The node has no recent SystemOOM event."
+        "which keeps only each container's last termination. The node has no SystemOOM event since the pod's start, "
+        "but events expire, by default after an hour."
     )
 
 

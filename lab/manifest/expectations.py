@@ -11,10 +11,15 @@ from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in
 DEFAULT_BACKOFF_LIMIT = 6
 DEFAULT_PROGRESS_DEADLINE_S = 600
 _POLICIES = ("podFailurePolicy", "successPolicy", "backoffLimitPerIndex", "maxFailedIndexes")
-_BORROWED_FIELDS = (
-    *("minReadySeconds", "progressDeadlineSeconds", "activeDeadlineSeconds", "suspend", "paused"),
-    *("backoffLimit", "completions", "parallelism", *_POLICIES),
+_NUMBERS = (
+    "minReadySeconds",
+    "progressDeadlineSeconds",
+    "activeDeadlineSeconds",
+    "backoffLimit",
+    "completions",
+    "parallelism",
 )
+_BORROWED_FIELDS = (*_NUMBERS, "suspend", "paused", *_POLICIES)
 """Custom workloads, such as an Argo Rollout, have these too, but the lab does not know their controllers."""
 
 
@@ -41,14 +46,15 @@ class Expectations:
 
 
 def read_expectations(workload: Workload) -> Expectations:
-    """Read the fields around a pod template. A malformed one counts as absent."""
+    """Read the fields around a pod template. A malformed number is named as not applied."""
     is_hook = bool(find_install_hook(workload))
     spec = get_mapping(workload.owner, "spec")
     if spec is workload.spec:
         return Expectations(is_hook=is_hook)
     unapplied = ["replicas"] if spec.get("replicas") == 0 else []
     if not is_built_in(workload.owner):
-        return Expectations(unapplied=(*unapplied, *filter(spec.get, _BORROWED_FIELDS)))
+        unapplied += [key for key in _BORROWED_FIELDS if spec.get(key) is not None and spec[key] is not False]
+        return Expectations(is_hook=is_hook, unapplied=tuple(unapplied))
     unapplied += [key for key in ("suspend", "paused") if spec.get(key) is True]
     if workload.kind == "CronJob":
         job = get_mapping(get_mapping(spec, "jobTemplate"), "spec")
@@ -59,7 +65,7 @@ def read_expectations(workload: Workload) -> Expectations:
     return Expectations(
         deadline_s=deadline_s if workload.kind == "Deployment" else None,
         min_ready_s=_get_count(spec, "minReadySeconds", 0),
-        unapplied=tuple(unapplied),
+        unapplied=(*unapplied, *_list_malformed(spec)),
     )
 
 
@@ -72,7 +78,7 @@ def _read_job(job: Object, outer: list[str], *, is_hook: bool) -> Expectations:
         "completions": completions != 1,
         "parallelism": parallelism != 1,
     }
-    unapplied = [*outer, *(key for key, applies in is_unusual.items() if applies), *policies]
+    unapplied = [*outer, *(key for key, applies in is_unusual.items() if applies), *policies, *_list_malformed(job)]
     has_deadline = type(job.get("activeDeadlineSeconds")) is int
     return Expectations(
         is_job=True,
@@ -82,6 +88,10 @@ def _read_job(job: Object, outer: list[str], *, is_hook: bool) -> Expectations:
         backoff_limit=None if policies else _get_count(job, "backoffLimit", DEFAULT_BACKOFF_LIMIT),
         unapplied=tuple(dict.fromkeys(unapplied)),
     )
+
+
+def _list_malformed(spec: Object) -> list[str]:
+    return [key for key in _NUMBERS if spec.get(key) is not None and type(spec[key]) is not int]
 
 
 def _get_count(spec: Object, key: str, default: int) -> int:

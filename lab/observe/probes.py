@@ -53,7 +53,9 @@ class ProbeState(enum.Enum):
     UNCLEAR = enum.auto()
     """It has failed, and its next result may be late or dropped."""
     NOT_SEEN = enum.auto()
-    """It may not have run yet, or the kubelet has dropped its events."""
+    """It may not have run yet."""
+    UNREPORTED = enum.auto()
+    """It has run, but the kubelet would have dropped the event of a failure."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -114,5 +116,7 @@ def _judge(probe: Probe, schedule: Schedule, state: ProbeState, since_s: float, 
     is_recent = life.end_s <= since_s + max(schedule.period_s, schedule.timeout_s) + LAG_S
     if state is ProbeState.FAILING and not is_recent:
         state = ProbeState.UNCLEAR
+    if state is ProbeState.NOT_SEEN and life.end_s > since_s + schedule.compute_time_s(1):
+        state = ProbeState.UNREPORTED
     decided_s = since_s + schedule.compute_time_s(schedule.threshold)
     return OpenProbe(probe=probe, state=state, since_s=since_s, decided_s=decided_s)

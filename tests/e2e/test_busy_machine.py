@@ -60,7 +60,14 @@ def test_no_healthy_server_is_blamed_beside_busy_loops(try_pods, busy_loops):
 
     assert code in (0, 3)
     assert "the node was starved" in output
-    for blame in ("was killed after", "never became ready", "never started", "did not exit"):
+    for blame in (
+        "was killed after",
+        "never became ready",
+        "never started",
+        "did not exit",
+        "is failing",
+        "being killed",
+    ):
         assert blame not in output
 
 

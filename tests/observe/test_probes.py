@@ -48,3 +48,7 @@ def test_silence_is_no_success_once_the_kubelet_drops_events():
     assert judge(container, {Probe.LIVENESS: 22}, end_s=60) == []
     assert judge(container, {Probe.LIVENESS: 22}, end_s=60, has_dropped_events=True)[0][1] is ProbeState.UNCLEAR
     assert judge(container, {Probe.LIVENESS: 22}, end_s=130, has_dropped_events=True) == []
+
+
+def test_a_probe_whose_events_are_dropped_is_not_said_to_wait_for_its_first_run():
+    assert judge(with_probe("liveness"), has_dropped_events=True) == [(Probe.LIVENESS, ProbeState.UNREPORTED)]

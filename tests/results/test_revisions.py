@@ -177,10 +177,11 @@ EXITED = {"terminated": {"reason": "Error", "exitCode": 1}}
         ("Running", {}, []),
     ],
 )
-def test_an_earlier_attempt_is_set_apart_if_its_wait_could_differ(make_lab, tmp_path, state, last_state, expected):
+@pytest.mark.parametrize("key", ["until", "after"])
+def test_an_earlier_attempt_is_set_apart_if_its_wait_could_differ(make_lab, tmp_path, key, state, last_state, expected):
     pod = write_pod(tmp_path)
     container = {"name": "app", "restartCount": 1, "state": {"waiting": {}}, "lastState": last_state}
-    lab = make_lab(f'{START}until = "pod web {state}"\n')
+    lab = make_lab(f'{START}{key} = "pod web {state}"\n')
     pods = {"items": [pod | {"status": {"containerStatuses": [container]}}]}
     raw = {"plan.json": json.dumps({"steps": lab.experiment.step_tables}), "1-pods.json": json.dumps(pods)}
     old = measure(lab, OLD, stage=STEPS, raw=raw, extra={REVISION: 5})

@@ -16,7 +16,7 @@ from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.limits.trials import Target, read_trial
-from lab.tryout.output import answer, images
+from lab.tryout.output import advice, answer, images
 from lab.tryout.rounds import parse_round
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -152,6 +152,7 @@ def test_a_pod_that_is_ready_for_less_than_its_minimum_says_so():
     [
         ({}, ()),
         ({"completions": 1, "suspend": False}, ()),
+        ({"activeDeadlineSeconds": "5"}, ("activeDeadlineSeconds",)),
         ({"completions": 4, "parallelism": 2}, ("completions", "parallelism")),
         ({"suspend": True, "podFailurePolicy": {"rules": []}}, ("suspend", "podFailurePolicy")),
     ],
@@ -229,6 +230,17 @@ def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
         "app v1",
         "app v2",
     ]
+
+
+def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
+    job = WORKLOADS["database"]
+    custom = replace(job, owner={**job.owner, "apiVersion": "example.com/v1"})
+    assert read_expectations(custom).unapplied == ("backoffLimit",)
+
+
+def test_a_log_that_was_not_read_is_not_called_empty():
+    pod = read_pod("tools")
+    assert advice._advise_on_exit(pod, replace(pod.containers["app"], tail=None)) == "Its log is not available."
 
 
 def test_the_templates_of_one_object_have_distinct_titles():

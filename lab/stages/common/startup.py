@@ -27,9 +27,8 @@ from lab.rules.statuses import (
 CONFIRM_S = 3.0
 """How long a reason must last: the scheduler and the kubelet work from caches that may lag."""
 SLOW_CONFIRM_S = 40.0
-SLOW_TO_SCHEDULE = ("untolerated taint", "claim", "no nodes available")
-SLOW_EVENTS = ("FailedMount", "FailedPrepareDynamicResources", "FailedResourceClaimCreation")
-"""The scheduler's words and the reasons of events that are normal while a node, a driver or a namespace is new."""
+SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available")
+"""The words in messages of Kubernetes that are normal while a node, a driver or a namespace is new."""
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
 HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
@@ -69,9 +68,8 @@ class Stuck:
     @property
     def is_slow_to_clear(self) -> bool:
         """Whether it may go away by itself after more than a few seconds."""
-        if self.cause is StuckCause.UNSCHEDULABLE:
-            return any(words in self.message for words in SLOW_TO_SCHEDULE)
-        return self.is_timeout or self.reason in SLOW_EVENTS
+        is_normal_at_first = self.reason == "FailedMount" or any(words in self.message for words in SLOW_TO_CLEAR)
+        return self.is_timeout or is_normal_at_first
 
     @property
     def is_node_fault(self) -> bool:

@@ -77,6 +77,7 @@ class Cause(enum.Enum):
     # These only qualify a verdict.
     PROBE_ERROR = enum.auto()
     PROBE_NOT_SEEN = enum.auto()
+    PROBE_UNREPORTED = enum.auto()
     NOT_YET_AVAILABLE = enum.auto()
     COMING_DEADLINE = enum.auto()
     UNAPPLIED_FIELDS = enum.auto()
@@ -300,9 +301,11 @@ def _check_probes(pod: WatchedPod) -> Outcome | None:
     failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
     if own := tuple(finding for finding in failing if not finding.starvation):
         return Outcome(Verdict.NOT_READY, own)
-    for finding in (*failing, *_list_open_probes(pod, ProbeState.UNCLEAR, Cause.UNCLEAR_PROBE)):
-        return _cannot_tell(replace(finding, cause=Cause.STARVED) if finding.starvation else finding)
-    return None
+    undecided = [*failing, *_list_open_probes(pod, ProbeState.UNCLEAR, Cause.UNCLEAR_PROBE)]
+    if not undecided:
+        return None
+    first = undecided[0]
+    return _cannot_tell(replace(first, cause=Cause.STARVED) if first.starvation else first)
 
 
 def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[Finding]:
@@ -335,6 +338,7 @@ def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Find
         Finding(Cause.PROBE_ERROR, name) for name, item in pod.containers.items() if item.find(Kind.PROBE_ERROR)
     ]
     findings += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
+    findings += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
     ready_times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
     available_s = max(ready_times, default=pod.end_s) + expected.min_ready_s
     if expected.min_ready_s and available_s > pod.end_s:

@@ -281,7 +281,7 @@ class _Window:
         )
         probes = []
         for item in find_open_probes(container.spec, events, life):
-            is_failing = item.state is not ProbeState.NOT_SEEN
+            is_failing = item.state in (ProbeState.FAILING, ProbeState.UNCLEAR)
             starvation = (
                 self._waits.find(item.since_s - PROBE_KILL_S, item.since_s + 1, pod.uid) if is_failing else None
             )

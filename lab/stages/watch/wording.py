@@ -126,6 +126,8 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             return f"a probe of container {name} could not run, and the kubelet ignored that"
         case Cause.PROBE_NOT_SEEN:
             return f"the {finding.probe} probe of container {name} may not have run yet"
+        case Cause.PROBE_UNREPORTED:
+            return f"the kubelet drops its events, so the {finding.probe} probe of container {name} may be failing"
         case Cause.NOT_YET_AVAILABLE:
             return f"not yet for its minReadySeconds of {expected.min_ready_s}"
         case Cause.UNAPPLIED_FIELDS:

@@ -163,7 +163,7 @@ def _iter_advice(answer: Answer) -> Iterator[str]:
         elif finding.cause is Cause.OOM_KILL:
             yield from _iter_oom_advice(answer, finding)
         elif finding.cause is Cause.ENDED_BY_KUBELET:
-            yield _advise_on_end(answer.pod)
+            yield from _advise_on_end(answer.pod)
             # The exit codes of its containers only follow from that.
             return
         elif finding.cause is Cause.ERROR_EXIT:
@@ -213,10 +213,11 @@ def _describe_volumes(answer: Answer, kill: Finding) -> list[str]:
     return sentences
 
 
-def _advise_on_end(pod: WatchedPod) -> str:
+def _advise_on_end(pod: WatchedPod) -> Iterator[str]:
     if pod.was_evicted:
-        return "Raise the limit or the request that this names, or use less."
-    return "Raise the deadline." if pod.status and pod.status.reason == "DeadlineExceeded" else "Run fewer pods."
+        yield "Raise the limit or the request that this names, or use less."
+    elif pod.status and pod.status.reason == "DeadlineExceeded":
+        yield _REMEDIES[Cause.DEADLINE]
 
 
 def _advise_on_exit(pod: WatchedPod, container: WatchedContainer) -> str:
@@ -224,7 +225,9 @@ def _advise_on_exit(pod: WatchedPod, container: WatchedContainer) -> str:
     has_limit = container.usage.limit_mib or pod.usage.limit_mib
     if has_limit and container.run_s:
         return "Add --find-limit to test whether its memory limit is the cause."
-    return "Its log is above." if container.tail else "It logged nothing that says why."
+    if container.tail is None:
+        return "Its log is not available."
+    return "Its log is above." if container.tail else "It logged nothing."
 
 
 def list_low_requests(watch: Round, pod: str) -> list[str]:

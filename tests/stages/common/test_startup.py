@@ -33,6 +33,10 @@ def test_the_kubelet_gets_time_to_try_again_after_a_timeout(monkeypatch, message
     assert watch(monkeypatch, "FailedCreatePodSandBox", message=message) == 41
 
 
+def test_any_failure_that_names_a_claim_gets_time_to_clear(monkeypatch):
+    assert watch(monkeypatch, "FailedMapVolume", message="the claim is not bound yet") == 41
+
+
 def test_an_outdated_event_does_not_count(monkeypatch):
     recovered = [{"type": "PodReadyToStartContainers", "status": "True"}]
     assert watch(monkeypatch, "FailedCreatePodSandBox", conditions=recovered) is None
