@@ -5,6 +5,7 @@ import random
 import signal
 import subprocess
 import sys
+from concurrent.futures import Future
 from pathlib import Path
 
 import psutil
@@ -336,15 +337,16 @@ def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatc
     script("sleep 600 & echo $! >child; wait")
     monkeypatch.setattr(tools, "TIMEOUT_S", 30)
     finish = tools._Runner._finish
-    results = []
+    # The signal can arrive while the pool still starts this thread, and the pool then does not wait for it.
+    finished = Future()
 
     def signal_and_finish(*arguments):
         wait_for_child()
         signal.raise_signal(signal.SIGTERM)
-        results.append(finish(*arguments))
-        return results[0]
+        finished.set_result(finish(*arguments))
+        return finished.result()
 
     monkeypatch.setattr(tools._Runner, "_finish", signal_and_finish)
     with pytest.raises(Interrupted):
         tools.run_all([["helm"]])
-    assert results[0].error == f"helm exited with {-signal.SIGKILL}"
+    assert finished.result(timeout=60).error == f"helm exited with {-signal.SIGKILL}"
