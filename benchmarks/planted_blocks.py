@@ -1,7 +1,8 @@
-"""Plant an empty block in pod templates of a repository, one at a time: `planted_blocks.py FOLDER`.
+"""Plant an empty block in a repository, one at a time and in several ways: `planted_blocks.py FOLDER`.
 
-It takes three templates that the default values render, and two that they do not. The exit code is 1 if
-`lab scan --render` misses one of them, or has a finding in the unchanged copy.
+It takes two templates that the default values render, two that they do not, and two kustomizations with a Deployment.
+`--exclude` leaves out whatever else was not evaluated, so that the unchanged copy passes `lab scan --render --strict`.
+The exit code is 1 if that command passes a planted block, or fails the unchanged copy.
 """
 
 import json
@@ -10,49 +11,122 @@ import re
 import shutil
 import subprocess
 import sys
+import tarfile
 import tempfile
+from collections import Counter
 from pathlib import Path
 
+import yaml
+
+from lab.manifest.charts import find_chart
+
 CONTAINERS = re.compile(r"^( +)containers:\s*$", re.MULTILINE)
+SUBCHART = {
+    "planted/Chart.yaml": "apiVersion: v2\nname: planted\nversion: 1.0.0\n",
+    "planted/templates/_pod.tpl": '{{- define "planted.pod" -}}\ncontainers:\n'
+    "- {name: a, image: a, resources: {requests: {cpu: 1}}}\n{{- end }}\n",
+    "planted/templates/pod.yaml": "{{- if CONDITION }}\napiVersion: v1\nkind: Pod\nmetadata: {name: planted}\nspec:\n"
+    '  resources: {}\n  {{- include "planted.pod" . | nindent 2 }}\n{{- end }}\n',
+}
 
 
-def run_lab(folder: Path, subcommand: str) -> dict:
-    argv = [sys.executable, "-m", "lab", subcommand, ".", "--render", "--json"]
-    return json.loads(subprocess.run(argv, cwd=folder, capture_output=True, check=False).stdout)
+def run_lab(folder: Path, subcommand: str, *flags: str) -> tuple[int, dict]:
+    argv = [sys.executable, "-m", "lab", subcommand, ".", "--render", "--json", *flags]
+    result = subprocess.run(argv, cwd=folder, capture_output=True, check=False)
+    return result.returncode, json.loads(result.stdout)
 
 
-def list_findings(folder: Path) -> dict[str, str]:
-    findings = run_lab(folder, "scan")["findings"]
-    return {finding["file"]: finding["affected"] for finding in findings if finding["affected"] != "no"}
+def scan(folder: Path, excluded: set[str]) -> str:
+    code, report = run_lab(folder, "scan", "--strict", *(f"--exclude=/{path}" for path in excluded))
+    if report["affected"]:
+        return "affected"
+    if report["possibly_affected"]:
+        return "possibly affected"
+    if any(entry["error"] for entry in report["not_evaluated"]):
+        return "does not render"
+    return {0: "passed", 1: "not evaluated", 2: "error"}[code]
 
 
-def choose_templates(folder: Path) -> list[tuple[str, bool]]:
-    """Return five templates of charts that render, and whether each has output by default."""
-    rendered = {pod["location"]["file"] for pod in run_lab(folder, "why")["pods"]}
-    failed = {entry["file"] for entry in run_lab(folder, "scan")["not_evaluated"]}
-    paths = sorted(folder.glob("**/templates/**/*.yaml"))
-    names = [str(path.relative_to(folder)) for path in paths if CONTAINERS.search(path.read_text())]
-    names = [name for name in names if name.partition("/templates/")[0] not in failed]
-    random.Random(0).shuffle(names)
-    off = [name for name in names if name not in rendered][:2]
-    on = [name for name in names if name in rendered][:3]
-    return [(name, name in rendered) for name in on + off]
+def insert(template: Path, text: str) -> None:
+    """Put a line before the containers. INDENT in it stands for their indentation."""
+    source = template.read_text()
+    match = CONTAINERS.search(source)
+    line = match[1] + text.replace("INDENT", str(len(match[1])))
+    template.write_text(f"{source[: match.start()]}{line}\n{source[match.start() :]}")
+
+
+def plant_in_template(template: Path, chart: Path) -> None:
+    insert(template, "resources: {}")
+
+
+def plant_in_named_template(template: Path, chart: Path) -> None:
+    (chart / "templates/_planted.tpl").write_text('{{- define "planted" -}}\nresources: {}\n{{- end }}\n')
+    insert(template, '{{- include "planted" . | nindent INDENT }}')
+
+
+def plant_in_values(template: Path, chart: Path) -> None:
+    with (chart / "values.yaml").open("a") as file:
+        file.write("\nplanted: {resources: {}}\n")
+    (chart / "values.schema.json").unlink(missing_ok=True)
+    insert(template, "{{- toYaml $.Values.planted | nindent INDENT }}")
+
+
+def plant_subchart(chart: Path, condition: str, *, is_packed: bool) -> None:
+    (chart / "values.schema.json").unlink(missing_ok=True)
+    for name, text in SUBCHART.items():
+        path = chart / "charts" / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text.replace("CONDITION", condition))
+    if is_packed:
+        with tarfile.open(chart / "charts/planted-1.0.0.tgz", "w:gz") as archive:
+            archive.add(chart / "charts/planted", "planted")
+        shutil.rmtree(chart / "charts/planted")
+
+
+def plant_patch(kustomization: Path) -> None:
+    operation = {"op": "add", "path": "/spec/template/spec/resources", "value": {}}
+    kustomization.with_name("planted.yaml").write_text(yaml.safe_dump([operation]))
+    settings = yaml.safe_load(kustomization.read_text())
+    settings.setdefault("patches", []).append({"path": "planted.yaml", "target": {"kind": "Deployment"}})
+    kustomization.write_text(yaml.safe_dump(settings))
+
+
+def list_plants(folder: Path, unevaluated: set[str]):
+    """Yield the kind and the file of each plant, and a function that puts it into a copy of the folder."""
+    pods = run_lab(folder, "why")[1]["pods"]
+    rendered = sorted({pod["location"]["file"] for pod in pods})
+    templates = []
+    for names in (rendered, sorted(unevaluated)):
+        suitable = [name for name in names if "templates/" in name and CONTAINERS.search((folder / name).read_text())]
+        templates += random.Random(0).sample(suitable, min(2, len(suitable)))
+    for name in templates:
+        chart = Path(find_chart(str((folder / name).parent))).relative_to(folder)
+        for plant in (plant_in_template, plant_in_named_template, plant_in_values):
+            kind = plant.__name__.removeprefix("plant_in_").replace("_", " ")
+            yield kind, name, lambda copy, plant=plant, name=name, chart=chart: plant(copy / name, copy / chart)
+    if templates:
+        yield "subchart", str(chart), lambda copy: plant_subchart(copy / chart, "true", is_packed=False)
+        yield "subchart", str(chart), lambda copy: plant_subchart(copy / chart, ".Values.on", is_packed=True)
+    built = {pod["location"]["file"] for pod in pods if pod["pod"].startswith("Deployment")}
+    for name in [name for name in sorted(built) if "kustomization" in name][:2]:
+        yield "patch", name, lambda copy, name=name: plant_patch(copy / name)
 
 
 def main(source: Path) -> int:
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(shutil.copytree(source, Path(name, "copy"), symlinks=True))
-        false_alarms = list_findings(folder)
-        print(f"findings in the unchanged copy: {false_alarms}")
-        missed = 0
-        for template, is_on in choose_templates(folder):
-            text = (folder / template).read_text()
-            (folder / template).write_text(CONTAINERS.sub(r"\1resources: {}\n\g<0>", text, count=1))
-            answer = list_findings(folder).get(template, "missed")
-            (folder / template).write_text(text)
-            print(f"{template}, {'on' if is_on else 'off'} by default: {answer}")
-            missed += answer == "missed"
-    return 1 if missed or false_alarms else 0
+    folder = source.resolve()
+    unevaluated = {entry["file"] for entry in run_lab(folder, "scan")[1]["not_evaluated"]}
+    unchanged = scan(folder, unevaluated)
+    print(f"the unchanged repository: {unchanged}")
+    answers = Counter()
+    for kind, name, plant in list_plants(folder, unevaluated):
+        with tempfile.TemporaryDirectory() as parent:
+            copy = Path(shutil.copytree(folder, Path(parent, "copy"), symlinks=True))
+            plant(copy)
+            answer = scan(copy, unevaluated - {name})
+        answers[answer] += 1
+        print(f"{kind}, {name}: {answer}")
+    print(dict(answers))
+    return 0 if unchanged == "passed" and not answers["passed"] else 1
 
 
 if __name__ == "__main__":

@@ -13,6 +13,7 @@ from typing import Any
 
 from tabulate import tabulate
 
+from lab.manifest.charts import Charts
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.read import find_files
 from lab.manifest.render import Rendering
@@ -58,7 +59,7 @@ def main() -> None:
     os.chdir(parser.parse_args().folder)
     files = list(find_files(".", print, ("",)))
     # Kustomizations with remote references have no command.
-    units = Rendering(files, Kustomizations(files), None, (36,)).units
+    units = Rendering(files, Kustomizations(files), Charts(), None, (36,)).units
     commands = [command for unit in units for command in unit.commands.values()]
     outputs = {file for unit in units for file in unit.outputs}
     print(f"{sum(bool(unit.outputs) for unit in units)} rendered, {sum(bool(unit.error) for unit in units)} failed")

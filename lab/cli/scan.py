@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import json
-from pathlib import Path
+from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
@@ -12,13 +12,15 @@ from rich.console import Console
 from rich.text import Text
 
 from lab import __version__
-from lab.cli.accounting import show_last_line, show_problems
+from lab.cli.accounting import format_last_line, show_last_line, show_problems, warn_about_unused_patterns
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
+from lab.manifest.exclusions import Exclusions
 from lab.terminal import console
 from lab.terminal.console import PIPED_COLUMNS, JsonOption
 
 if TYPE_CHECKING:
     from lab.scan.answer import Report
+    from lab.scan.inputs import Scan
 
 LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
@@ -26,6 +28,10 @@ KubeconfigOption = Annotated[str | None, typer.Option("--kubeconfig", help="Path
 VersionOption = Annotated[str | None, typer.Option("--cluster-version", help="Your Kubernetes version, such as 1.36.")]
 RenderOption = Annotated[
     bool, typer.Option("--render", help="Render charts and kustomizations with your helm and kubectl.")
+]
+ExcludeOption = Annotated[
+    list[str] | None,
+    typer.Option("--exclude", metavar="PATTERN", help="Leave out paths, with the syntax of .gitignore. Repeatable."),
 ]
 Format = Literal["json", "yaml", "markdown", "sarif", "codequality"]
 
@@ -49,7 +55,11 @@ def scan(
     cluster_version: VersionOption = None,
     render: RenderOption = False,
     helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
-    values: Annotated[list[Path] | None, typer.Option("--values", "-f", help="Values for every --helm chart.")] = None,
+    values: Annotated[
+        list[str] | None,
+        typer.Option("--values", "-f", metavar="FILE", help="Values for every --helm chart; - for standard input."),
+    ] = None,
+    exclude: ExcludeOption = None,
     templates: Annotated[bool, typer.Option("--templates", help="Also scan unrendered Helm templates.")] = False,
     strict: Annotated[bool, typer.Option("--strict", help="Exit with 1 if anything was not evaluated.")] = False,
     promql: Annotated[bool, typer.Option("--promql", help="Print Prometheus queries instead of scanning.")] = False,
@@ -70,7 +80,8 @@ def scan(
     reads_cluster = context is not None or kubeconfig is not None
     if promql:
         # The kubectl plugin always passes --live.
-        if paths or render or helm or values or namespace or reads_cluster or cluster_version or output or as_json:
+        has_input = paths or render or helm or values or exclude
+        if has_input or namespace or reads_cluster or cluster_version or output or as_json:
             raise UsageError("--promql only prints queries: use it alone")
         typer.echo(formats.PROMQL, nl=False)
         return
@@ -79,18 +90,22 @@ def scan(
         raise UsageError("-f requires --helm; to scan the file, pass it without -f")
     if not (paths or live or helm):
         raise UsageError("nothing to scan: pass files, directories, - for standard input, --live or --helm CHART")
+    if "-" in (paths or ()) and "-" in (values or ()):
+        raise UsageError("standard input cannot have both manifests and values: pass one of them as a file")
     if render and not paths:
         console.warn("--render has no effect without files or directories")
     # Parsed objects have no cycles, and garbage collection would take a fifth of the run time.
     gc.disable()
     if all_namespaces:
         namespace = None
-    scanner = Scan(namespace, templates, cluster_version, paths or (), render=render)
-    for chart in dict.fromkeys(helm or ()):
-        scanner.add_chart(chart, values or ())
+    exclusions = Exclusions(exclude or (), [*(paths or ()), *(helm or ())])
+    scanner = Scan(namespace, templates, cluster_version, paths or (), render=render, exclusions=exclusions)
+    if helm:
+        _add_charts(scanner, helm, values or ())
     if live:
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
+    warn_about_unused_patterns(exclusions)
     _print(report, "json" if as_json else output, details=details)
     exit_code = report.exit_code
     if exit_code == EXIT_OK and strict and report.unevaluated:
@@ -98,19 +113,27 @@ def scan(
     raise typer.Exit(exit_code)
 
 
-def _print(report: Report, output: Format | None, *, details: bool) -> None:
-    from lab.manifest.unevaluated import format_count, suggest_rendering
+def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> None:
+    from lab.manifest.values_files import open_values
 
+    with open_values(values) as files:
+        for chart in dict.fromkeys(charts):
+            scanner.add_chart(chart, files)
+
+
+def _print(report: Report, output: Format | None, *, details: bool) -> None:
     if output is None:
         _print_lines(report, details=details)
     else:
         _print_document(report, output)
     show_problems(report.problems, details=details)
-    if output is None and (report.objects or report.unevaluated):
-        show_last_line(report.unevaluated, report.problems)
-    elif output == "codequality" and report.unevaluated:
-        # This format has no place for them.
-        typer.echo(format_count(report.unevaluated) + suggest_rendering(report.unevaluated), err=True)
+    if output is None and (report.objects or report.unevaluated or report.omissions.format_count()):
+        show_last_line(report.unevaluated, report.omissions, report.problems)
+    elif output in ("sarif", "codequality"):
+        # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
+        unlisted = report.unevaluated if output == "codequality" else []
+        if text := format_last_line(unlisted, report.omissions):
+            typer.echo(text, err=True)
 
 
 def _print_lines(report: Report, *, details: bool) -> None:

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-import re
 import tempfile
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated
 
@@ -26,11 +26,12 @@ from lab.core.model import (
 from lab.core.texts import printable
 from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
-from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
+from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.manifest.walk import Walker
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 from lab.terminal import console
+from lab.tryout import renderings
 
 # The headings in --help. The common options have none, and come first.
 REAL_IMAGES = "Real images"
@@ -135,16 +136,16 @@ def try_pod(
     flags = TryFlags.from_arguments(locals())
     nodes = NodeFlags.from_arguments(locals())
     check_flags(flags, nodes)
-    workloads, skipped = _read_workloads(flags)
+    workloads, skipped, omissions = _read_workloads(flags)
     if live:
         code = _try_on_cluster(workloads, skipped, flags)
     else:
-        code = _try_on_nodes(workloads, skipped, flags, nodes)
-    show_last_line(skipped)
+        code = _try_renderings(workloads, skipped, flags, nodes)
+    show_last_line(skipped, omissions)
     return code
 
 
-def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluated]]:
+def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluated], Omissions]:
     """Return the workloads of the input, and what the answer will not cover."""
     # With --live, -n only selects where the dry run takes place.
     namespace = None if flags.live else flags.namespace
@@ -158,15 +159,22 @@ def _read_workloads(flags: TryFlags) -> tuple[Sequence[Workload], list[Unevaluat
     skipped = list(walker.unevaluated)
     if flags.live:
         skipped = [entry for entry in skipped if entry.reason is not UnevaluatedReason.ADMISSION]
-    return workloads, skipped
+    return workloads, skipped, walker.omissions
 
 
 def _list_minors(flags: TryFlags) -> tuple[int, ...]:
-    """Return the versions to render charts for. A directory of binaries does not tell its version."""
-    if not flags.render or flags.live:
+    """Return the versions to render charts for."""
+    if not flags.render:
         return ()
-    versions = flags.versions or choose_default_versions("upstream", keep=flags.keep or flags.find_limit)
-    return tuple(sorted({int(minor) for minor in re.findall(r"(?:^|[,\s])v?1\.(\d+)", versions)}))
+    if flags.live:
+        from lab.tryout.dry_run import read_minor
+
+        return (read_minor(_list_kubectl_flags(flags)),)
+    return renderings.list_minors(_choose_versions(flags))
+
+
+def _choose_versions(flags: TryFlags) -> str:
+    return flags.versions or choose_default_versions("upstream", keep=flags.keep or flags.find_limit)
 
 
 def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
@@ -185,11 +193,34 @@ def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
 def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags) -> int:
     from lab.tryout.dry_run import dry_run
 
-    values = {"--namespace": flags.namespace, "--context": flags.context, "--kubeconfig": flags.kubeconfig}
-    kubectl_flags = [f"{flag}={value}" for flag, value in values.items() if value]
-    code = dry_run(workloads, kubectl_flags)
+    code = dry_run(workloads, _list_kubectl_flags(flags))
     show_unevaluated(skipped)
     return code
+
+
+def _list_kubectl_flags(flags: TryFlags) -> list[str]:
+    values = {"--namespace": flags.namespace, "--context": flags.context, "--kubeconfig": flags.kubeconfig}
+    return [f"{flag}={value}" for flag, value in values.items() if value]
+
+
+def _try_renderings(
+    workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags, nodes: NodeFlags
+) -> int:
+    """Run on each version only the pods that a chart renders for it."""
+    groups = renderings.group_versions(workloads, _choose_versions(flags))
+    # The search reports that it takes only one version.
+    if len(groups) < 2 or flags.find_limit:
+        return _try_on_nodes(workloads, skipped, flags, nodes)
+    console.show("A chart renders different pods for these versions, so each runs its own.", "yellow")
+    codes = []
+    for versions, own in groups:
+        console.show(f"\nRendered for {versions}:", "bold")
+        if own:
+            codes.append(_try_on_nodes(own, (), replace(flags, versions=versions), nodes))
+        else:
+            console.show("No pod.")
+    show_unevaluated(skipped)
+    return combine_exit_codes(codes)
 
 
 def _try_on_nodes(

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.accounting import show_last_line, show_problems, show_unevaluated
-from lab.cli.scan import ContextOption, KubeconfigOption, RenderOption
+from lab.cli.accounting import show_last_line, show_lists, show_problems, show_unevaluated, warn_about_unused_patterns
+from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
 from lab.cluster.client import ClusterReader
 from lab.core.formatting import encode_json, merge_encoded
@@ -22,6 +22,7 @@ from lab.explain.explanation import DEFAULT_NODE_MEMORY
 from lab.explain.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
 from lab.explain.selection import PodSelection, select_from_cluster, select_from_files
 from lab.explain.why import assume_node, list_known_minors, parse_minors
+from lab.manifest.exclusions import Exclusions
 from lab.manifest.load import NO_PODS
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.rules.formulas import format_legend
@@ -50,6 +51,7 @@ def why(
     ] = None,
     details: Annotated[bool, typer.Option("--details", help="Show every cgroup tree and how it is computed.")] = False,
     render: RenderOption = False,
+    exclude: ExcludeOption = None,
     live: Annotated[bool, typer.Option("--live", help="Read the pods of a cluster through kubectl.")] = False,
     namespace: Annotated[str | None, typer.Option("--namespace", "-n", help="Only this namespace.")] = None,
     all_namespaces: Annotated[bool, typer.Option("--all-namespaces", "-A", help="All namespaces (default).")] = False,
@@ -76,8 +78,9 @@ def why(
     # Parsed objects have no cycles, so garbage collection only costs time.
     gc.disable()
     if live:
-        if render:
-            raise UsageError("--render reads files and --live reads a cluster: remove one of them")
+        if render or exclude:
+            flag = "--render" if render else "--exclude"
+            raise UsageError(f"{flag} reads files and --live reads a cluster: remove one of them")
         name = _select_live_name(paths, name)
         flags = [f"--as={user}"] if user else []
         cluster = ClusterReader(context, kubeconfig, namespace, flags=flags)
@@ -87,7 +90,11 @@ def why(
     elif not paths:
         raise UsageError("nothing to explain: pass files, directories, - for standard input, or --live")
     else:
-        selection = select_from_files(paths, namespace, name, render=render, minors=minors or list_known_minors())
+        exclusions = Exclusions(exclude or (), paths)
+        selection = select_from_files(
+            paths, namespace, name, render=render, minors=minors or list_known_minors(), exclusions=exclusions
+        )
+        warn_about_unused_patterns(exclusions)
     minors = minors or selection.minors or list_known_minors()
     explainer = Explainer(minors, memory or selection.node_memory)
     report = None
@@ -124,7 +131,7 @@ def _explain_empty(selection: PodSelection, filters: Mapping[str, str | None], *
     wanted = " and ".join(f"{key} {value}" for key, value in filters.items() if value)
     if wanted:
         return f"no pod with {wanted}"
-    if live or selection.walker.unevaluated:
+    if live or selection.walker.unevaluated or selection.walker.omissions.excluded:
         return "no pod to explain"
     return NO_PODS
 
@@ -158,10 +165,13 @@ def _show_text(
         # For one workload, the last line counts what concerns the others.
         listed = [entry for entry in unevaluated if _concerns(entry, name)]
     show_unevaluated(listed, details=details)
+    omissions = selection.walker.omissions
+    if details:
+        show_lists(omissions.format_details())
     show_problems(problems, details=details)
-    if records or unevaluated:
+    if records or unevaluated or omissions.format_count():
         hint = "" if len(listed) == len(unevaluated) else " Use --details to list them."
-        show_last_line(unevaluated, problems, hint)
+        show_last_line(unevaluated, omissions, problems, hint)
     return has_errors
 
 
@@ -232,14 +242,15 @@ def _show_json(selection: PodSelection, explainer: Explainer, report: LiveReport
             own["live"] = asdict(report)
         return merge_encoded(encode_json(own), documents[record.case])
 
-    # An entry without a title, such as a chart, may contain the named workload.
-    unexplained = [entry for entry in selection.walker.unevaluated if not entry.title or _concerns(entry, name)]
+    # An entry that is no object, such as a chart, may contain the named workload.
+    unexplained = [entry for entry in selection.walker.unevaluated if not entry.subject or _concerns(entry, name)]
     default_size = explainer.node_memory or DEFAULT_NODE_MEMORY
     console.show_json_lines(
         {
             "node_memory": sizes.pop() if len(sizes) == 1 else default_size,
             "pods": map(encode_pod, selection.records),
             "unexplained": (encode_json(entry.as_json()) for entry in unexplained),
+            **selection.walker.omissions.as_json(),
         }
     )
     return has_errors

@@ -13,6 +13,7 @@ from lab.core.version import parse_minor
 from lab.explain.incidents import Incident, is_eviction_or_oom_kill
 from lab.explain.inventory import PodRecord, is_named, make_record
 from lab.explain.why import FINISHED
+from lab.manifest.exclusions import Exclusions
 from lab.manifest.load import list_version_warnings
 from lab.manifest.read import Item, Problem, format_argument
 from lab.manifest.walk import Walker
@@ -49,10 +50,16 @@ class PodSelection:
 
 
 def select_from_files(
-    paths: Sequence[str], namespace: str | None, name: str | None, *, render: bool = False, minors: tuple[int, ...] = ()
+    paths: Sequence[str],
+    namespace: str | None,
+    name: str | None,
+    *,
+    render: bool = False,
+    minors: tuple[int, ...] = (),
+    exclusions: Exclusions | None = None,
 ) -> PodSelection:
     """Read manifests. Workloads without a namespace are placed in ``namespace``."""
-    walker = Walker(paths, "why", namespace, render=render, minors=minors)
+    walker = Walker(paths, "why", namespace, render=render, minors=minors, exclusions=exclusions)
     records = [make_record(workload) for workload in walker.stream()]
     records = _mark_workloads(records)
     workloads_per_file = Counter(record.file for record in records)

@@ -2,17 +2,57 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from contextlib import suppress
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, read
 
+if TYPE_CHECKING:
+    from lab.manifest.templates.coverage import ChartTemplates
+
 CHART_FILE = "Chart.yaml"
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
 _DEFAULTS = (CHART_FILE, "values.yaml", "values.schema.json")
+
+
+class Charts:
+    """The charts of an input. Each is read at most once."""
+
+    def __init__(self) -> None:
+        self.find = functools.cache(find_chart)
+        self._templates: dict[str, ChartTemplates] = {}
+
+    def open(self, chart: str) -> ChartTemplates:
+        """Return the templates of the chart in a directory or an archive."""
+        from lab.manifest.templates.chart import Chart
+        from lab.manifest.templates.coverage import ChartTemplates
+
+        path = os.path.normpath(chart)
+        if path not in self._templates:
+            self._templates[path] = ChartTemplates(Chart.open(path))
+        return self._templates[path]
+
+    def is_part(self, file: str, chart: str) -> bool:
+        """Return whether a file is a usual part of a chart, or a template that the chart renders with ``tpl``."""
+        if is_part(file, chart):
+            return True
+        name = Path(os.path.relpath(file, chart)).as_posix()
+        files = self.open(chart).chart
+        return not name.startswith("../") and files.may_read(name) and "{{" in (files.read(name) or "")
+
+    def is_template(self, file: str) -> bool:
+        """Return whether a chart may render a file."""
+        chart = self.find(os.path.dirname(file))
+        if chart is None:
+            return False
+        if "templates" in Path(os.path.relpath(file, chart)).parts:
+            return True
+        return os.path.basename(file) not in _DEFAULTS and self.is_part(file, chart)
 
 
 def find_chart(folder: str) -> str | None:

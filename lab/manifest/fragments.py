@@ -1,7 +1,6 @@
 """Recognize text and objects that describe only part of a pod, or from which a tool or controller creates pods."""
 
 import re
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +11,8 @@ RELEVANT = re.compile(r"apiVersion|containers|(?i:podSpec|pod-spec|podResource|\
 EMBEDDED = re.compile(r"(?:containers|resources?)[\"']?\s*:|/spec\b|\[\[ *[\"']?runners", re.IGNORECASE)
 """A string in an object that matches may be a manifest, a patch or a runner configuration."""
 CREATES_PODS = re.compile(
-    r"[cC]ontainers(?:\\?[\"'])?[ \t]*(?:\+?:|=|\(|\{)|[cC]ontainers/[-\d]|/spec/(?:resources|(?:initC|c)ontainers)"
+    r"[cC]ontainers(?:\\?[\"'])?[ \t]*(?:\+?:|=|\(|\{)(?![ \t]*(?:\d|true\b|false\b))"
+    r"|[cC]ontainers/[-\d]|/spec/(?:resources|(?:initC|c)ontainers)"
     r"|[\s\"_]container\"? \{|container\.new\(|runners\.kubernetes|helm_release|helm (?:install|upgrade) |kubectl run "
     r"|kubectl create (?:deploy|job|cronjob)"
     r"|kind\"? *[:=] *[\"']?(?:Pod|Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)\b"
@@ -30,12 +30,35 @@ _OPERATOR_FIELDS = ("image", "imageName", "replicas", "instances", "podTemplate"
 _DOCUMENTATION = re.compile(
     r"\.(?:mdx?|markdown|rst|adoc)(?:\.gotmpl)?$|^(?:README|CHANGELOG)(?:\.txt)?$", re.IGNORECASE
 )
+_SOURCE_CODE = re.compile(
+    r"\.(?:go|py|rb|rs|[cm]?[jt]s|[jt]sx|java|kts?|scala|groovy|cs|cc?|cpp|h|php|pl|exs?|proto|rego|(?:ba|z)?sh|ps1|mk|bazel)$"
+    r"|^(?:Makefile|Jenkinsfile|Tiltfile|Dockerfile|[jJ]ustfile)$"
+)
+_TEST = re.compile(
+    r"_test\.(?:go|py|rb|rego|exs)$|^test_.*\.py$|^conftest\.py$|\.(?:test|spec)\.[jt]sx?$|_spec\.rb$"
+    r"|Tests?\.(?:java|kt|cs)$|\.(?:bats|snap)$"
+)
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
 
 
 def is_documentation(file: str) -> bool:
     """Return whether a file has the name of a text for people. Nothing deploys its examples."""
     return _DOCUMENTATION.search(Path(file).name) is not None
+
+
+def is_source_code(file: str, text: str) -> bool:
+    """Return whether a file is a program or a script."""
+    return text.startswith("#!") or _SOURCE_CODE.search(Path(file).name) is not None
+
+
+def is_test(file: str) -> bool:
+    """Return whether a file has a name by which a test runner finds it. A directory `test` may be an environment."""
+    return _TEST.search(Path(file).name) is not None
+
+
+def is_chart_test(obj: Object) -> bool:
+    """Return whether a mapping is a test suite of helm-unittest."""
+    return "apiVersion" not in obj and any("asserts" in test for test in list_mappings(obj, "tests"))
 
 
 def is_api_description(obj: Object) -> bool:
@@ -78,11 +101,8 @@ def _lacks_image(workload: Workload) -> bool:
     return any("image" not in container for container in containers)
 
 
-def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
-    """Return whether an object has containers, CPU or memory, a chart, or other signs that it leads to pods.
-
-    ``is_in_input`` tells whether the directory that Argo CD or Flux deploys is read anyway.
-    """
+def mentions_pods(obj: Object) -> bool:
+    """Return whether an object has containers, CPU or memory, a chart, or other signs that it leads to pods."""
     group = get_group(obj)
     if group == "karpenter.sh":
         # Its limits are those of a pool of nodes.
@@ -99,9 +119,6 @@ def mentions_pods(obj: Object, is_in_input: Callable[[str], bool]) -> bool:
         elif isinstance(node, dict) and node.get("kind") != "CustomResourceDefinition":
             names = {*get_mapping(node, "requests"), *get_mapping(node, "limits")}
             if names & {"cpu", "memory"} or any(map(node.get, keys)):
-                return True
-            is_source = "repoURL" in node or "sourceRef" in node
-            if is_source and "path" in node and not is_in_input(str(node["path"])):
                 return True
             pending += [child for key, child in node.items() if key not in ("metadata", "status")]
     return False

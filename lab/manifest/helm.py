@@ -4,14 +4,19 @@ from __future__ import annotations
 
 import os
 import re
+import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple
 
+from lab.core.formatting import group_pairs
 from lab.core.model import UsageError
+from lab.core.signals import interrupt_on_signal
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest import tools
 from lab.manifest.read import Item, RenderedText, read
+from lab.manifest.values_files import ValuesFile
 
 AFFECTED_MINORS = (34, 35, 36)
 Minors = tuple[int, ...]
@@ -19,6 +24,7 @@ Minors = tuple[int, ...]
 _DOCUMENT = re.compile(r"^(?=---\n# Source: )", re.MULTILINE)
 _SOURCE = re.compile(r"---\n# Source: [^/\n]+/(.+)")
 _VERSION_USE = re.compile(r"Capabilities|^kubeVersion", re.MULTILINE)
+_POD_KEYS = ("containers", "initContainers")
 _DECIDING_KEYS = ("kind", "namespace", "resources", "limits", "hard", "overhead", "runtimeClassName")
 
 
@@ -87,14 +93,15 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
 
 
 def _summarize(text: str) -> str:
-    """Return what decides the class and the cgroups of the pods in a text."""
+    """Return the pod specs of a text, and what else decides the class and the cgroups of its pods."""
     values: list[Any] = []
     pending: list[Any] = [entry.value if isinstance(entry, Item) else entry.text for entry in read(text, "")]
     while pending:
         node = pending.pop()
-        if isinstance(node, dict):
+        if isinstance(node, dict) and any(key in node for key in _POD_KEYS):
+            values.append(node)
+        elif isinstance(node, dict):
             values += [(key, node[key]) for key in _DECIDING_KEYS if key in node]
-            values += [len(node[key]) for key in ("containers", "initContainers") if isinstance(node.get(key), list)]
             pending += node.values()
         elif isinstance(node, list):
             pending += node
@@ -103,22 +110,25 @@ def _summarize(text: str) -> str:
     return repr(values)
 
 
-def render_named(chart: str, values: Sequence[object], minors: Minors, namespace: str | None) -> tuple[str, str]:
-    """Render a chart for ``--helm``, with the user's plugins and repositories, or raise UsageError.
+class NamedOutput(NamedTuple):
+    """The texts of each template of a chart. ``refusal`` is helm's reason if ``kubeVersion`` excludes a version."""
 
-    Return its output and, if its ``kubeVersion`` excludes some of the versions, helm's reason.
-    """
+    by_source: dict[str, list[RenderedText]]
+    refusal: str
+
+
+def render_named(chart: str, values: Sequence[ValuesFile], minors: Minors, namespace: str | None) -> NamedOutput:
+    """Render a chart for ``--helm``, with the user's plugins and repositories, or raise UsageError."""
     groups = group_minors(chart, minors)
-    if any(_mentions_version(str(path)) for path in values):
+    # Helm or a plugin may fetch a file that is not on this machine.
+    if any(not os.path.exists(file.path) or _mentions_version(file.path) for file in values):
         groups = [(minor,) for minor in minors]
-    flags = [f"--values={path}" for path in values]
+    flags = [f"--values={file.path}" for file in values]
     if namespace:
         flags.append(f"--namespace={namespace}")
-    if any(_is_stream(str(path)) for path in values):
-        groups = [minors]
     commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", chart] for group in groups]
     results = dict(zip(groups, tools.run_all(commands, is_isolated=False), strict=True))
-    errors = {group: result.error for group, result in results.items() if result.error}
+    errors = {group: _restore_names(result.error, values) for group, result in results.items() if result.error}
     outputs = {group: result.output for group, result in results.items() if not result.error}
     if not outputs or not all("kubeVersion" in error for error in errors.values()):
         message = f"helm cannot render {chart}: {describe_failure(errors, len(groups))}"
@@ -128,9 +138,18 @@ def render_named(chart: str, values: Sequence[object], minors: Minors, namespace
             message += "; name your version with --cluster-version"
         raise UsageError(message)
     refusal = describe_failure(errors, len(groups)) if errors else ""
-    return "".join(text for _, text in merge_versions(outputs)), refusal
+    return NamedOutput(group_pairs(merge_versions(outputs)), refusal)
 
 
-def _is_stream(path: str) -> bool:
-    """Return whether a file can be read only once."""
-    return os.path.exists(path) and not os.path.isfile(path)
+def _restore_names(message: str, values: Sequence[ValuesFile]) -> str:
+    for file in values:
+        message = message.replace(file.path, file.name)
+    return message
+
+
+def pull(chart: str) -> bytes:
+    """Return the archive of a chart in a repository, or nothing if helm cannot download it."""
+    with interrupt_on_signal(), tempfile.TemporaryDirectory(prefix="lab-chart-") as folder:
+        [result] = tools.run_all([["helm", "pull", f"--destination={folder}", "--", chart]], is_isolated=False)
+        archives = list(Path(folder).iterdir())
+        return archives[0].read_bytes() if len(archives) == 1 and not result.error else b""

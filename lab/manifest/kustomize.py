@@ -43,6 +43,15 @@ class PatchTarget(NamedTuple):
         return name in self.name or _matches(self.name, name)
 
 
+class Patch(NamedTuple):
+    """A patch in ``file``. It applies to its ``target``, or else to the objects that it names as ``own``."""
+
+    file: str
+    target: PatchTarget | None
+    own: tuple[PatchTarget, ...]
+    is_inline: bool
+
+
 class Inclusion(NamedTuple):
     """How a file ends up in ``root``: an outermost kustomization, or else the file itself."""
 
@@ -56,10 +65,14 @@ class Kustomization:
     """A kustomization. ``parts`` are its own file, its patches and the other files that only make sense with it."""
 
     namespace: str | None = None
+    prefix: str = ""
+    suffix: str = ""
     resources: list[str] = field(default_factory=list)
     components: list[str] = field(default_factory=list)
     parts: set[str] = field(default_factory=set)
     patches: set[PatchTarget] = field(default_factory=set)
+    """The targets of the patches that may change resources."""
+    all_patches: list[Patch] = field(default_factory=list)
     flags: set[str] = field(default_factory=set)
     """The flags of ``kubectl kustomize`` without which the build fails."""
     has_generators: bool = False
@@ -70,7 +83,7 @@ class Kustomizations:
     """The kustomizations among the files of an input. ``incomplete`` has the roots with resources outside of it."""
 
     def __init__(self, files: Iterable[str] = ()) -> None:
-        self._load = functools.cache(_load)
+        self.load = functools.cache(_load)
         self.find_owner = functools.lru_cache(1)(self._find_owner)
         self._make_absolute = functools.cache(os.path.abspath)
         self._parts: dict[str, dict[str, str]] = {}
@@ -102,7 +115,7 @@ class Kustomizations:
             if os.path.basename(file) not in NAMES:
                 continue
             folder = os.path.dirname(os.path.normpath(file)) or "."
-            if entry := self._load(os.path.realpath(folder)):
+            if entry := self.load(os.path.realpath(folder)):
                 loaded[folder] = entry
         return loaded
 
@@ -128,7 +141,7 @@ class Kustomizations:
 
     def is_overlay(self, folder: str) -> bool:
         """Return whether a kustomization does more than list manifests, so that it may be deployed by itself."""
-        entry = self._load(os.path.realpath(folder))
+        entry = self.load(os.path.realpath(folder))
         if entry is None:
             return False
         return bool(entry.namespace or entry.patches or entry.components) or any(map(os.path.isdir, entry.resources))
@@ -144,7 +157,7 @@ class Kustomizations:
 
     def is_component(self, folder: str) -> bool:
         """Return whether a directory has a Component, which cannot be built alone."""
-        entry = self._load(os.path.realpath(folder))
+        entry = self.load(os.path.realpath(folder))
         return entry is not None and entry.is_component
 
     def replace_roots(self, roots: Collection[str], outputs: Mapping[str, str]) -> None:
@@ -166,7 +179,7 @@ class Kustomizations:
     def _list_parts(self, folder: str) -> dict[str, str]:
         if folder not in self._parts:
             parent = os.path.dirname(folder)
-            entry = self._load(os.path.realpath(folder))
+            entry = self.load(os.path.realpath(folder))
             inherited = {} if parent == folder else self._list_parts(parent)
             own = dict.fromkeys(entry.parts, folder) if entry else {}
             self._parts[folder] = inherited | own
@@ -220,7 +233,7 @@ class Kustomizations:
         pending = [folder]
         while pending:
             path = pending.pop()
-            if path not in members and (entry := self._load(path)):
+            if path not in members and (entry := self.load(path)):
                 members[path] = entry
                 pending += entry.components
         return members
@@ -261,10 +274,13 @@ class _Loader:
 
     def __init__(self, folder: str, file: str, value: Object) -> None:
         self._folder = folder
+        self._file = os.path.realpath(file)
         self._value = value
         self._entry = Kustomization(
             namespace=str(value["namespace"]) if value.get("namespace") else None,
-            parts={os.path.realpath(file)},
+            prefix=str(value.get("namePrefix") or ""),
+            suffix=str(value.get("nameSuffix") or ""),
+            parts={self._file},
             is_component=value.get("kind") == "Component",
         )
 
@@ -280,11 +296,17 @@ class _Loader:
         return self._entry
 
     def _add_patch(self, patch: Object) -> None:
-        for obj in self._expand(patch.get("path") or patch.get("patch")):
+        source = patch.get("path") or patch.get("patch")
+        objects = self._expand(source)
+        selector = get_mapping(patch, "target")
+        target = _read_target(selector) if selector else None
+        own = tuple(_read_target({**get_mapping(obj, "metadata"), "kind": obj.get("kind")}) for obj in objects)
+        for obj, own_target in zip(objects, own, strict=True):
             if _is_deciding(obj):
-                own_target = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
-                target = get_mapping(patch, "target") or own_target
-                self._entry.patches.add(_read_target(target))
+                self._entry.patches.add(target or own_target)
+        path = self._resolve(source)
+        is_inline = not os.path.isfile(path)
+        self._entry.all_patches.append(Patch(self._file if is_inline else path, target, own, is_inline))
 
     def _add_replacements(self) -> None:
         for source in list_mappings(self._value, "replacements"):

@@ -9,7 +9,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
-from lab.manifest.fragments import CREATES_PODS, is_documentation
+from lab.manifest.exclusions import Exclusions
+from lab.manifest.fragments import CREATES_PODS, is_documentation, is_test
 from lab.manifest.kustomize import NAMES
 from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
 
@@ -28,18 +29,25 @@ class ListedFile(NamedTuple):
 class Listing:
     """The distinct files of some paths by their identity, and the directories that were not entered or not readable."""
 
-    def __init__(self, paths: Sequence[str]) -> None:
+    def __init__(self, paths: Sequence[str], exclusions: Exclusions) -> None:
+        self._exclusions = exclusions
         self.files: dict[object, ListedFile] = {}
         self.unentered: list[str] = []
         self.problems: list[Problem] = []
         for path in paths:
             if os.path.isdir(path):
-                for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self.unentered.append):
+                for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
                     self._add(file, named=False)
             else:
                 self._add(path, named=True)
 
+    def _add_unentered(self, folder: str) -> None:
+        if not is_tool_directory(folder) and not self._exclusions.exclude(folder, is_directory=True):
+            self.unentered.append(folder)
+
     def _add(self, file: str, *, named: bool) -> None:
+        if self._exclusions.exclude(file):
+            return
         key = identify_file(file)
         first, was_named = self.files.get(key, (file, False))
         # Of several links to a file, one that is evaluated must be kept.
@@ -48,6 +56,8 @@ class Listing:
         self.files[key] = ListedFile(kept, named or was_named)
 
     def _add_error(self, error: OSError) -> None:
+        if self._exclusions.exclude(error.filename, is_directory=True):
+            return
         file = format_file_name(error.filename)
         self.problems.append(Problem(file, None, f"cannot be read: {error.strerror}"))
 
@@ -75,7 +85,7 @@ def may_create_pods(file: str) -> bool:
         return False
     if os.path.basename(file) in NAMES:
         return True
-    if is_documentation(file):
+    if is_documentation(file) or is_test(file):
         return False
     with suppress(UnreadableText):
         return CREATES_PODS.search(read_text(file)) is not None

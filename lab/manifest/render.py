@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import shlex
 from collections.abc import Iterable, Sequence
@@ -10,8 +9,9 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest import charts, helm, tools
+from lab.manifest import charts, helm, lineage, tools
 from lab.manifest.fragments import CREATES_PODS
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
@@ -37,6 +37,8 @@ class Unit:
     """Those of them that define pods. Kustomizations that share one are alternatives."""
     outputs: dict[str, list[RenderedText]] = field(default_factory=dict)
     """The rendered objects, by the file that they are attributed to."""
+    by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
+    """The output of a chart, by the name that helm gives to its template."""
 
     @property
     def argument(self) -> str:
@@ -48,16 +50,23 @@ class Rendering:
     """The result of rendering all charts and kustomizations among some files."""
 
     def __init__(
-        self, files: Sequence[str], kustomizations: Kustomizations, namespace: str | None, minors: helm.Minors
+        self,
+        files: Sequence[str],
+        kustomizations: Kustomizations,
+        known_charts: charts.Charts,
+        namespace: str | None,
+        minors: helm.Minors,
     ) -> None:
         self._kustomizations = kustomizations
+        self._known_charts = known_charts
         self._namespace = namespace
         files = [os.path.normpath(file) for file in files if file != "-"]
-        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS) for chart in _select_charts(files)]
+        selected = _select_charts(files, known_charts)
+        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS) for chart in selected]
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
         included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
         overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
-        _render([unit for unit in self.units + overlays if unit.commands])
+        _render([unit for unit in self.units + overlays if unit.commands], known_charts)
         # An included overlay need not be complete. If it is not, it is only a base of the others.
         self.units += [unit for unit in overlays if unit.outputs]
         self._bases = [unit for unit in included.values() if not unit.outputs]
@@ -96,8 +105,9 @@ class Rendering:
     def find_chart_unit(self, path: str) -> Unit | None:
         """Return the rendered chart that a file or directory is a part of."""
         for parent in Path(os.path.abspath(path)).parents:
-            if parent in self._charts and charts.is_part(path, str(parent)):
-                return self._charts[parent]
+            unit = self._charts.get(parent)
+            if unit and self._known_charts.is_part(path, unit.root):
+                return unit
         return None
 
     def list_charts(self) -> list[Unit]:
@@ -108,6 +118,10 @@ class Rendering:
         """Return the kustomizations that were built from a file."""
         key = identify_file(file)
         return [unit for unit in self.units if unit.outputs and key in unit.sources]
+
+    def trace(self, unit: Unit) -> list[lineage.Contribution]:
+        """Return the resources and patches of a kustomization, with the names that their objects get."""
+        return lineage.trace(unit.root, self._kustomizations.load)
 
     def is_generator_input(self, file: str) -> bool:
         """Return whether the builds read a file neither as a resource nor as a patch."""
@@ -131,13 +145,6 @@ class Rendering:
             return False
         is_data = "templates" not in Path(os.path.relpath(path, chart.root)).parts
         return not ((is_named or is_data) and _is_plain_workload(path))
-
-    def is_disabled(self, path: str) -> bool:
-        """Return whether a file is a template with pods that has no output."""
-        is_template = path.lower().endswith(MANIFEST_SUFFIXES) and "templates" in Path(path).parts
-        if not is_template or os.path.basename(path).startswith("_") or identify_file(path) in self._output_files:
-            return False
-        return self.find_chart_unit(path) is not None and _defines_pods(path)
 
     def restrict(self, file: str, placement: Placement) -> Placement:
         """Remove the objects that share the namespace of a file's pods but are not deployed with them."""
@@ -171,19 +178,18 @@ class Rendering:
         return files
 
 
-def _select_charts(files: Sequence[str]) -> list[str]:
+def _select_charts(files: Sequence[str], known_charts: charts.Charts) -> list[str]:
     """Return the charts of the input without their subcharts, and those of which the input has only a part."""
     chart_files = [file for file in files if os.path.basename(file) == charts.CHART_FILE]
     found = [os.path.dirname(file) or "." for file in chart_files]
     folders = {Path(chart).absolute() for chart in found}
     selected = [chart for chart in found if not _is_subchart(Path(chart).absolute(), folders)]
-    find_chart = functools.cache(charts.find_chart)
     for file in files:
-        chart = find_chart(os.path.dirname(file))
+        chart = known_charts.find(os.path.dirname(file))
         if not chart:
             continue
         is_in_found_chart = not folders.isdisjoint(Path(file).absolute().parents)
-        if not is_in_found_chart and charts.is_part(file, chart):
+        if not is_in_found_chart and known_charts.is_part(file, chart):
             selected.append(chart)
     return [chart for chart in dict.fromkeys(selected) if charts.list_helm_flags(chart) is not None]
 
@@ -243,15 +249,16 @@ def _is_plain_workload(file: str) -> bool:
     return False
 
 
-def _render(units: Sequence[Unit]) -> None:
+def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
     results = iter(tools.run_all([command for unit in units for command in unit.commands.values()]))
     for unit in units:
         by_minors = {minors: next(results) for minors in unit.commands}
         errors = {minors: result.error for minors, result in by_minors.items() if result.error}
         outputs = {minors: result.output for minors, result in by_minors.items() if not result.error}
         if unit.is_chart:
-            for template, text in helm.merge_versions(outputs, is_partial=bool(errors)):
-                unit.outputs.setdefault(_attribute(unit.root, template), []).append(text)
+            unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
+            for source, texts in unit.by_source.items():
+                unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
         elif outputs and outputs[()].strip():
             name = find_file_name(unit.root) or NAMES[0]
             unit.outputs = {_name_file(unit.root, name): [RenderedText(outputs[()])]}
@@ -262,10 +269,12 @@ def _render(units: Sequence[Unit]) -> None:
         unit.has_failed = bool(unit.error) and all(result.has_run for result in by_minors.values())
 
 
-def _attribute(chart: str, template: str) -> str:
+def _attribute(chart: str, source: str, known_charts: charts.Charts) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
-    is_file = template.endswith(MANIFEST_SUFFIXES) and os.path.isfile(os.path.join(chart, template))
-    return _name_file(chart, template if is_file else charts.CHART_FILE)
+    template = known_charts.open(chart).by_source.get(source)
+    if template and not template.location.member and source.endswith(MANIFEST_SUFFIXES):
+        return template.location.name
+    return _name_file(chart, charts.CHART_FILE)
 
 
 def _name_file(folder: str, name: str) -> str:

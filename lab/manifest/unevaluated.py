@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, field
 from enum import Enum
 
 from lab.core.formatting import count
 from lab.core.model import JSON
-from lab.core.texts import printable
+from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
 from lab.manifest.workloads import Title
 
@@ -25,10 +25,12 @@ class UnevaluatedReason(Enum):
     CHART = "Helm chart", "Helm charts must be rendered"
     KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
     COMPONENT = "unused component", "No kustomization in the input includes these components"
-    DISABLED = "disabled template", "These templates have no output with the default values"
+    DISABLED = "disabled template", "These templates may contain a pod that the values switch off"
     RELEASE = "Helm release", "Helm releases must be rendered"
     CUSTOM = "custom resource", "A controller creates or changes the pods"
-    UNRENDERED = "template", "Values, patches, templates and code must be rendered, or their pods inspected"
+    REPOSITORY = "remote source", "Argo CD or Flux deploys these from a repository that is not known to be the input"
+    UNRENDERED = "template", "Values, patches and templates must be rendered, or their pods inspected"
+    CODE = "source file", "Source code mentions pods; inspect them, or leave the files out with --exclude"
     UNNAMED = "path", "Hidden or linked directories and files with other extensions are read only if named"
     ARCHIVE = "archive", "Archives must be unpacked, or their pods inspected"
     FIELD = "unknown field", "kubectl rejects unknown fields, so correct them first"
@@ -77,6 +79,36 @@ class Unevaluated:
         return {"reason": self.advice, **fields, "error": printable(self.error) or None}
 
 
+@dataclass
+class Omissions:
+    """The paths that are left out on purpose. They are counted, but do not fail ``--strict``."""
+
+    excluded: Collection[str] = ()
+    tests: dict[str, None] = field(default_factory=dict)
+    """Tests that mention pods. Nothing deploys those."""
+
+    def format_count(self) -> str:
+        """Return a sentence for each kind, if there is any."""
+        sentences = []
+        if self.excluded:
+            sentences.append(f"Excluded: {count(len(self.excluded), 'path')}.")
+        if self.tests:
+            sentences.append(f"Skipped: {count(len(self.tests), 'test file')}.")
+        return " ".join(sentences)
+
+    def format_details(self) -> Iterator[tuple[str, bool]]:
+        """Yield lines that list them, as :func:`format_groups` does."""
+        for heading, paths in (("Excluded", self.excluded), ("Tests are skipped unless you name them", self.tests)):
+            if paths:
+                yield "", False
+                yield f"{heading} ({len(paths)}):", True
+                yield from ((f"  {printable(path)}", False) for path in paths)
+
+    def as_json(self) -> JSON:
+        """Return the keys that they add to a JSON document."""
+        return {"excluded": list(map(format_file_name, self.excluded)), "skipped_tests": list(self.tests)}
+
+
 def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> Iterator[tuple[str, bool]]:
     """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
     groups: dict[UnevaluatedReason, list[Unevaluated]] = {reason: [] for reason in UnevaluatedReason}
@@ -93,9 +125,9 @@ def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> I
 
 def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[str]:
     if members[0].for_all and len(members) > FEW and not details:
-        kinds = Counter(entry.title.partition(" ")[0] for entry in members)
-        for kind, total in kinds.items():
-            yield f"  {count(total, printable(kind) + ' object')} (--details): {members[0].for_all}"
+        nouns = Counter(f"{entry.subject.kind} object" if entry.subject else entry.reason.noun for entry in members)
+        for noun, total in nouns.items():
+            yield f"  {count(total, printable(noun))} (--details): {members[0].for_all}"
         return
     shown = members if details else members[:SHOWN]
     commands = {entry.command for entry in members}

@@ -5,21 +5,20 @@ Every file and object is evaluated, has no sign of a pod, or is recorded as a pr
 
 from __future__ import annotations
 
-import functools
 import os
 import re
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import charts, fragments, releases
+from lab.manifest.exclusions import Exclusions
 from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import Kustomizations
-from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, is_tool_directory, may_create_pods
+from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
     SUFFIXES,
@@ -32,8 +31,9 @@ from lab.manifest.read import (
     is_special_file,
     read,
 )
+from lab.manifest.repositories import GitSource, Repositories, list_sources
 from lab.manifest.scope import Located, Placement, Scopes
-from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
+from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import NAMESPACED_KINDS, Object, Title, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 
@@ -68,8 +68,13 @@ class Walker:
         *,
         render: bool = False,
         minors: tuple[int, ...] = (),
+        exclusions: Exclusions | None = None,
+        known_charts: charts.Charts | None = None,
     ) -> None:
-        self._listing = Listing(paths)
+        self.exclusions = exclusions or Exclusions()
+        self.omissions = Omissions(self.exclusions.paths)
+        self.charts = known_charts or charts.Charts()
+        self._listing = Listing(paths, self.exclusions)
         self.problems = list(self._listing.problems)
         self.unevaluated: dict[Unevaluated, None] = {}
         self._lab = f"lab {subcommand}"
@@ -77,16 +82,16 @@ class Walker:
         self._render_flag = " --render" if render else ""
         arguments = [format_argument(path) for path in paths]
         self._dry_run = shlex.join(["lab", "try", *arguments, "--live"]) + self._render_flag
-        self._roots = [Path(path).absolute() for path in paths if os.path.isdir(path)]
+        self._repositories = Repositories(paths)
+        self._sources: list[tuple[Item, list[GitSource]]] = []
         files = [listed.path for listed in self._listing.files.values()]
         self._kustomizations = Kustomizations(files)
         self._rendering: Rendering | None = None
         if render:
             from lab.manifest import render as renderer
 
-            self._rendering = renderer.Rendering(files, self._kustomizations, namespace, minors)
+            self._rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
-        self.find_chart = functools.cache(charts.find_chart)
         self._flux = releases.FluxTargets()
         self._releases: dict[Unevaluated, Item] = {}
         self._count = 0
@@ -99,8 +104,6 @@ class Walker:
         for path, named in self._listing.files.values():
             if not self._is_replaced(path, is_named=named):
                 yield from self._open_file(path, named=named)
-            elif self._rendering and self._rendering.is_disabled(path):
-                self._add(Unevaluated(UnevaluatedReason.DISABLED, "", format_file_name(os.path.normpath(path))))
         for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
                 name = format_file_name(os.path.normpath(folder))
@@ -108,6 +111,7 @@ class Walker:
                 self._add(Unevaluated(UnevaluatedReason.UNNAMED, command, name))
         for root in list(self._kustomizations.incomplete):
             self._skip_kustomization(root)
+        self._skip_other_repositories()
         # A Kustomization of Flux may come after the releases that it deploys.
         updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
         self.unevaluated = {updated.get(entry, entry): None for entry in self.unevaluated}
@@ -148,8 +152,36 @@ class Walker:
                 self._skip_chart(unit.root)
             elif unit.error:
                 self._skip_kustomization(unit.root)
-            for file, texts in unit.outputs.items():
-                yield from (Source(text, file) for text in texts)
+            if unit.is_chart and unit.outputs:
+                yield from self._open_chart(unit)
+            else:
+                for file, texts in unit.outputs.items():
+                    yield from (Source(text, file) for text in texts)
+
+    def _open_chart(self, unit: Unit) -> Iterator[Source]:
+        from lab.manifest.templates import accounting
+
+        templates = self.charts.open(unit.root)
+        excluded = accounting.list_excluded(templates, self.exclusions)
+        omitted = {id(text) for source in excluded for text in unit.by_source.get(source, ())}
+        for file, texts in unit.outputs.items():
+            yield from (Source(text, file) for text in texts if id(text) not in omitted)
+        command = self._pipe(_format_helm(unit.root, "--values=VALUES.yaml"))
+        disabled = [entry for entry in templates.list_disabled(unit.by_source) if entry.template.source not in excluded]
+        for entry in accounting.describe(templates, disabled, command):
+            # The input may be only a part of the chart.
+            if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+                self._add(entry)
+
+    def is_listed(self, file: str) -> bool:
+        """Return whether a file is a part of the input."""
+        return identify_file(file) in self._listing.files
+
+    def _skip_other_repositories(self) -> None:
+        """A GitRepository of Flux may come after the objects that refer to it."""
+        for item, sources in self._sources:
+            if not all(self._repositories.is_in_input(source, item.file) for source in sources):
+                self._skip_object(item, UnevaluatedReason.REPOSITORY, self._live)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
@@ -161,12 +193,10 @@ class Walker:
         return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _has_unread_pods(self, folder: str) -> bool:
-        if is_tool_directory(folder):
-            return False
         for file in find_files(folder, lambda error: None, ANY_SUFFIX):
             if identify_file(file) in self._listing.files or self._is_replaced(file):
                 continue
-            if may_create_pods(file):
+            if may_create_pods(file) and not self.exclusions.exclude(file):
                 return True
         return False
 
@@ -176,7 +206,11 @@ class Walker:
             return
         if fragments.is_documentation(file) and not self._is_named(file):
             return
-        if file.endswith(".jsonnet"):
+        if fragments.is_test(file) and not self._is_named(file):
+            self.omissions.tests[file] = None
+        elif fragments.is_source_code(file, text) or fragments.is_test(file):
+            self._skip_file(file, UnevaluatedReason.CODE, self._live)
+        elif file.endswith(".jsonnet"):
             self._skip_file(file, UnevaluatedReason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
         elif not file.lower().endswith(SUFFIXES) and _is_plain_manifest(text):
             self._skip_file(file, UnevaluatedReason.UNNAMED, f"{self._lab} {_quote(file)}")
@@ -195,6 +229,23 @@ class Walker:
         """Record a file that is a template."""
         self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
 
+    def skip_template_text(self, text: str, file: str) -> None:
+        """Record a part of a file that is a template, unless it cannot contain a pod."""
+        from lab.manifest.templates.documents import may_contain_pod
+
+        if self.is_chart_template(file) or may_contain_pod(text):
+            self.skip_template(file)
+
+    def is_unrendered(self, problem: Problem, source: Source) -> bool:
+        """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
+        from lab.manifest.templates.actions import explains_error
+
+        if problem.is_template and self.is_chart_template(source.file):
+            return True
+        if source.named or problem.source is None or not fragments.RELEVANT.search(source.text):
+            return False
+        return explains_error(problem.source, problem.line)
+
     def add_error(self, problem: Problem, source: Source) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
         last = self.problems[-1] if self.problems else None
@@ -205,10 +256,7 @@ class Walker:
 
     def is_chart_template(self, file: str) -> bool:
         """Return whether a file is a template that Helm has yet to render."""
-        if self._find_origin(file):
-            return False
-        chart = self.find_chart(os.path.dirname(file))
-        return chart is not None and "templates" in Path(os.path.relpath(file, chart)).parts
+        return not self._find_origin(file) and self.charts.is_template(file)
 
     def stream(self) -> Iterator[Workload]:
         """Yield the numbered workloads of all manifests. Pass each to :meth:`place` once all were read."""
@@ -221,8 +269,8 @@ class Walker:
             for entry in read(source.text, source.file):
                 if isinstance(entry, Item):
                     yield from self.split(entry, source.text.minors if isinstance(source.text, RenderedText) else ())
-                elif entry.is_template and self.is_chart_template(source.file):
-                    self.skip_template(source.file)
+                elif entry.source and self.is_unrendered(entry, source):
+                    self.skip_template_text(entry.source.text, source.file)
                 else:
                     self.add_error(entry, source)
             if entry is None:
@@ -251,13 +299,19 @@ class Walker:
         kind = _get_kind(item)
         is_rendered = self._find_origin(item.file) is not None
         if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
-            if matches or self._mentions_pods(item):
+            if matches or fragments.mentions_pods(obj):
                 for root in self._kustomizations.list_roots(folder):
                     self._skip_kustomization(root)
             return []
         if kind == "Kustomization":
             self._flux.add(obj, item.file)
+        elif kind == "GitRepository":
+            self._repositories.add(obj)
         elif kind is None and fragments.is_api_description(obj):
+            return []
+        elif kind is None and fragments.is_chart_test(obj) and not self._is_named(item.file):
+            if fragments.mentions_pods(obj):
+                self.omissions.tests[item.file] = None
             return []
         is_context = self.scopes.add(item, kind)
         if kind == "Pod" and _is_stored_pod(matches):
@@ -278,8 +332,11 @@ class Walker:
             self._skip_release(item)
         elif not is_context and not unknown:
             has_patches = len(whole) < len(matches)
-            if has_patches or (not matches and self._mentions_pods(item)):
+            is_fragment = has_patches or (not matches and fragments.mentions_pods(obj))
+            if is_fragment:
                 self._skip_fragment(item, is_rendered=is_rendered, is_evaluated=is_evaluated)
+            if (is_evaluated or not is_fragment) and (sources := list(list_sources(obj))):
+                self._sources.append((item, sources))
         if whole or is_context:
             self._skip_patching_kustomizations(item, kind)
         if not unknown:
@@ -311,14 +368,10 @@ class Walker:
             subject=_read_subject(item.value),
         )
 
-    def _mentions_pods(self, item: Item) -> bool:
-        is_in_input = functools.partial(self._is_in_input, item.file)
-        return fragments.mentions_pods(item.value, is_in_input)
-
     def _skip_fragment(self, item: Item, *, is_rendered: bool, is_evaluated: bool) -> None:
         """Record an object that leads to pods without describing them completely."""
         may_be_values = "apiVersion" not in item.value and not is_rendered
-        if may_be_values and self.find_chart(os.path.dirname(item.file)):
+        if may_be_values and self.charts.find(os.path.dirname(item.file)):
             self.skip_template(item.file)
         elif not is_evaluated:
             reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
@@ -382,13 +435,14 @@ class Walker:
 
     def _skip_file(self, file: str, reason: UnevaluatedReason, command: str) -> None:
         """Record a file, or the chart that it is a part of."""
-        chart = self.find_chart(os.path.dirname(file))
-        if chart is None or not (is_manifest(file) or charts.is_part(file, chart)):
-            self._add(Unevaluated(reason, command, file))
+        chart = self.charts.find(os.path.dirname(file))
+        if chart is None or not (is_manifest(file) or self.charts.is_part(file, chart)):
+            for_all = command if reason is UnevaluatedReason.CODE else ""
+            self._add(Unevaluated(reason, command, file, for_all=for_all))
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or charts.is_part(file, chart) or charts.list_helm_flags(chart) is None:
+        if is_unrendered or self.charts.is_part(file, chart) or charts.list_helm_flags(chart) is None:
             self._skip_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
@@ -431,15 +485,6 @@ class Walker:
 
     def _pipe(self, command: str) -> str:
         return f"{command} | {self._lab} -"
-
-    def _is_in_input(self, file: str, path: str) -> bool:
-        """Return whether a path, relative to the unknown root of a file's repository, is a directory of the input."""
-        for parent in Path(file).absolute().parents:
-            folder = parent / path.lstrip("/")
-            for root in self._roots:
-                if os.path.isdir(folder) and folder.is_relative_to(root):
-                    return True
-        return False
 
 
 def _get_kind(item: Item) -> str | None:

@@ -5,17 +5,17 @@ from __future__ import annotations
 import shlex
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_USAGE, JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem, format_argument
-from lab.manifest.unevaluated import Unevaluated, format_count
+from lab.manifest.unevaluated import Omissions, Unevaluated, format_count
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.qos import select_behaviour
 from lab.scan.advice import RECREATE, ROLLOUT_KINDS, RUNNER_FIXES, RUNNER_PATCH, needs_runner_upgrade
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, SourceLine
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.producers import RUNNER
 
@@ -29,10 +29,20 @@ class Cause:
 
     name: str
     diagnoses: list[ScanDiagnosis] = field(default_factory=list)
+    source: SourceLine | None = None
+    """The line to fix, if the diagnoses are about rendered output."""
+
+    @property
+    def overlays(self) -> list[str]:
+        """The kustomizations whose output has the line to fix."""
+        names = [diagnosis.overlay for diagnosis in self.diagnoses if diagnosis.overlay]
+        return list(dict.fromkeys(names)) if self.source else []
 
     @property
     def place(self) -> str:
         """File and line of a single diagnosis, else ``3 pods`` or ``template``."""
+        if self.source:
+            return str(self.source)
         pods = sum(diagnosis.stored is not None for diagnosis in self.diagnoses)
         if pods < 2 and self.diagnoses[0].file != "cluster":
             return self.diagnoses[0].where
@@ -43,6 +53,8 @@ class Cause:
     @property
     def title(self) -> str:
         """The display name. For GitLab Runner in a cluster, it names the configuration to change."""
+        if self.source:
+            return _name_rendered(self.diagnoses)
         if self.diagnoses[0].file != "cluster":
             return self.name
         runners = [entry for entry in self.diagnoses if entry.reason == RUNNER_CONFIG]
@@ -120,6 +132,7 @@ class Report:
     diagnoses: list[ScanDiagnosis] = field(default_factory=list)
     problems: list[Problem] = field(default_factory=list)
     unevaluated: list[Unevaluated] = field(default_factory=list)
+    omissions: Omissions = field(default_factory=Omissions)
     files: int = 0
     objects: int = 0
     other_namespaces: int = 0
@@ -181,14 +194,7 @@ class Report:
 
     def group_by_cause(self, diagnoses: Sequence[ScanDiagnosis]) -> list[Cause]:
         """Group diagnoses by cause, largest group first."""
-        groups: dict[tuple[str, ...], Cause] = {}
-        for diagnosis in diagnoses:
-            name = _name_cause(diagnosis)
-            place = diagnosis.file if _is_from_cluster(diagnosis) else f"{diagnosis.where} {diagnosis.path}"
-            key = (name, place, str(diagnosis.affected))
-            cause = groups.setdefault(key, Cause(name))
-            cause.diagnoses.append(diagnosis)
-        return sorted(groups.values(), key=lambda cause: -len(cause.diagnoses))
+        return sorted(list_causes(diagnoses), key=lambda cause: -len(cause.diagnoses))
 
     def format_headline(self) -> Line:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
@@ -299,6 +305,7 @@ class Report:
             ],
             "unused_values": [{"file": file, "command": command} for file, command in self.unused_values],
             "not_evaluated": [entry.as_json() for entry in self.unevaluated],
+            **self.omissions.as_json(),
         }
 
     def _flatten(self, diagnosis: ScanDiagnosis) -> JSON:
@@ -333,12 +340,38 @@ class Report:
     def _explain_empty(self) -> str:
         if self.problems:
             return "see the errors"
+        if self.omissions.excluded and not self.files:
+            return "--exclude leaves no YAML, JSON or TOML file"
         if self.other_namespaces:
             return f"none of {count(self.other_namespaces, 'object')} is in namespace {self.namespace}"
         if self.live:
             scope = f"namespace {self.namespace}" if self.namespace else "the cluster"
             return f"no pod and no workload in {scope}"
         return "no YAML, JSON or TOML file was found"
+
+
+def list_causes(diagnoses: Sequence[ScanDiagnosis]) -> list[Cause]:
+    """Group diagnoses by cause, in their order. Those of one line to fix start with the most certain one."""
+    groups: dict[object, Cause] = {}
+    for diagnosis in diagnoses:
+        name = _name_cause(diagnosis)
+        if not diagnosis.sources:
+            place = diagnosis.file if _is_from_cluster(diagnosis) else f"{diagnosis.where} {diagnosis.path}"
+            groups.setdefault((name, place, diagnosis.affected), Cause(name)).diagnoses.append(diagnosis)
+        for source in diagnosis.sources:
+            key = (source, diagnosis.affected is False)
+            groups.setdefault(key, Cause(name, source=source)).diagnoses.append(diagnosis)
+    for cause in groups.values():
+        cause.diagnoses.sort(key=lambda diagnosis: not diagnosis.affected)
+    return list(groups.values())
+
+
+def _name_rendered(diagnoses: Sequence[ScanDiagnosis]) -> str:
+    """Name the objects of one line. Overlays may give it different names and namespaces."""
+    if len(set(map(format_subject, diagnoses))) == 1:
+        return format_subject(diagnoses[0])
+    first, *others = dict.fromkeys(format_subject(replace(entry, namespace=None)) for entry in diagnoses)
+    return f"{first} and {len(others)} more" if others else first
 
 
 def format_subject(diagnosis: ScanDiagnosis) -> str:

@@ -42,18 +42,20 @@ def carry_over(
 ) -> Iterator[ScanDiagnosis]:
     """Yield the findings of the plain scan that have to stay, as possible ones."""
     findings = [diagnosis for diagnosis in rendered if _is_finding(diagnosis)]
-    places = {(finding.file, finding.line, finding.path) for finding in findings}
-    remaining = [item for item in plain if _is_finding(item) and (item.file, item.line, item.path) not in places]
+    places = {(finding.location, finding.path) for finding in findings}
+    sources = {source for finding in findings for source in finding.sources}
+    remaining = [item for item in plain if _is_finding(item) and (item.location, item.path) not in places]
+    remaining = [item for item in remaining if item.location not in sources]
     written = Counter(diagnosis.file for diagnosis in remaining)
     for diagnosis in remaining:
         if chart := rendering.find_chart_unit(diagnosis.file):
-            own = [finding for finding in findings if finding.file in chart.outputs]
+            own = [finding for finding in findings if finding.file in chart.outputs and not finding.sources]
             note = _explain_in_chart(
                 diagnosis, own, written[diagnosis.file], has_output=diagnosis.file in chart.outputs
             )
             note = note and f"{note}; {_OWN_VALUES.format(chart=chart.argument)}"
         else:
-            note = _explain_elsewhere(diagnosis, findings, rendering)
+            note = _explain_elsewhere(diagnosis, rendering)
         if note:
             is_current = diagnosis.affected is not False
             yield replace(diagnosis, affected=None if is_current else False, depends=not is_current, note=note)
@@ -80,15 +82,10 @@ def _explain_in_chart(
     return "whether the chart deploys this depends on its values"
 
 
-def _explain_elsewhere(diagnosis: ScanDiagnosis, findings: Sequence[ScanDiagnosis], rendering: Rendering) -> str:
-    """Return what a finding depends on, or nothing if a build repeats it, or all possible builds refute it."""
-    builds = rendering.list_builds(diagnosis.file)
-    if not builds:
+def _explain_elsewhere(diagnosis: ScanDiagnosis, rendering: Rendering) -> str:
+    """Return what a finding depends on, or nothing if all possible builds refute it."""
+    if not rendering.list_builds(diagnosis.file):
         return "it is affected only together with objects that --render has replaced; check it without that flag"
-    for finding in findings:
-        is_same = finding.kind == diagnosis.kind and (diagnosis.name or "") in (finding.name or "")
-        if is_same and any(finding.file in unit.outputs for unit in builds):
-            return ""
     if base := rendering.find_unbuilt_base(diagnosis.file):
         return f"it is affected if you apply {base} without an overlay"
     if rendering.is_generator_input(diagnosis.file):

@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
-from lab.manifest.read import format_path
+from lab.manifest.read import Item, format_path
 from lab.manifest.scope import cite
 from lab.manifest.workloads import Workload, get_mapping
 from lab.rules.cgroups import BEST_EFFORT
@@ -58,6 +58,18 @@ ANSWERS: Mapping[Situation, tuple[bool | None, str]] = {
 """Whether each situation is affected (None for possibly), and its note."""
 
 
+class SourceLine(NamedTuple):
+    """A line to fix. In an archive, ``member`` has the file and the line instead."""
+
+    file: str
+    line: int | None
+    member: str = ""
+
+    def __str__(self) -> str:
+        location = self.file if self.line is None else f"{self.file}:{self.line}"
+        return printable(f"{location} ({self.member})" if self.member else location)
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScanDiagnosis:
     """The result for one pod spec, template or runner configuration.
@@ -69,6 +81,14 @@ class ScanDiagnosis:
 
     file: str
     line: int | None
+    member: str = ""
+    """The file and the line in an archive."""
+    sources: tuple[SourceLine, ...] = ()
+    """For rendered output, the lines that it comes from, as far as they are known."""
+    overlay: str = ""
+    """The kustomization whose output it is."""
+    template: str = ""
+    """The template whose output it is, as helm names it."""
     api_version: str | None = None
     kind: str | None = None
     namespace: str | None = None
@@ -92,10 +112,14 @@ class ScanDiagnosis:
     no_help: tuple[str, ...] = ()
 
     @property
+    def location(self) -> SourceLine:
+        """Where it was read."""
+        return SourceLine(self.file, self.line, self.member)
+
+    @property
     def where(self) -> str:
         """``file:line``."""
-        file = printable(self.file)
-        return file if self.line is None else f"{file}:{self.line}"
+        return str(self.location)
 
     @property
     def stored_wrong(self) -> bool:
@@ -119,6 +143,8 @@ class ScanDiagnosis:
         return {
             "file": format_file_name(self.file),
             "line": self.line,
+            "sources": [_encode_source(source) for source in self.sources or (self.location,)],
+            "overlay": self.overlay or None,
             "kind": self.kind,
             "namespace": self.namespace,
             "name": self.name,
@@ -133,6 +159,10 @@ class ScanDiagnosis:
             "stored": self.stored,
             "owners": list(self.owners),
         }
+
+
+def _encode_source(source: SourceLine) -> JSON:
+    return {"file": format_file_name(source.file), "line": source.line, "member": source.member or None}
 
 
 def adjust_to_cluster(base: ScanDiagnosis, minor: int | None, *, cured: bool = False) -> ScanDiagnosis:
@@ -192,6 +222,7 @@ def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) ->
     return ScanDiagnosis(
         file=item.file,
         line=item.line((*workload.path, "resources")),
+        template=_find_template(item),
         api_version=to_text(workload.owner.get("apiVersion")),
         kind=to_text(workload.kind),
         namespace=to_text(metadata.get("namespace")),
@@ -209,6 +240,13 @@ def _build_diagnosis(workload: Workload, facts: Facts, affected: bool | None) ->
         inside="" if item.parent is None else format_title(item.parent.value),
         producer=facts.producer,
     )
+
+
+def _find_template(item: Item) -> str:
+    while item.parent is not None:
+        item = item.parent
+    _, _, name = (item.source or "").partition("/")
+    return name
 
 
 def _write_note(workload: Workload, facts: Facts) -> str:

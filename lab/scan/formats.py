@@ -6,6 +6,8 @@ import hashlib
 import os
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
 from urllib.parse import quote
 
 from lab.core.markdown import escape_literal, escape_outside_code
@@ -13,9 +15,9 @@ from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
 from lab.manifest.unevaluated import Unevaluated, format_count
-from lab.scan.answer import Cause, Report, format_subject
+from lab.scan.answer import Cause, Report, format_subject, list_causes
 from lab.scan.diagnosis import ScanDiagnosis
-from lab.scan.messages import describe_rule, format_message, join_fixes
+from lab.scan.messages import describe_rule, format_message, format_overlays, join_fixes
 
 _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sarif-schema-2.1.0.json"
 
@@ -44,6 +46,8 @@ def render_markdown(report: Report) -> str:
         rows.append(_render_unevaluated_row(entry))
     if files := [printable(file) for file, _ in report.unused_values]:
         rows += ["", escape_literal(f"These values files were not used: {', '.join(files)}")]
+    if omitted := report.omissions.format_count():
+        rows += ["", omitted]
     return "\n".join(rows)
 
 
@@ -56,6 +60,8 @@ def _render_cause_row(report: Report, cause: Cause) -> str:
         fix = f"`{command}`"
     actual = "possibly BestEffort" if first.affected is None or first.depends else first.wrong
     name = ", with defaults from ".join([cause.title, *cause.list_texts("defaults")])
+    if cause.overlays:
+        name += f", {format_overlays(cause.overlays)}"
     cells = [escape_literal(text) for text in (cause.place, name, actual, first.right or "")]
     cells.append(escape_outside_code(fix))
     return f"| {' | '.join(cells)} |"
@@ -71,18 +77,18 @@ def _render_unevaluated_row(entry: Unevaluated) -> str:
 
 def render_sarif(report: Report, version: str) -> JSON:
     """Render the report as a SARIF 2.1.0 log. ``version`` is the lab's version."""
-    findings = _select_findings(report)
+    findings = _list_results(report)
     results = [
         {
             "ruleId": _make_rule_id(diagnosis),
             "level": "error" if diagnosis.affected else "warning",
-            "message": {"text": format_message(diagnosis)},
+            "message": {"text": format_message(diagnosis, overlays)},
             "locations": [_locate_finding(diagnosis)],
             "partialFingerprints": {"podSpec/v1": fingerprint},
         }
-        for diagnosis, fingerprint in _add_fingerprints(findings)
+        for diagnosis, overlays, fingerprint in findings
     ]
-    rules = {_make_rule_id(diagnosis): describe_rule(diagnosis.reason) for diagnosis in findings}
+    rules = {_make_rule_id(diagnosis): describe_rule(diagnosis.reason) for diagnosis, _, _ in findings}
     driver = {
         "name": "node lab scan",
         "version": version,
@@ -115,33 +121,48 @@ def render_codequality(report: Report) -> list[JSON]:
     """Render the report in GitLab's Code Quality format."""
     return [
         {
-            "description": format_message(diagnosis),
+            "description": format_message(diagnosis, overlays),
             "check_name": _make_rule_id(diagnosis),
             "fingerprint": fingerprint,
             "severity": "major" if diagnosis.affected else "minor",
             "location": {"path": _relativize(diagnosis.file), "lines": {"begin": diagnosis.line or 1}},
         }
-        for diagnosis, fingerprint in _add_fingerprints(_select_findings(report))
+        for diagnosis, overlays, fingerprint in _list_results(report)
     ]
 
 
-def _select_findings(report: Report) -> list[ScanDiagnosis]:
-    return [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
+class _Result(NamedTuple):
+    """A finding at the line to fix, and the kustomizations that the line reaches."""
+
+    diagnosis: ScanDiagnosis
+    overlays: list[str]
+    fingerprint: str
+
+
+def _list_results(report: Report) -> list[_Result]:
+    findings = [diagnosis for diagnosis in report.diagnoses if diagnosis.affected is not False or diagnosis.warning]
+    located: list[tuple[ScanDiagnosis, list[str]]] = [(entry, []) for entry in findings if not entry.sources]
+    for cause in list_causes(findings):
+        if cause.source:
+            diagnosis = replace(cause.diagnoses[0], **cause.source._asdict())
+            located.append((diagnosis, cause.overlays))
+    fingerprints = _make_fingerprints([diagnosis for diagnosis, _ in located])
+    return [_Result(*entry, fingerprint) for entry, fingerprint in zip(located, fingerprints, strict=True)]
 
 
 def _make_rule_id(diagnosis: ScanDiagnosis) -> str:
     return diagnosis.reason.lower().replace(" ", "-").replace("'", "")
 
 
-def _add_fingerprints(diagnoses: Sequence[ScanDiagnosis]) -> Iterator[tuple[ScanDiagnosis, str]]:
-    """Pair each diagnosis with a unique fingerprint that does not depend on line numbers."""
+def _make_fingerprints(diagnoses: Sequence[ScanDiagnosis]) -> Iterator[str]:
+    """Yield for each diagnosis a unique fingerprint that does not depend on line numbers."""
     counts: Counter[str] = Counter()
     for diagnosis in diagnoses:
         key = "|".join([_relativize(diagnosis.file), format_subject(diagnosis), diagnosis.path, diagnosis.reason])
         counts[key] += 1
         # Objects without a unique name are distinguished by their order.
         text = key if counts[key] == 1 else f"{key}|{counts[key]}"
-        yield diagnosis, hashlib.sha256(text.encode()).hexdigest()
+        yield hashlib.sha256(text.encode()).hexdigest()
 
 
 def _relativize(file: str) -> str:

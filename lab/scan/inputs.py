@@ -8,15 +8,15 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
-from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import ParseError, UsageError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
 from lab.manifest import charts
-from lab.manifest.fragments import EMBEDDED
+from lab.manifest.exclusions import Exclusions
+from lab.manifest.fragments import EMBEDDED, RELEVANT
 from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
@@ -38,12 +38,16 @@ from lab.rules.validation import find_field_errors
 from lab.scan.answer import Report
 from lab.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import ScanDiagnosis, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import ScanDiagnosis, SourceLine, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
-from lab.scan.templates import diagnose_template
 from lab.scan.terraform import find_runner_version, split_heredocs
+
+if TYPE_CHECKING:
+    from lab.manifest.templates.coverage import ChartTemplates, Template
+    from lab.manifest.values_files import ValuesFile
+    from lab.scan.named_charts import NamedChart
 
 _CERTAINTY = {False: 0, None: 1, True: 2}
 
@@ -59,13 +63,21 @@ class Scan:
         paths: Sequence[str] = (),
         *,
         render: bool = False,
+        exclusions: Exclusions | None = None,
+        known_charts: charts.Charts | None = None,
     ) -> None:
         self.namespace = namespace
         minor = None if version is None else parse_minor(version)
-        self._walker = Walker(paths, "scan", namespace, render=render, minors=() if minor is None else (minor,))
-        self.report = Report(minor=minor, namespace=namespace, problems=self._walker.problems)
+        minors = () if minor is None else (minor,)
+        self._walker = Walker(
+            paths, "scan", namespace, render=render, minors=minors, exclusions=exclusions, known_charts=known_charts
+        )
+        self.report = Report(
+            minor=minor, namespace=namespace, problems=self._walker.problems, omissions=self._walker.omissions
+        )
         self._templates = templates
-        self._named = set(map(os.path.normpath, paths))
+        self._blocks: set[SourceLine] = set()
+        """The blocks of templates that have a diagnosis. Several templates may include one."""
         self._gitlab = RunnerContext()
         self._trials = Trials(self._walker.scopes)
         self._cluster_ranges: dict[str, list[Object]] = {}
@@ -74,7 +86,8 @@ class Scan:
         self._places: set[tuple[str, str | None]] = set()
         """The file and namespace of all pod specs."""
         self._evaluated = 0
-        self._rendered: list[str] = []
+        self._named_charts: dict[str, NamedChart] = {}
+        """By the name under which their output is read."""
         for source in self._walker.open():
             self.add_text(*source)
         self._plain: list[ScanDiagnosis] = []
@@ -84,15 +97,21 @@ class Scan:
                 self._note_default_values(unit.root)
             if any(unit.outputs for unit in rendering.units):
                 files = [path for path in paths if os.path.isdir(path) or os.path.isfile(path)]
-                self._plain = Scan(namespace, templates, version, files).finish().diagnoses
+                shared = self._walker.charts
+                plain = Scan(namespace, templates, version, files, exclusions=exclusions, known_charts=shared)
+                for unit in rendering.list_charts():
+                    plain._add_packed_templates(unit.root)
+                self._plain = plain.finish().diagnoses
 
     def _note_default_values(self, chart: str) -> None:
-        self.report.default_charts[chart] = charts.list_other_values(chart)
+        files = charts.list_other_values(chart)
+        self.report.default_charts[chart] = [file for file in files if not self._walker.exclusions.exclude(file)]
 
     def add_text(self, text: str, file: str, named: bool = True) -> None:
         """Scan a file's content. See :class:`lab.manifest.walk.Source`."""
         name = file.lower()
         is_terraform = name.endswith(TERRAFORM)
+        self._add_included_blocks(file)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
         if is_terraform:
             texts = self._split_terraform(text, file)
@@ -142,31 +161,64 @@ class Scan:
 
     def _add_problem(self, problem: Problem, source: Source, *, is_part: bool) -> None:
         """Scan text that cannot be parsed as a template if that is allowed, or else report it."""
-        is_template = problem.is_template or is_part
-        if problem.source and is_template and self._reads_template(source.file):
-            self.report.objects += 1
-            self._add_template(problem.source, source.file)
+        is_allowed = (problem.is_template or is_part) and self._reads_template(source.file)
+        if problem.source is None or not (is_allowed or self._walker.is_unrendered(problem, source)):
+            self._walker.add_error(problem, source)
+            return
+        self.report.objects += 1
+        self._add_template(problem.source, source.file)
+        if is_part or not RELEVANT.search(source.text):
             self._walker.skip_text(problem.source.text, source.file)
         else:
-            self._walker.add_error(problem, source)
+            self._walker.skip_template_text(problem.source.text, source.file)
+
+    def _add_included_blocks(self, file: str) -> None:
+        """Scan an unrendered template of a chart together with what it includes."""
+        if "templates" not in file or not self._walker.is_chart_template(file):
+            return
+        templates = self._walker.charts.open(self._walker.charts.find(os.path.dirname(file)) or ".")
+        template = templates.find(file)
+        if template and any(line.location != template.location for line in templates.expand(template)):
+            self._add_suspects(templates, template)
+
+    def _add_packed_templates(self, chart: str) -> None:
+        from lab.manifest.templates.accounting import list_excluded
+
+        templates = self._walker.charts.open(chart)
+        excluded = list_excluded(templates, self._walker.exclusions)
+        for source, template in templates.by_source.items():
+            if template.location.member and source not in excluded and self._walker.is_listed(template.location.file):
+                self._add_suspects(templates, template)
+
+    def _add_suspects(self, templates: ChartTemplates, template: Template) -> None:
+        from lab.scan.templates import diagnose_expanded
+
+        for diagnosis, _ in diagnose_expanded(templates.expand(template)):
+            self._add_block(diagnosis)
 
     def _reads_template(self, file: str) -> bool:
         return self._templates or self._walker.is_chart_template(file)
 
-    def add_chart(self, chart: str, values: Sequence[Path]) -> None:
-        """Render a Helm chart and scan the output."""
+    def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
+        """Render a Helm chart and scan the output, and the templates that have none."""
         from lab.manifest import helm
+        from lab.scan.named_charts import NamedChart
 
         minors = helm.AFFECTED_MINORS if self.report.minor is None else (self.report.minor,)
-        manifests, refusal = helm.render_named(chart, values, minors, self.namespace)
-        if refusal:
-            self.report.problems.append(Problem(chart, None, refusal, harmless=True))
+        output = helm.render_named(chart, values, minors, self.namespace)
+        if output.refusal:
+            self.report.problems.append(Problem(chart, None, output.refusal, harmless=True))
         if not values:
             self._note_default_values(chart)
+        named = NamedChart(chart, output, values, self._walker.exclusions)
         file = f"{HELM}{chart}"
+        self._named_charts[file] = named
         self._walker.scopes.origins.add_named(file)
-        self.add_text(manifests, file)
-        self._rendered.append(os.path.realpath(chart))
+        self.add_text(named.manifests, file)
+        self._walker.unevaluated.update(dict.fromkeys(named.list_unevaluated()))
+        for diagnosis in named.list_suspects():
+            if diagnosis.location not in self._blocks:
+                self._add(diagnosis)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -197,6 +249,7 @@ class Scan:
             self._add(diagnosis)
         self._resolve()
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, ScanDiagnosis)]
+        self._locate_named_findings()
         self._keep_plain_findings()
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
@@ -207,27 +260,42 @@ class Scan:
         self.report.unevaluated = list(filter(self._may_hide_findings, self._walker.unevaluated))
         return self.report
 
+    def _locate_named_findings(self) -> None:
+        if not self._named_charts:
+            return
+        from lab.scan.sources import locate_in_chart
+
+        for index, diagnosis in enumerate(self.report.diagnoses):
+            if named := self._named_charts.get(diagnosis.file):
+                self.report.diagnoses[index] = locate_in_chart(diagnosis, named.templates)
+
     def _keep_plain_findings(self) -> None:
         """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
         rendering = self._walker.rendering
         if rendering is None:
             return
-        from lab.scan import carryover
+        from lab.scan import carryover, sources
 
-        diagnoses = [carryover.doubt_defaults(entry, rendering, self.report.minor) for entry in self.report.diagnoses]
+        builds = sources.BuildSources(self._plain, rendering)
+        diagnoses = []
+        for diagnosis in self.report.diagnoses:
+            unit = rendering.find_origin(diagnosis.file)
+            if unit and unit.is_chart:
+                diagnosis = sources.locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
+            elif unit:
+                diagnosis = builds.locate(diagnosis, unit)
+            diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self.report.minor))
         self.report.diagnoses = [*diagnoses, *carryover.carry_over(self._plain, diagnoses, rendering)]
 
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""
         if entry.reason is UnevaluatedReason.ADMISSION or self._gitlab.has_evaluated(entry):
             return False
-        if entry.reason is UnevaluatedReason.DISABLED:
-            # Its text was scanned, but the answer about the chart's output is not one about this file.
-            return entry.file in self._named
         if entry.reason is UnevaluatedReason.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
         if entry.reason is UnevaluatedReason.CHART:
-            return os.path.realpath(entry.file) not in self._rendered
+            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._named_charts]
+            return os.path.realpath(entry.file) not in rendered
         return True
 
     def _parse(
@@ -392,11 +460,19 @@ class Scan:
                 self._add_template(entry.source, item.file, namespace, format_title(item.value))
 
     def _add_template(self, text: SourceText, file: str, namespace: str | None = None, inside: str = "") -> None:
+        from lab.scan.templates import diagnose_template
+
         for hit in diagnose_template(text, file):
-            note = hit.note
-            if not inside:
-                note += "; for a definite answer: lab scan --helm CHART -f values.yaml"
-            self._add(replace(hit, note=note, namespace=namespace, inside=inside))
+            if inside:
+                self._add(replace(hit, namespace=namespace, inside=inside))
+            else:
+                self._add_block(replace(hit, namespace=namespace))
+
+    def _add_block(self, diagnosis: ScanDiagnosis) -> None:
+        if diagnosis.location not in self._blocks:
+            self._blocks.add(diagnosis.location)
+            note = f"{diagnosis.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
+            self._add(replace(diagnosis, note=note))
 
     def _add(self, diagnosis: ScanDiagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"

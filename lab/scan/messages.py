@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
+from lab.core.texts import printable
 from lab.scan.advice import select_primary
 from lab.scan.answer import format_subject
 from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
@@ -30,13 +33,17 @@ def describe_rule(reason: str) -> str:
     return _RULES.get(reason, reason)
 
 
-def format_message(diagnosis: ScanDiagnosis) -> str:
+def format_message(diagnosis: ScanDiagnosis, overlays: Sequence[str] = ()) -> str:
     """Return the message for a finding or a warning."""
     if diagnosis.affected is False:
         return f"{format_subject(diagnosis)}: {diagnosis.warning}"
     problem = _describe_problem(diagnosis)
     for name in diagnosis.defaults:
         problem += f", with defaults from {name}"
+    if overlays:
+        problem += f", {format_overlays(overlays)}"
+    if diagnosis.member:
+        problem += f", at {printable(diagnosis.member)}"
     sentences = [f"{format_subject(diagnosis)}: {problem}."]
     # The note of a stored class only repeats the problem.
     if diagnosis.note and diagnosis.reason != STORED_CLASS:
@@ -45,6 +52,11 @@ def format_message(diagnosis: ScanDiagnosis) -> str:
     if diagnosis.warning:
         sentences.append(f"Warning: {diagnosis.warning}")
     return " ".join(sentences)
+
+
+def format_overlays(overlays: Sequence[str]) -> str:
+    """Name the kustomizations that a line reaches."""
+    return printable(f"in the output of {', '.join(overlays)}")
 
 
 def join_fixes(fixes: tuple[str, ...]) -> str:

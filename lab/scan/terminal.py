@@ -13,6 +13,7 @@ from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from lab.scan.answer import Cause, Line, Report, format_subject
 from lab.scan.diagnosis import RUNNER_CONFIG
+from lab.scan.messages import format_overlays
 
 MAX_ROWS = 20
 """The most causes per fix (without --details), and the most entries per heading."""
@@ -55,7 +56,10 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
         yield "", "plain"
         yield from _wrap(description, width)
         yield f"  {command}", "fix"
-    for line, is_heading in format_groups(report.unevaluated, details=details):
+    lines = list(format_groups(report.unevaluated, details=details))
+    if details:
+        lines += report.omissions.format_details()
+    for line, is_heading in lines:
         if is_heading:
             yield from _wrap(line, width, style="possible")
         else:
@@ -157,6 +161,8 @@ def _render_rows(causes: Sequence[Cause], width: int) -> Iterator[Line]:
             yield f"  {cause.place}", style
             parts = [part for part in (cause.title, cause.should_be) if part]
             yield from _wrap(", ".join(parts), width, _INDENT)
+        if cause.overlays:
+            yield from _wrap(format_overlays(cause.overlays), width, _INDENT)
         for note in _list_row_notes(cause):
             yield from _wrap(note, width, _INDENT)
         for name in cause.list_texts("defaults"):

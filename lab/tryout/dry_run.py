@@ -9,6 +9,7 @@ from dataclasses import replace
 from lab.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
 from lab.core.model import EXIT_OK, NodeError
 from lab.core.texts import printable
+from lab.core.version import parse_minor
 from lab.explain.why import explain_stored
 from lab.kubernetes.kubectl import REJECTION
 from lab.manifest.pods import build_pod
@@ -16,6 +17,14 @@ from lab.manifest.workloads import NAMESPACED_KINDS, Workload
 from lab.stages.common.admission import format_rejection, list_warnings
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
+
+
+def read_minor(flags: Sequence[str]) -> int:
+    """Return the minor version of the cluster."""
+    try:
+        return parse_minor(ClusterReader(None, None, flags=flags).get_version())
+    except (NoClusterError, KubectlError) as error:
+        raise NodeError(str(error)) from None
 
 
 def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:

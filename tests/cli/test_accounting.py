@@ -177,6 +177,7 @@ def test_objects_that_may_create_pods_are_reported_with_a_command(name):
 
 def test_unrelated_input_passes_a_strict_scan():
     write({"apps/web.yaml": pod(), "argo.yaml": APPLICATION % "apps", "README.md": "Our containers run here."})
+    write({".git/config": '[remote "origin"]\n\turl = a\n'})
     write({".git/a": pod(), "lib/Chart.yaml": "type: library", "compose.yaml": "services: {a: {image: a}}"})
     Path("logo.png").write_bytes(b"\x89PNG\0containers:")
     os.mkfifo("pipe")
@@ -227,7 +228,7 @@ def test_why_reports_objects_that_affect_admission():
 def test_long_lists_are_grouped():
     template = pod(spec="  {{ .x }}: 1\n")
     for number in range(40):
-        write({f"{number}.yaml": template, f"{number}.j2": template})
+        write({f"{number}.yaml": pod(spec="  [: 1\n"), f"{number}.j2": template})
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")

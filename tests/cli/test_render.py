@@ -33,14 +33,15 @@ if (chart / "fails").exists():
     sys.exit("WARNING: noise\\nError: a value\\n  is required\\n\\nUse --debug flag to render out invalid YAML")
 minor = int(re.search(r"--kube-version=1.(\\d+)", " ".join(sys.argv))[1])
 values = (chart / "values.yaml").read_text() if (chart / "values.yaml").exists() else ""
+values += "".join(Path(flag[9:]).read_text() for flag in sys.argv if flag.startswith("--values="))
 def decide(match):
     version = re.search(r">=1.(\\d+)", match[1])
     return match[2] if (minor >= int(version[1]) if version else f"{match[1][8:]}: true" in values) else ""
-for template in sorted(chart.glob("**/templates/*")):
+for template in sorted(chart.glob("**/templates/[!_]*")):
     text = re.sub(r"(?s){{- if (.*?) }}\\n(.*?){{- end }}\\n", decide, template.read_text())
-    if text.strip():
+    for document in filter(str.strip, text.split("---\\n")):
         print(f"---\\n# Source: name/{template.relative_to(chart)}")
-        print(text.replace("{{ .Release.Namespace }}", "default"))
+        print(document.replace("{{ .Release.Namespace }}", "default"))
 """
 
 
@@ -120,7 +121,7 @@ def test_output_replaces_a_chart_and_names_its_template(calls):
     assert len(list_classes("why . --render")) == 3
     [run_log] = json.loads(run("scan app/templates --render -o sarif")[1])["runs"]
     locations = [result["locations"][0]["physicalLocation"] for result in run_log["results"]]
-    assert {"artifactLocation": {"uri": "app/templates/web.yaml"}} in locations
+    assert {"artifactLocation": {"uri": "app/templates/web.yaml"}, "region": {"startLine": 5}} in locations
 
 
 def test_a_subchart_that_is_named_is_rendered_alone(calls):
@@ -182,7 +183,7 @@ def test_a_limit_range_reaches_only_the_pods_of_its_chart(calls, metadata):
 
 
 def test_helm_can_be_repeated(calls):
-    write({**chart("affected", web=AFFECTED), **chart("clean", web=pod())})
+    write({**chart("affected", web=AFFECTED), **chart("clean", web=pod()), "a.yaml": "a: 1"})
 
     assert run("scan --helm affected --helm clean --helm affected -f a.yaml")[0] == 1
     flags = "--values=a.yaml --kube-version=1.36.0 --"

@@ -66,13 +66,6 @@ def test_a_manifest_among_the_files_of_a_chart_is_evaluated(calls, path):
     assert len(run_json(f"why {path} --render")["pods"]) == 2
 
 
-def test_why_lists_a_template_without_output(calls):
-    write(chart("app", web=HEALTHY, worker=only_if(".Values.worker", HEALTHY)))
-
-    assert "no output with the default values (1):\n  app/templates/worker.yaml\n" in run("why . --render")[1]
-    assert run("scan . --render --strict")[0] == 0
-
-
 @needs_kubectl
 def test_an_overlay_that_another_includes_is_built():
     write({"staging/web.yaml": AFFECTED, f"staging/{K}": "{namespace: s, resources: [web.yaml]}"})
@@ -350,3 +343,24 @@ def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatc
     with pytest.raises(Interrupted):
         tools.run_all([["helm"]])
     assert finished.result(timeout=60).error == f"helm exited with {-signal.SIGKILL}"
+
+
+def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypatch):
+    sidecar = "  initContainers:\n  - name: b\n    image: b\n" + since(35, "    restartPolicy: Always\n")
+    write(chart("app", web=pod(spec=sidecar), db=pod("db")))
+    runs = []
+
+    def record(workloads, skipped, flags, nodes):
+        [web] = [workload for workload in workloads if workload.name == "web"]
+        runs.append((flags.versions, len(workloads), web.spec["initContainers"][0].get("restartPolicy")))
+        return 0
+
+    monkeypatch.setattr(try_pods, "_try_on_nodes", record)
+    assert len(run_json("why . --render --versions 1.34,1.35,1.36 --name web")["pods"]) == 2
+    assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0
+    assert runs == [("1.34", 2, None), ("v1.35.4,1.36", 2, "Always")]
+
+    monkeypatch.setattr("lab.tryout.dry_run.read_minor", lambda flags: 34)
+    monkeypatch.setattr(try_pods, "_try_on_cluster", lambda workloads, skipped, flags: record(workloads, (), flags, ()))
+    run("try . --render --live")
+    assert runs[-1] == ("", 2, None)

@@ -287,7 +287,9 @@ def test_no_flag_is_ignored(run, tmp_path, monkeypatch, argv):
 
 def test_helm_renders_and_its_output_is_scanned(run, tmp_path, monkeypatch):
     write(tmp_path, pod_yaml=f"---\n# Source: c/templates/p.yaml\n{POD}")
-    (tmp_path / "helm").write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/argv\ncat {tmp_path}/pod.yaml\n')
+    (tmp_path / "helm").write_text(
+        f'#!/bin/sh\n[ $1 = template ] || exit 1\necho "$@" >{tmp_path}/argv\ncat {tmp_path}/pod.yaml\n'
+    )
     (tmp_path / "helm").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
     code, out, _ = run("--helm", "./chart", "-f", "values.yaml", "--cluster-version=1.35", "-o", "json")
@@ -297,11 +299,11 @@ def test_helm_renders_and_its_output_is_scanned(run, tmp_path, monkeypatch):
     assert (tmp_path / "argv").read_text() == "template --values=values.yaml --kube-version=1.35.0 -- release ./chart\n"
 
 
-def test_templates_are_read_only_on_request(run, tmp_path):
+def test_a_named_template_is_read_only_on_request(run, tmp_path):
     text = "spec:\n  containers:\n  - name: a\n  resources: {{ toYaml .Values.x }}\n"
     write(tmp_path, t_yaml=text, helper_tpl=text)
 
-    code, _, err = run(".")
+    code, _, err = run("t.yaml")
     assert (code, "--templates" in err) == (2, True)
     code, out, _ = run(".", "--templates")
     assert code == 1

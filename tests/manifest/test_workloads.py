@@ -180,7 +180,8 @@ def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsy
     assert main(["why", str(tmp_path)]) == EXIT_USAGE
     output = capsys.readouterr()
     assert "BestEffort, because" in output.out
-    assert [f"{name}.yaml" in output.err for name in "abcd"] == [True, True, True, False]
+    assert [f"{name}.yaml" in output.err for name in "abcd"] == [False, True, True, False]
+    assert "Not evaluated: 1 template, 2 inputs with errors." in output.out
     assert f"skipped: {tmp_path / 'mkdocs.yml'}" in output.err
 
 

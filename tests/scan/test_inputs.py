@@ -381,7 +381,11 @@ def test_chart_templates_are_scanned_unrendered(folder):
 
     assert [(diagnosis.affected, diagnosis.line) for diagnosis in report.hits] == [(None, 3)] * 2
     assert report.problems == []
-    assert [problem.file for problem in scan_paths("other").problems] == ["other/templates/web.yaml"]
+    assert [entry.file for entry in scan_paths("other").unevaluated] == [
+        "other/templates/_help.tpl",
+        "other/templates/web.yaml",
+    ]
+    assert [problem.file for problem in scan_paths("other/templates/web.yaml").problems] == ["other/templates/web.yaml"]
 
 
 # --- the same result in every serialization ---------------------------------------------------------------------------

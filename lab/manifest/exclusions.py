@@ -1,0 +1,76 @@
+"""Decide which paths ``--exclude`` leaves out, and remember them."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from lab.core.model import UsageError
+
+if TYPE_CHECKING:
+    from pathspec import GitIgnoreSpec
+
+
+class Exclusions:
+    """Patterns with the syntax of gitignore. They apply from the working directory, and from each of some ``roots``."""
+
+    def __init__(self, patterns: Sequence[str] = (), roots: Sequence[str] = ()) -> None:
+        self.paths: dict[str, None] = {}
+        """What was excluded so far."""
+        self._patterns = list(patterns)
+        self._bases = [Path.cwd(), *(Path(os.path.abspath(root)) for root in roots if os.path.isdir(root))]
+        self._used: set[int] = set()
+        for pattern in patterns:
+            _check(pattern)
+
+    def exclude(self, path: str, *, is_directory: bool = False) -> bool:
+        """Return whether a path is excluded, and if so record it."""
+        is_excluded = self.matches(path, is_directory=is_directory)
+        if is_excluded:
+            self.paths[os.path.normpath(path)] = None
+        return is_excluded
+
+    def matches(self, path: str, *, is_directory: bool = False) -> bool:
+        """Return whether a path is excluded."""
+        if not self._patterns or path == "-":
+            return False
+        absolute = Path(os.path.abspath(path))
+        names = [absolute.relative_to(base).as_posix() for base in self._bases if base in absolute.parents]
+        results = []
+        for name in names or [absolute.name]:
+            result = self._spec.check_file(f"{name}/" if is_directory else name)
+            if result.index is not None:
+                self._used.add(result.index)
+                results.append((result.index, bool(result.include)))
+        # As in gitignore, the last pattern that matches decides.
+        _, is_excluded = max(results, default=(0, False))
+        return is_excluded
+
+    def list_unused(self) -> list[str]:
+        """Return the patterns that have decided nothing."""
+        return [pattern for index, pattern in enumerate(self._patterns) if index not in self._used]
+
+    @cached_property
+    def _spec(self) -> GitIgnoreSpec:
+        return _compile(self._patterns)
+
+
+def _compile(patterns: Sequence[str]) -> GitIgnoreSpec:
+    from pathspec import GitIgnoreSpec
+
+    # Shells complete a path to ./name, which gitignore would never match.
+    lines = [pattern[1:] if pattern.startswith("./") else pattern for pattern in patterns]
+    return GitIgnoreSpec.from_lines(lines)
+
+
+def _check(pattern: str) -> None:
+    advice = "write it as a line of .gitignore, such as tests/ or '*.go'"
+    if not pattern.strip():
+        raise UsageError(f"--exclude has an empty pattern: {advice}")
+    try:
+        _compile([pattern])
+    except ValueError:
+        raise UsageError(f"--exclude {pattern!r} is not a valid pattern: {advice}") from None

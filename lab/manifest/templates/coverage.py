@@ -1,0 +1,120 @@
+"""Compare the templates of a chart with its output, to find the pods that the output does not show."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from functools import cached_property
+from typing import NamedTuple
+
+from lab.manifest.read import Item, read
+from lab.manifest.templates.chart import Chart, Dependency, Location
+from lab.manifest.templates.documents import Document, split_documents
+from lab.manifest.templates.expansion import Expander, Line
+from lab.manifest.templates.switches import Switches
+from lab.manifest.workloads import Object
+
+Outputs = Mapping[str, Sequence[str]]
+"""What helm printed for each template, by its ``source``. There are several texts if versions differ."""
+
+
+class Template(NamedTuple):
+    """A template with output of its own. ``path`` leads from the outermost chart to its ``chart``."""
+
+    chart: Chart
+    name: str
+    path: tuple[Dependency, ...]
+
+    @property
+    def location(self) -> Location:
+        """Where it is stored."""
+        return self.chart.location.join(self.name)
+
+    @property
+    def source(self) -> str:
+        """Its name in helm's output, without the name of the outermost chart."""
+        return "".join(f"charts/{dependency.name}/" for dependency in self.path) + self.name
+
+
+class Disabled(NamedTuple):
+    """A template with documents that may contain a pod and were not rendered, and the values that switch one on."""
+
+    template: Template
+    documents: list[Document]
+    switches: list[str]
+
+
+class ChartTemplates:
+    """The templates of a chart and of its subcharts."""
+
+    def __init__(self, chart: Chart) -> None:
+        self.chart = chart
+        self._expander = Expander(self.chart)
+
+    @cached_property
+    def by_source(self) -> dict[str, Template]:
+        """The templates, by their name in helm's output."""
+        templates: list[Template] = []
+        for chart, path in self.chart.walk():
+            templates += [Template(chart, name, path) for name in chart.list_manifests()]
+        return {template.source: template for template in templates}
+
+    def find(self, file: str) -> Template | None:
+        """Return the template in a file."""
+        return self._by_file.get(os.path.abspath(file))
+
+    @cached_property
+    def _by_file(self) -> dict[str, Template]:
+        templates = [template for template in self.by_source.values() if not template.location.member]
+        return {os.path.abspath(template.location.file): template for template in templates}
+
+    def expand(self, template: Template) -> list[Line]:
+        """Return the lines of a template and of what it includes."""
+        return self._expander.expand(template.chart, template.name)
+
+    def list_unreadable(self) -> list[Location]:
+        """Return the templates and archives that could not be read."""
+        locations: list[Location] = []
+        for chart, _ in self.chart.walk():
+            chart.list_manifests()
+            locations += chart.unreadable
+        return list(dict.fromkeys(locations))
+
+    def list_disabled(self, outputs: Outputs, values: Sequence[Object] = ()) -> Iterator[Disabled]:
+        """Yield the templates whose pods the output may not show. ``values`` override the defaults."""
+        for source, template in self.by_source.items():
+            documents = list(split_documents(self.expand(template)))
+            if missing := _select_missing(documents, outputs.get(source, ())):
+                switches = Switches([self.chart.values, *values], template.path)
+                yield Disabled(template, missing, switches.find(missing[0].scopes or ()))
+
+
+def _select_missing(documents: Sequence[Document], texts: Sequence[str]) -> list[Document]:
+    """Return the documents that may contain a pod, and for which the output has no object of their kind."""
+    written = [document for document in documents if document.scopes is not None]
+    doubtful = [document for document in written if document.may_contain_pod]
+    if not doubtful or not texts:
+        return doubtful
+    if len(written) == 1 and len(written[0].kinds) < 2:
+        return []
+    rendered = _count_kinds(texts)
+    literal = {kind for document in written for kind in document.kinds}
+    missing = []
+    # Of two documents of one kind, the one with fewer conditions is the likelier source of an object.
+    for document in sorted(doubtful, key=lambda document: len(document.scopes or ())):
+        foreign = [kind for kind in rendered if kind not in literal]
+        own = document.pod_kinds or [*document.kinds, *foreign]
+        if kind := next((kind for kind in own if rendered[kind]), None):
+            rendered[kind] -= 1
+        else:
+            missing.append(document)
+    return missing
+
+
+def _count_kinds(texts: Sequence[str]) -> Counter[str]:
+    """Count the objects of each kind, in the version that has most of them."""
+    counts: Counter[str] = Counter()
+    for text in texts:
+        counts |= Counter(str(item.value.get("kind")) for item in read(text, "") if isinstance(item, Item))
+    return counts

@@ -1,0 +1,58 @@
+"""Make the arguments of ``-f`` readable by several runs of helm, even if they are pipes."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import NamedTuple
+
+from lab.core.model import UsageError
+from lab.core.signals import interrupt_on_signal
+from lab.core.texts import read_text
+
+
+class ValuesFile(NamedTuple):
+    """The ``name`` that the user gave, and the ``path`` from which helm can read it."""
+
+    name: str
+    path: str
+
+
+@contextmanager
+def open_values(arguments: Sequence[str]) -> Iterator[list[ValuesFile]]:
+    """Read each stream once, into a private file that is removed afterwards."""
+    names = [name for argument in arguments for name in _split(argument)]
+    streams = [name for name in dict.fromkeys(names) if _is_stream(name)]
+    copies = {}
+    with ExitStack() as stack:
+        if streams:
+            stack.enter_context(interrupt_on_signal())
+            folder = stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-values-"))
+            for number, name in enumerate(streams):
+                copies[name] = os.path.join(folder, f"{number}.yaml")
+                Path(copies[name]).write_text(_read_stream(name), encoding="utf-8")
+        yield [ValuesFile(name, copies.get(name, name)) for name in names]
+
+
+def _split(argument: str) -> list[str]:
+    """Helm takes a list of files with commas."""
+    return [argument] if '"' in argument else argument.split(",")
+
+
+def _is_stream(name: str) -> bool:
+    """Return whether a file can be read only once, or only by this process, even if it is redirected from a file."""
+    if name == "-":
+        return True
+    if name == os.devnull or not os.path.exists(name) or os.path.isdir(name):
+        return False
+    return not os.path.isfile(name) or name.startswith(("/dev/stdin", "/dev/fd/", "/proc/self/"))
+
+
+def _read_stream(name: str) -> str:
+    text = read_text(name)
+    if not text.strip():
+        raise UsageError(f"-f {name}: it is empty; did the previous command fail?")
+    return text

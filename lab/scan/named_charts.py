@@ -1,0 +1,66 @@
+"""Account for the templates of a chart that ``--helm`` has rendered."""
+
+from __future__ import annotations
+
+import os
+import shlex
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import replace
+
+from lab.core.texts import UnreadableText, read_text
+from lab.manifest import helm
+from lab.manifest.exclusions import Exclusions
+from lab.manifest.read import format_argument
+from lab.manifest.templates import accounting
+from lab.manifest.templates.chart import Chart, Location, parse_mapping
+from lab.manifest.templates.coverage import ChartTemplates
+from lab.manifest.unevaluated import Unevaluated
+from lab.manifest.values_files import ValuesFile
+from lab.manifest.workloads import Object
+from lab.scan.diagnosis import ScanDiagnosis
+from lab.scan.templates import diagnose_expanded
+
+
+class NamedChart:
+    """The output of a chart without its excluded templates, and what that output does not show."""
+
+    def __init__(
+        self, chart: str, output: helm.NamedOutput, values: Sequence[ValuesFile], exclusions: Exclusions
+    ) -> None:
+        self.templates = _open_templates(chart)
+        excluded = accounting.list_excluded(self.templates, exclusions)
+        texts = [text for source, texts in output.by_source.items() if source not in excluded for text in texts]
+        self.manifests = "".join(texts)
+        disabled = self.templates.list_disabled(output.by_source, [_read_values(file) for file in values])
+        self._disabled = [entry for entry in disabled if entry.template.source not in excluded]
+        self._command = shlex.join(["lab", "scan", f"--helm={format_argument(chart)}", "--values=VALUES.yaml"])
+
+    def list_unevaluated(self) -> list[Unevaluated]:
+        """Return the templates whose pods were not rendered."""
+        return list(accounting.describe(self.templates, self._disabled, self._command))
+
+    def list_suspects(self) -> list[ScanDiagnosis]:
+        """Return the blocks in them that may render empty."""
+        diagnoses = {}
+        for entry in self._disabled:
+            advice = f"set {' and '.join(entry.switches)}" if entry.switches else "switch it on"
+            for document in entry.documents:
+                for diagnosis, _ in diagnose_expanded(document.lines):
+                    note = f"{diagnosis.note}, but these values do not render it; for a definite answer, {advice}"
+                    diagnoses[diagnosis.location] = replace(diagnosis, note=note)
+        return list(diagnoses.values())
+
+
+def _open_templates(chart: str) -> ChartTemplates:
+    """Return the templates of a chart. If one of a repository cannot be downloaded, it counts as unreadable."""
+    if os.path.exists(chart):
+        return ChartTemplates(Chart.open(chart))
+    return ChartTemplates(Chart.unpack(Location(chart), helm.pull(chart)))
+
+
+def _read_values(file: ValuesFile) -> Object:
+    """Return the values of a file. Helm can also read those that a plugin or a server provides."""
+    with suppress(UnreadableText):
+        return parse_mapping(read_text(file.path))
+    return {}

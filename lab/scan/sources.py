@@ -1,0 +1,109 @@
+"""Find the lines that a finding in rendered output comes from."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lab.core.formatting import group_pairs
+from lab.manifest.kustomize import Patch, PatchTarget
+from lab.manifest.lineage import Contribution
+from lab.manifest.render import Rendering, Unit
+from lab.manifest.templates.coverage import ChartTemplates
+from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
+from lab.scan.facts import EMPTY_BLOCK
+from lab.scan.templates import diagnose_expanded
+
+_NAME = re.compile(r"[\w.-]+")
+
+
+def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
+    """Add the blocks of its template, or of what that includes, that may render empty."""
+    template = templates.by_source.get(finding.template)
+    if template is None or finding.reason != EMPTY_BLOCK:
+        return finding
+    suspects = diagnose_expanded(templates.expand(template))
+    lines = [entry.diagnosis.location for entry in suspects if not entry.kinds or finding.kind in entry.kinds]
+    return replace(finding, sources=tuple(dict.fromkeys(lines)))
+
+
+class BuildSources:
+    """Matches the objects that kustomizations have built with those that a scan without rendering has read."""
+
+    def __init__(self, written: Sequence[ScanDiagnosis], rendering: Rendering) -> None:
+        self._written = group_pairs((os.path.realpath(entry.file), entry) for entry in written)
+        self._rendering = rendering
+        self._contributions: dict[str, list[Contribution]] = {}
+
+    def locate(self, finding: ScanDiagnosis, unit: Unit) -> ScanDiagnosis:
+        """Add the lines of the resources and patches that give its object the block."""
+        if finding.inside or finding.reason == RUNNER_CONFIG:
+            lines = self._find_embedded(finding, unit)
+        else:
+            lines = self._find_exact(finding, unit) or self._find_selected(finding, unit)
+        return replace(finding, sources=tuple(dict.fromkeys(lines)), overlay=unit.root)
+
+    def _find_embedded(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
+        """Kustomize renames nothing in a string."""
+        identity = (finding.kind, finding.name, finding.reason)
+        lines = []
+        for file, entries in self._written.items():
+            if unit in self._rendering.list_builds(file):
+                lines += [entry.location for entry in entries if (entry.kind, entry.name, entry.reason) == identity]
+        return lines
+
+    def _find_exact(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
+        lines = []
+        for contribution, entry in self._list_candidates(finding, unit):
+            if contribution.patch is None:
+                is_same = _is_same_object(finding, entry, contribution)
+            else:
+                target = _get_target(contribution.patch, entry)
+                is_same = _has_kind(finding, target) and contribution.rename(target.name) == finding.name
+            if is_same:
+                lines.append(entry.location)
+        return lines
+
+    def _find_selected(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
+        """Return the patches that select by kind, labels or a regular expression. The lab evaluates only the kind."""
+        lines = []
+        for contribution, entry in self._list_candidates(finding, unit):
+            target = contribution.patch.target if contribution.patch else None
+            if target and _has_kind(finding, target) and not _NAME.fullmatch(target.name):
+                lines.append(entry.location)
+        return lines
+
+    def _list_candidates(self, finding: ScanDiagnosis, unit: Unit) -> list[tuple[Contribution, ScanDiagnosis]]:
+        if unit.root not in self._contributions:
+            traced = self._rendering.trace(unit)
+            self._contributions[unit.root] = [entry for entry in traced if entry.file in self._written]
+        candidates = []
+        for contribution in self._contributions[unit.root]:
+            for entry in self._written[contribution.file]:
+                if entry.reason == finding.reason and _is_part_of(entry, contribution.patch):
+                    candidates.append((contribution, entry))
+        return candidates
+
+
+def _is_same_object(finding: ScanDiagnosis, written: ScanDiagnosis, contribution: Contribution) -> bool:
+    namespace = contribution.namespace or written.namespace
+    identity = (written.kind, contribution.rename(written.name or ""), namespace, written.path)
+    return identity == (finding.kind, finding.name or "", finding.namespace, finding.path)
+
+
+def _is_part_of(written: ScanDiagnosis, patch: Patch | None) -> bool:
+    """A kustomization can have several inline patches. A JSON patch is read under the name of its target."""
+    if patch is None or not patch.is_inline:
+        return True
+    targets = [patch.target, *patch.own]
+    return any(target and _has_kind(written, target) and target.name == (written.name or "") for target in targets)
+
+
+def _get_target(patch: Patch, written: ScanDiagnosis) -> PatchTarget:
+    return patch.target or PatchTarget(written.kind or "", written.name or "")
+
+
+def _has_kind(diagnosis: ScanDiagnosis, target: PatchTarget) -> bool:
+    return target.kind == diagnosis.kind or not _NAME.fullmatch(target.kind)

@@ -1,0 +1,104 @@
+"""A finding in rendered output is reported once, at the line to fix."""
+
+import json
+
+import pytest
+
+from tests.cli.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
+from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_kubectl  # noqa: F401
+from tests.cli.test_render_findings import HEALTHY
+
+# ruff: noqa: F811
+ADD = '[{"op": "add", "path": "/spec/resources", "value": {}}]'
+REMOVE = "patches: [{target: {kind: Pod, name: web}, patch: '- {op: remove, path: /spec/resources}'}]\n"
+PATCH = "apiVersion: v1\nkind: Pod\nmetadata: {name: %s}\nspec:\n  resources: {}\n"
+
+
+def affected(name, metadata=""):
+    return pod(name, metadata, EMPTY_BLOCK) + "    resources: {requests: {cpu: 1}}\n"
+
+
+def list_results(line="scan . --render"):
+    [log] = json.loads(run(f"{line} -o sarif")[1])["runs"]
+    results = []
+    for result in log["results"]:
+        location = result["locations"][0]["physicalLocation"]
+        line = location.get("region", {}).get("startLine")
+        results.append((location["artifactLocation"]["uri"], line, result["level"]))
+    return sorted(results)
+
+
+@needs_kubectl
+def test_a_line_of_a_base_is_one_finding_with_its_overlays():
+    write({"base/web.yaml": AFFECTED, f"base/{K}": "resources: [web.yaml]"})
+    write({f"{name}/{K}": f"{{namespace: {name}, namePrefix: {name}-, resources: [../base]}}" for name in "ab"})
+
+    assert list_results() == [("base/web.yaml", 5, "error")]
+    for output in ("", "-o sarif", "-o codequality", "-o markdown"):
+        assert run(f"scan . --render {output}")[1].count("in the output of a, b") == 1
+    assert "base/web.yaml:5  Pod a-web and 1 more" in run("scan . --render")[1]
+    report = run_json("scan . --render")
+    assert (report["affected"], len(report["causes"])) == (2, 1)
+    assert list_findings("scan . --render") == [(f"a/{K}", None, "yes"), (f"b/{K}", None, "yes")]
+    assert report["findings"][0]["sources"] == [{"file": "base/web.yaml", "line": 5, "member": None}]
+
+
+@needs_kubectl
+@pytest.mark.parametrize("rename", ["", "nameSuffix: -worker\n", "namePrefix: web-\n"])
+def test_a_name_inside_another_is_another_object(rename):
+    write({"base/web.yaml": affected("web"), "base/worker.yaml": affected("web-worker")})
+    write({f"base/{K}": "resources: [web.yaml, worker.yaml]", f"prod/{K}": f"resources: [../base]\n{REMOVE}{rename}"})
+
+    assert list_results() == [("base/web.yaml", 5, "warning"), ("base/worker.yaml", 5, "error")]
+
+
+@needs_kubectl
+def test_the_same_name_in_another_namespace_is_another_object():
+    write({"base/a.yaml": affected("web", "namespace: a"), "base/b.yaml": affected("web", "namespace: b")})
+    removal = REMOVE.replace("name: web", "namespace: a")
+    write({f"base/{K}": "resources: [a.yaml, b.yaml]", f"prod/{K}": f"resources: [../base]\n{removal}"})
+
+    assert list_results() == [("base/a.yaml", 5, "warning"), ("base/b.yaml", 5, "error")]
+
+
+@needs_kubectl
+@pytest.mark.parametrize(
+    ("entry", "patch", "place"),
+    [
+        ("{path: p.yaml}", PATCH % "web", ("prod/p.yaml", 5)),
+        ("{path: p.yaml}", PATCH % "base-web", ("prod/p.yaml", 5)),
+        ("{path: p.yaml, target: {kind: Pod}}", PATCH % "any", ("prod/p.yaml", 5)),
+        (f"{{patch: '{ADD}', target: {{kind: Pod, name: web}}}}", "", (f"prod/{K}", 3)),
+    ],
+)
+def test_the_line_of_a_patch_is_the_one_to_fix(entry, patch, place):
+    write({"base/web.yaml": HEALTHY, f"base/{K}": "{namePrefix: base-, resources: [web.yaml]}", "prod/p.yaml": patch})
+    write({f"prod/{K}": f"nameSuffix: -prod\nresources: [../base]\npatches: [{entry}]"})
+
+    assert list_results() == [(*place, "error")]
+
+
+@needs_kubectl
+def test_a_json_patch_in_a_file_is_matched_by_its_target():
+    template = "{spec: {containers: [{name: a, image: a, resources: {requests: {cpu: 1}}}]}}"
+    job = f"{{apiVersion: batch/v1, kind: Job, metadata: {{name: web}}, spec: {{template: {template}}}}}"
+    write({"job.yaml": job, "p.yaml": ADD.replace("/spec", "/spec/template/spec")})
+    write({K: "{namePrefix: a-, resources: [job.yaml], patches: [{path: p.yaml, target: {kind: Job, name: web}}]}"})
+
+    assert list_results() == [("p.yaml", 1, "error")]
+
+
+@needs_kubectl
+def test_a_block_is_located_even_if_only_an_overlay_adds_the_requests():
+    write({"base/web.yaml": pod(spec=EMPTY_BLOCK), f"base/{K}": "resources: [web.yaml]", "more/p.yaml": HEALTHY})
+    write({f"more/{K}": "{kind: Component, nameSuffix: -x, patches: [{path: p.yaml}]}"})
+    write({f"prod/{K}": "{nameSuffix: -y, resources: [../base], components: [../more]}"})
+
+    assert list_results() == [("base/web.yaml", 5, "error")]
+
+
+@pytest.mark.parametrize("line", ["scan . --render", "scan --helm app"])
+def test_a_finding_in_a_chart_has_the_line_of_its_template(calls, line):
+    write(chart("app", web=HEALTHY + "---\n" + affected("db")))
+
+    assert list_results(line) == [("app/templates/web.yaml", 14, "error")]
