@@ -50,6 +50,8 @@ class Patch(NamedTuple):
     target: PatchTarget | None
     own: tuple[PatchTarget, ...]
     is_inline: bool
+    has_selector: bool
+    """Whether the target also depends on labels, annotations or a namespace."""
 
 
 class Inclusion(NamedTuple):
@@ -306,7 +308,9 @@ class _Loader:
                 self._entry.patches.add(target or own_target)
         path = self._resolve(source)
         is_inline = not os.path.isfile(path)
-        self._entry.all_patches.append(Patch(self._file if is_inline else path, target, own, is_inline))
+        file = self._file if is_inline else path
+        has_selector = any(map(selector.get, ("labelSelector", "annotationSelector", "namespace")))
+        self._entry.all_patches.append(Patch(file, target, own, is_inline, has_selector))
 
     def _add_replacements(self) -> None:
         for source in list_mappings(self._value, "replacements"):

@@ -16,6 +16,8 @@ from lab.core.texts import UnreadableText, read_text
 from lab.manifest.workloads import Object, get_mapping, get_namespace, is_built_in
 
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
+_NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
+"""With these keys and no path, a repository provides a chart, values or the parameters of a generator."""
 _ADDRESS = re.compile(r"(?:[\w+]+://)?(?:[^/]*@)?([^:/]+)(?::\d+/|[:/])(.+)")
 
 
@@ -71,8 +73,8 @@ def list_sources(obj: Object) -> Iterator[GitSource]:
         if isinstance(node, list):
             pending += node
         elif isinstance(node, dict):
-            if "path" in node and "repoURL" in node:
-                yield GitSource(str(node["path"]), url=str(node["repoURL"]))
+            if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
+                yield GitSource(str(node.get("path", ".")), url=str(node["repoURL"]))
             elif "path" in node and "sourceRef" in node:
                 yield GitSource(str(node["path"]), reference=_read_reference(node, obj))
             pending += node.values()

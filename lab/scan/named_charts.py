@@ -45,8 +45,8 @@ class NamedChart:
         diagnoses = {}
         for entry in self._disabled:
             advice = f"set {' and '.join(entry.switches)}" if entry.switches else "switch it on"
-            for document in entry.documents:
-                for diagnosis, _ in diagnose_expanded(document.lines):
+            for diagnosis, position in diagnose_expanded(self.templates.expand(entry.template)):
+                if any(document.has_line(position) for document in entry.documents):
                     note = f"{diagnosis.note}, but these values do not render it; for a definite answer, {advice}"
                     diagnoses[diagnosis.location] = replace(diagnosis, note=note)
         return list(diagnoses.values())

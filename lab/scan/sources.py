@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import os
 import re
 from collections.abc import Sequence
@@ -12,21 +13,36 @@ from lab.manifest.kustomize import Patch, PatchTarget
 from lab.manifest.lineage import Contribution
 from lab.manifest.render import Rendering, Unit
 from lab.manifest.templates.coverage import ChartTemplates
+from lab.manifest.templates.documents import Document, split_documents
+from lab.manifest.templates.expansion import Line
 from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.templates import diagnose_expanded
 
 _NAME = re.compile(r"[\w.-]+")
+_WILDCARDS = re.compile(r"[\w.*-]+")
 
 
 def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
-    """Add the blocks of its template, or of what that includes, that may render empty."""
+    """Add the blocks that may render empty in the document that it comes from, if only one document can be that."""
     template = templates.by_source.get(finding.template)
     if template is None or finding.reason != EMPTY_BLOCK:
         return finding
-    suspects = diagnose_expanded(templates.expand(template))
-    lines = [entry.diagnosis.location for entry in suspects if not entry.kinds or finding.kind in entry.kinds]
-    return replace(finding, sources=tuple(dict.fromkeys(lines)))
+    origins = _find_documents(finding, [templates.expand(template)])
+    origins = origins or _find_documents(finding, templates.expand_read_files(template))
+    if len(origins) != 1:
+        return finding
+    [(lines, document)] = origins
+    blocks = [diagnosis.location for diagnosis, position in diagnose_expanded(lines) if document.has_line(position)]
+    return replace(finding, sources=tuple(dict.fromkeys(blocks)))
+
+
+def _find_documents(finding: ScanDiagnosis, texts: Sequence[list[Line]]) -> list[tuple[list[Line], Document]]:
+    origins = []
+    for lines in texts:
+        documents = split_documents(lines)
+        origins += [(lines, entry) for entry in documents if entry.may_render(finding.kind or "", finding.name or "")]
+    return origins
 
 
 class BuildSources:
@@ -60,18 +76,16 @@ class BuildSources:
             if contribution.patch is None:
                 is_same = _is_same_object(finding, entry, contribution)
             else:
-                target = _get_target(contribution.patch, entry)
-                is_same = _has_kind(finding, target) and contribution.rename(target.name) == finding.name
+                is_same = _is_patched(finding, entry, contribution, contribution.patch) is True
             if is_same:
                 lines.append(entry.location)
         return lines
 
     def _find_selected(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
-        """Return the patches that select by kind, labels or a regular expression. The lab evaluates only the kind."""
+        """Return the patches that may select the object, by labels or by a pattern that the lab does not evaluate."""
         lines = []
         for contribution, entry in self._list_candidates(finding, unit):
-            target = contribution.patch.target if contribution.patch else None
-            if target and _has_kind(finding, target) and not _NAME.fullmatch(target.name):
+            if contribution.patch and _is_patched(finding, entry, contribution, contribution.patch) is None:
                 lines.append(entry.location)
         return lines
 
@@ -101,8 +115,19 @@ def _is_part_of(written: ScanDiagnosis, patch: Patch | None) -> bool:
     return any(target and _has_kind(written, target) and target.name == (written.name or "") for target in targets)
 
 
-def _get_target(patch: Patch, written: ScanDiagnosis) -> PatchTarget:
-    return patch.target or PatchTarget(written.kind or "", written.name or "")
+def _is_patched(
+    finding: ScanDiagnosis, written: ScanDiagnosis, contribution: Contribution, patch: Patch
+) -> bool | None:
+    """Return whether a patch selects an object, or None if that is unknown."""
+    target = patch.target or PatchTarget(written.kind or "", written.name or "")
+    if not _has_kind(finding, target):
+        return False
+    patterns = [pattern.replace(".*", "*") or "*" for pattern in target.name.split("|")]
+    if not all(map(_WILDCARDS.fullmatch, patterns)):
+        return None
+    if not any(fnmatch.fnmatchcase(finding.name or "", contribution.rename(pattern)) for pattern in patterns):
+        return False
+    return None if patch.has_selector else True
 
 
 def _has_kind(diagnosis: ScanDiagnosis, target: PatchTarget) -> bool:

@@ -35,10 +35,10 @@ REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
 class Suspect(NamedTuple):
-    """A block that may render empty, and the kinds that its document can have, as far as they are literal."""
+    """A block that may render empty, and the index of its first line in the expanded template."""
 
     diagnosis: ScanDiagnosis
-    kinds: list[str]
+    position: int
 
 
 def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
@@ -55,8 +55,7 @@ def diagnose_expanded(expanded: Sequence[Line]) -> Iterator[Suspect]:
         diagnosis = _diagnose_block(block, location.name, line)
         if location.member:
             diagnosis = replace(diagnosis, line=None, member=f"{location.member}:{line}")
-        kinds = [match[1] for match in map(_KIND.match, _get_document(lines, number)) if match]
-        yield Suspect(diagnosis, kinds)
+        yield Suspect(diagnosis, number)
 
 
 def _find_blocks(lines: list[str]) -> Iterator[tuple[int, list[str]]]:

@@ -190,3 +190,32 @@ def test_the_templates_of_a_chart_on_a_server_are_accounted_for(tmp_path, monkey
         server.shutdown()
 
     assert disabled == [(address, "app/templates/worker.yaml, switched on by worker")]
+
+
+def block(name):
+    return f"apiVersion: v1\nkind: Pod\nmetadata:\n  name: {name}\nspec:\n  resources: {{}}\n  containers:\n  - {{name: a, resources: {{requests: {{cpu: 1}}}}}}\n"
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    "template",
+    [
+        "# A licence.\n" + only_if(".Values.worker", block("a")),
+        only_if(".Values.worker", block("a") + "{{- else }}\n" + HEALTHY),
+        "{{- range .Values.queues }}\n---\n" + HEALTHY + "{{- end }}\n---\n" + only_if(".Values.worker", block("a")),
+        only_if(".Values.worker", block("a")) + "---\n" + only_if(".Values.queues", HEALTHY),
+    ],
+    ids=["comment", "else", "range", "two conditions"],
+)
+def test_other_output_of_its_file_does_not_hide_a_disabled_pod(template):
+    write({**chart("app", web=HEALTHY, worker=template), "app/values.yaml": "{worker: false, queues: [a, b]}"})
+
+    assert list_disabled("scan --helm app") == [("app/templates/worker.yaml", "switched on by worker=true")]
+    assert run("scan --helm app")[0] == 1
+
+
+def test_neither_an_ignored_file_nor_a_validation_is_a_template(calls):
+    write_chart('{{ required "a is required" .Values.a }}\n')
+    write({"app/.helmignore": "*.md\ntemplates/tests/\n", "app/templates/a.md": only_if(".Values.a", "Text\n")})
+
+    assert list_disabled("scan . --render") == []

@@ -17,7 +17,7 @@ def application(url, path="."):
     return (APPLICATION % path).replace("repoURL: a", f'repoURL: "{url}"')
 
 
-@pytest.mark.parametrize("source", [application, FLUX.__mod__])
+@pytest.mark.parametrize("source", [application, lambda url: application(url).replace(", path: .", ""), FLUX.__mod__])
 @pytest.mark.parametrize(
     ("url", "clone", "code"),
     [
@@ -103,3 +103,9 @@ def test_a_useless_pattern_is_named():
     assert run("scan . --exclude=")[0] == 2
     code, output = run("scan . --exclude *")
     assert (code, "--exclude leaves no" in output) == (2, True)
+
+
+def test_a_template_of_jinja_that_includes_another_is_listed():
+    write({"web.yaml": pod(), "a.yaml": 'apiVersion: v1\nkind: Service\n{% include "deployment.j2" %}\n'})
+
+    assert run("scan . --strict")[1].endswith("Not evaluated: 1 template.\n")

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.cli.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
-from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_kubectl  # noqa: F401
+from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm, needs_kubectl  # noqa: F401
 from tests.cli.test_render_findings import HEALTHY
 
 # ruff: noqa: F811
@@ -102,3 +102,37 @@ def test_a_finding_in_a_chart_has_the_line_of_its_template(calls, line):
     write(chart("app", web=HEALTHY + "---\n" + affected("db")))
 
     assert list_results(line) == [("app/templates/web.yaml", 14, "error")]
+
+
+def templated(name, key):
+    head = f"apiVersion: v1\nkind: Pod\nmetadata:\n  name: {name}\nspec:\n"
+    return (
+        head
+        + f"  resources: {{{{ toJson .Values.{key} }}}}\n  containers: [{{name: a, resources: {{requests: {{cpu: 1}}}}}}]\n"
+    )
+
+
+@needs_helm
+def test_the_line_of_another_object_in_the_template_is_not_blamed():
+    write(chart("app", web=templated("{{ .Release.Name }}-a", "a") + "---\n" + templated("b", "b")))
+    write({"app/values.yaml": "{a: {}, b: {limits: {cpu: 1}}}"})
+
+    assert list_results("scan --helm app") == [("app/templates/web.yaml", 6, "error")]
+
+
+@needs_helm
+def test_a_line_in_a_file_with_a_computed_name_is_one_finding():
+    loop = '{{- range $path, $_ := .Files.Glob "pods/*" }}\n---\n{{ tpl ($.Files.Get $path) $ }}\n{{- end }}\n'
+    write({**chart("app", web=loop), "app/pods/a.yaml": templated("a", "a"), "app/values.yaml": "a: {}"})
+
+    assert list_results() == [("app/pods/a.yaml", 6, "error")]
+
+
+@needs_kubectl
+@pytest.mark.parametrize(("target", "sources"), [("kind: Pod", ["web.yaml", "p.yaml"]), ("name: ap.*", ["web.yaml"])])
+def test_a_patch_is_a_source_only_for_the_objects_that_it_selects(target, sources):
+    write({"web.yaml": AFFECTED, "p.yaml": PATCH % "any"})
+    write({K: f"{{resources: [web.yaml], patches: [{{path: p.yaml, target: {{{target}}}}}]}}"})
+
+    [finding] = run_json("scan . --render")["findings"]
+    assert [source["file"] for source in finding["sources"]] == sources

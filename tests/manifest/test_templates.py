@@ -36,7 +36,7 @@ def open_chart(**templates):
     ],
 )
 def test_the_switch_is_named_where_it_is_known(scopes, settings):
-    assert Switches([VALUES], ()).find(scopes) == settings
+    assert Switches(lambda: [VALUES], ()).find(scopes) == settings
 
 
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)

@@ -94,7 +94,7 @@ class Chart:
     def templates(self) -> dict[str, str]:
         """The files in ``templates``, by their path in the chart, with their actions joined."""
         texts = {}
-        for name in self._list_files("templates"):
+        for name in self._drop_ignored(self._list_files("templates")):
             text = self.read(name)
             if text is None:
                 self.unreadable.append(self.location.join(name))
@@ -137,6 +137,24 @@ class Chart:
     def may_read(self, name: str) -> bool:
         """Return whether a template may read a file of the chart through ``.Files``."""
         return any(fnmatch.fnmatchcase(name, pattern) for pattern in self._file_patterns)
+
+    def list_read_files(self) -> list[str]:
+        """Return the files that a template may read."""
+        if not self._file_patterns:
+            return []
+        names = list(self._members) if self._members is not None else self._list_files(".")
+        paths = [name.removeprefix("./") for name in names]
+        return [path for path in paths if self.may_read(path) and not path.startswith(("templates/", "charts/"))]
+
+    def _drop_ignored(self, names: list[str]) -> list[str]:
+        """Apply ``.helmignore`` as Helm does, to the outermost directory only. With a negation, ignore nothing."""
+        is_outermost = self._depth == 0 and self._members is None
+        text = (self.read(".helmignore") or "") if is_outermost else ""
+        lines = [line.strip() for line in text.splitlines()]
+        if any(line.startswith("!") for line in lines):
+            return names
+        patterns = [line for line in lines if line and not line.startswith("#")]
+        return [name for name in names if not any(_is_ignored(name, pattern) for pattern in patterns)]
 
     @cached_property
     def _file_patterns(self) -> set[str]:
@@ -208,6 +226,17 @@ def parse_mapping(text: str) -> Object:
             value: Object = item.value
             return value
     return {}
+
+
+def _is_ignored(name: str, pattern: str) -> bool:
+    """A pattern with a slash matches the start of a path, and any other one a part of it."""
+    parts = name.split("/")
+    if pattern.endswith("/"):
+        parts.pop()
+    wanted = pattern.strip("/").split("/")
+    if "/" not in pattern.rstrip("/"):
+        return any(fnmatch.fnmatchcase(part, wanted[0]) for part in parts)
+    return len(parts) >= len(wanted) and all(map(fnmatch.fnmatchcase, parts, wanted))
 
 
 def _make_pattern(literal: str) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
@@ -15,6 +16,7 @@ from lab.manifest.templates.expansion import Expander, Line
 from lab.manifest.templates.switches import Switches
 from lab.manifest.workloads import Object
 
+_CONTENT = re.compile(r"^(?!---)[ \t]*[^#\s]", re.MULTILINE)
 Outputs = Mapping[str, Sequence[str]]
 """What helm printed for each template, by its ``source``. There are several texts if versions differ."""
 
@@ -73,6 +75,10 @@ class ChartTemplates:
         """Return the lines of a template and of what it includes."""
         return self._expander.expand(template.chart, template.name)
 
+    def expand_read_files(self, template: Template) -> list[list[Line]]:
+        """Return the lines of each file that the chart of a template may read under a computed name."""
+        return [self._expander.expand(template.chart, name) for name in template.chart.list_read_files()]
+
     def list_unreadable(self) -> list[Location]:
         """Return the templates and archives that could not be read."""
         locations: list[Location] = []
@@ -85,31 +91,43 @@ class ChartTemplates:
         """Yield the templates whose pods the output may not show. ``values`` override the defaults."""
         for source, template in self.by_source.items():
             documents = list(split_documents(self.expand(template)))
-            if missing := _select_missing(documents, outputs.get(source, ())):
-                switches = Switches([self.chart.values, *values], template.path)
+            written = [document for document in documents if document.scopes is not None]
+            switches = Switches(lambda: [self.chart.values, *values], template.path)
+            if missing := _select_missing(written, outputs.get(source, ()), switches):
                 yield Disabled(template, missing, switches.find(missing[0].scopes or ()))
 
 
-def _select_missing(documents: Sequence[Document], texts: Sequence[str]) -> list[Document]:
+def _select_missing(documents: Sequence[Document], texts: Sequence[str], switches: Switches) -> list[Document]:
     """Return the documents that may contain a pod, and for which the output has no object of their kind."""
-    written = [document for document in documents if document.scopes is not None]
-    doubtful = [document for document in written if document.may_contain_pod]
-    if not doubtful or not texts:
+    doubtful = [document for document in documents if document.may_contain_pod]
+    # Helm also prints a template that has only a comment.
+    if not doubtful or not any(map(_CONTENT.search, texts)):
         return doubtful
-    if len(written) == 1 and len(written[0].kinds) < 2:
+    if len(documents) == 1 and len(documents[0].kinds) < 2:
         return []
     rendered = _count_kinds(texts)
-    literal = {kind for document in written for kind in document.kinds}
+    literal = {kind for document in documents for kind in document.kinds}
+    foreign = [kind for kind in rendered if kind not in literal]
     missing = []
-    # Of two documents of one kind, the one with fewer conditions is the likelier source of an object.
-    for document in sorted(doubtful, key=lambda document: len(document.scopes or ())):
-        foreign = [kind for kind in rendered if kind not in literal]
+    for document in sorted(doubtful, key=lambda document: _rank(document, switches)):
         own = document.pod_kinds or [*document.kinds, *foreign]
-        if kind := next((kind for kind in own if rendered[kind]), None):
-            rendered[kind] -= 1
-        else:
+        kind = next((kind for kind in own if rendered[kind]), None)
+        if kind is None:
             missing.append(document)
+        else:
+            rendered[kind] = 0 if _is_repeated(document) else rendered[kind] - 1
     return missing
+
+
+def _rank(document: Document, switches: Switches) -> tuple[int, bool, int]:
+    """Put the likeliest source of an object first. A loop comes late, because it may have made all the rest."""
+    scopes = document.scopes or ()
+    certainty = (True, None, False).index(switches.evaluate(scopes))
+    return certainty, _is_repeated(document), len(scopes)
+
+
+def _is_repeated(document: Document) -> bool:
+    return any(scope.startswith("range") for scope in document.scopes or ())
 
 
 def _count_kinds(texts: Sequence[str]) -> Counter[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import fnmatch
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
@@ -12,6 +13,9 @@ from lab.manifest.templates.chart import Location
 from lab.manifest.templates.expansion import Line, is_at_margin
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")
+_NAME = re.compile(r"^metadata:(?:\s*\n(?:(?:[ {].*)?\n)*?  name: *(.*)| *\{ *name: *([\w.-]+) *[,}])", re.MULTILINE)
+_FOREIGN_INCLUDE = re.compile(r"^(?:\{%[-+]?\s*(?:include|call|extends|block)\b|<%=)", re.MULTILINE)
+"""With these, Jinja and ERB print other text at the left margin."""
 _HOLDERS = ("ConfigMap", "Secret")
 """These have no pod, unless a string in them has a manifest or the configuration of a runner."""
 _KINDS_WITHOUT_PODS = {
@@ -75,6 +79,8 @@ _GROUPS_WITHOUT_PODS = {
 class Document:
     """A document of a template. It has several ``kinds`` or ``api_versions`` if conditions choose among them."""
 
+    start: int = 0
+    """The index of its first line in the template."""
     lines: list[Line] = field(default_factory=list)
     kinds: list[str] = field(default_factory=list)
     api_versions: list[str] = field(default_factory=list)
@@ -82,6 +88,18 @@ class Document:
     """The conditions around its first content, or None if it has no content."""
     has_unknown_text: bool = False
     """Whether an action prints at the left margin, where it can write a whole object."""
+    has_body: bool = False
+    """Whether indented text follows its kind."""
+
+    def has_line(self, index: int) -> bool:
+        """Return whether a line of the template belongs to it."""
+        return self.start <= index < self.start + len(self.lines)
+
+    def may_render(self, kind: str, name: str) -> bool:
+        """Return whether an object may be its output. An action in its kind or name stands for any text."""
+        written = _NAME.search("\n".join(line.text for line in self.lines))
+        has_name = written is None or _may_print(written[1] or written[2] or "", name)
+        return has_name and any(_may_print(own, kind) for own in self.kinds)
 
     @property
     def pod_kinds(self) -> list[str]:
@@ -113,8 +131,17 @@ class Document:
         return is_core_service or kind in _KINDS_WITHOUT_PODS
 
 
+def _may_print(written: str, value: str) -> bool:
+    scalar = ACTION.sub("*", written).partition(" #")[0].strip().strip("\"'")
+    # Text between two actions may be a branch that is not taken.
+    pattern = re.sub(r"\*.*\*", "*", scalar) if re.search(r"\b(?:if|with|range)\b", written) else scalar
+    return fnmatch.fnmatchcase(value, pattern or "*")
+
+
 def may_contain_pod(text: str) -> bool:
     """Return whether a template outside of a chart may contain a pod."""
+    if _FOREIGN_INCLUDE.search(text):
+        return True
     lines = [Line(line, Location(""), number) for number, line in enumerate(join_actions(text).split("\n"))]
     return any(document.may_contain_pod for document in split_documents(lines))
 
@@ -123,28 +150,39 @@ def split_documents(lines: Sequence[Line]) -> Iterator[Document]:
     """Yield the documents of an expanded template."""
     document = Document()
     scopes: list[str] = []
-    for line in lines:
+    for index, line in enumerate(lines):
         has_actions = "{{" in line.text
         literal = ACTION.sub("", line.text) if has_actions else line.text
         if has_actions:
             update_scopes(scopes, line.text)
-        if literal.startswith("---"):
+        if literal.startswith("---") or _starts_alternative(document, literal):
             yield document
-            document = Document()
-        elif not literal.lstrip().startswith("#"):
-            _add_line(document, line, literal, scopes)
+            document = Document(start=index)
+        document.lines.append(line)
+        if not literal.lstrip().startswith(("#", "---")):
+            _read_line(document, line.text, literal, scopes)
     yield document
 
 
-def _add_line(document: Document, line: Line, literal: str, scopes: Sequence[str]) -> None:
-    document.lines.append(line)
-    printing = [match for match in ACTION.finditer(line.text) if not is_silent(match[1])]
-    if document.scopes is None and (printing or literal.strip()):
+def _starts_alternative(document: Document, literal: str) -> bool:
+    """The branches of a condition can each have a whole object, without a separator between them."""
+    declaration = _TYPE.match(literal) if document.has_body else None
+    return declaration is not None and (declaration[1] == "kind" or bool(document.api_versions))
+
+
+def _read_line(document: Document, text: str, literal: str, scopes: Sequence[str]) -> None:
+    has_literal = bool(literal.strip())
+    printing = [match for match in ACTION.finditer(text) if not is_silent(match[1])]
+    if not has_literal:
+        # Alone in a line, this only validates a value.
+        printing = [match for match in printing if not match[1].startswith("required ") or "|" in match[1]]
+    if document.scopes is None and (printing or has_literal):
         document.scopes = tuple(scopes)
-    if any(is_at_margin(line.text[: match.start()], match[0]) for match in printing):
+    if any(is_at_margin(text[: match.start()], match[0]) for match in printing):
         document.has_unknown_text = True
-    text = ACTION.sub(_keep_printing, line.text)
-    if declaration := _TYPE.match(text):
+    if document.kinds and has_literal and literal.startswith(" "):
+        document.has_body = True
+    if declaration := _TYPE.match(ACTION.sub(_keep_printing, text)):
         key, value = declaration.groups()
         values = document.kinds if key == "kind" else document.api_versions
         values.append(value.strip("\"'"))

@@ -55,7 +55,8 @@ class Expander:
         location = chart.location.join(name)
         if location not in self._expanded:
             self._remaining = MAX_LINES
-            body = _Body(_remove_definitions(chart.templates[name]), location)
+            text = chart.templates.get(name) or join_actions(chart.read(name) or "")
+            body = _Body(_remove_definitions(text), location)
             self._expanded[location] = list(self._expand(chart, body, 0, ()))
         return self._expanded[location]
 

@@ -7,7 +7,8 @@ For example, ``if and .Values.worker.enabled (eq .Values.mode "queue")`` needs `
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cached_property
 from typing import Any
 
 from lab.manifest.templates.actions import ELSE, get_keyword
@@ -22,14 +23,20 @@ Expression = str | list["Expression"]
 
 
 class Switches:
-    """The values of a chart as the subchart at the end of ``path`` sees them. Later ``layers`` take precedence."""
+    """The values of a chart as the subchart at the end of ``path`` sees them. Later layers take precedence."""
 
-    def __init__(self, layers: Sequence[Object], path: Sequence[Dependency]) -> None:
+    def __init__(self, read_layers: Callable[[], Sequence[Object]], path: Sequence[Dependency]) -> None:
+        self._read_layers = read_layers
         self._path = path
         self._names = tuple(dependency.name for dependency in path)
-        self._layers: list[tuple[tuple[str, ...], Object]] = [((), layer) for layer in reversed(layers)]
-        for depth, dependency in enumerate(path, 1):
-            self._layers.append((self._names[:depth], dependency.chart.values))
+
+    @cached_property
+    def _layers(self) -> list[tuple[tuple[str, ...], Object]]:
+        """Most templates need no values, and a large file of them takes long to parse."""
+        layers: list[tuple[tuple[str, ...], Object]] = [((), layer) for layer in reversed(self._read_layers())]
+        for depth, dependency in enumerate(self._path, 1):
+            layers.append((self._names[:depth], dependency.chart.values))
+        return layers
 
     def find(self, scopes: Sequence[str]) -> list[str]:
         """Return the settings that some conditions and those of the subcharts need, as far as they are known."""
@@ -41,13 +48,23 @@ class Switches:
             if existing:
                 settings += self._require_truth(existing[0], is_wanted=True)
         for scope in scopes:
-            condition = scope.removeprefix(ELSE)
-            text = condition.removeprefix(get_keyword(condition)).strip()
-            needed = self._require(_parse(_VARIABLES.sub("", text)), is_wanted=not scope.startswith(ELSE))
+            needed = self._require_scope(scope)
             if needed is None:
                 break
             settings += needed
         return list(dict.fromkeys(settings))
+
+    def evaluate(self, scopes: Sequence[str]) -> bool | None:
+        """Return whether the values meet some conditions, or None if that is unknown."""
+        needs = [self._require_scope(scope) for scope in scopes]
+        if any(needs):
+            return False
+        return None if None in needs else True
+
+    def _require_scope(self, scope: str) -> list[str] | None:
+        condition = scope.removeprefix(ELSE)
+        text = condition.removeprefix(get_keyword(condition)).strip()
+        return self._require(_parse(_VARIABLES.sub("", text)), is_wanted=not scope.startswith(ELSE))
 
     def _require(self, expression: Expression, *, is_wanted: bool) -> list[str] | None:
         """Return the settings that make an expression true, or false; None if they are unknown."""
