@@ -48,9 +48,10 @@ from lab.experiment.substitution.table import NODE, substitute
 from lab.manifest.workloads import CONFIG_KINDS, SERVICE, get_mapping
 from lab.manifest.yaml_values import read_values
 
-__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD_TEMPLATE", "Experiment", "find_folder"]
+__all__ = ["HELPERS", "NAMESPACE", "NODE", "POD_TEMPLATE", "TEMPLATES", "Experiment", "find_folder"]
 
-TEMPLATES = Path(__file__).resolve().parent / "templates"
+TEMPLATES = BUNDLED / "manifests"
+"""Every experiment can use the templates of the bundled one."""
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from lab.core.model import JSON, UsageError
-from lab.experiment import HELPERS, Experiment
+from lab.experiment import HELPERS, TEMPLATES, Experiment
 from lab.experiment.cases import Case, decode_case
 from lab.manifest.workloads import get_mapping
 
@@ -31,12 +31,17 @@ def validate(experiment: Experiment) -> None:
     errors = []
     for name, case in experiment.cases.items():
         is_built_in = name in HELPERS and case == decode_case(name, HELPERS[name])
-        if is_built_in and not (experiment.folder / "manifests" / case.template).exists():
+        if is_built_in and not _is_overridden(experiment, case.template):
             continue
         if problem := _find_problem(name, case):
             errors.append(f"{problem}, or run without real images")
     if errors:
         raise UsageError("\n".join(dict.fromkeys(errors)))
+
+
+def _is_overridden(experiment: Experiment, template: str) -> bool:
+    own = experiment.folder / "manifests" / template
+    return own.is_file() and own.read_bytes() != (TEMPLATES / template).read_bytes()
 
 
 def list_unchecked_settings(experiment: Experiment, *, with_steps: bool) -> list[str]:
