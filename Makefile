@@ -1,6 +1,6 @@
 # node lab: setup, runs and checks. Run `make` to list the targets.
 .DEFAULT_GOAL := help
-.PHONY: help setup packages test-packages run article summary test test-fast e2e lint mutate confirm-k3s clean
+.PHONY: help setup packages test-packages venv-package run article summary test test-fast e2e lint mutate confirm-k3s constraints clean
 
 PYTHON ?= python3
 VERSIONS ?= v1.37.1
@@ -19,6 +19,7 @@ export LAB_ARTIFACTS := $(ARTIFACTS)
 endif
 
 BIN := .venv/bin
+INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt --editable
 # A worker runs whole files, whose tests share their node. tests/conftest.py chooses their order and the number of workers.
 PARALLEL := --numprocesses=auto --dist=loadfile --no-loadscope-reorder
 # The compilers build User-Mode Linux if neither KVM nor a prebuilt kernel is available.
@@ -28,18 +29,23 @@ PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc
 OPTIONAL_PACKAGES := libvdeplug-slirp qemu-system-x86 qemu-utils vdeplug
 # Without a provider, a DigitalOcean token in the environment would rent droplets.
 LOCAL := $(if $(filter --provider% --host%,$(RUN_FLAGS)),,--provider local)
+REGISTRY := $(if $(shell command -v dpkg-query),$(BIN)/docker-registry)
 
 help: ## list the targets
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1: /p' Makefile
 
-setup: packages test-packages .venv/.tools $(BIN)/docker-registry ## install missing Debian packages, and create .venv with the lab and the development tools
+setup: packages test-packages .venv/.tools $(REGISTRY) ## install missing Debian packages, and create .venv with the lab and the development tools
 
 # Install only missing packages, so that root is not needed once they are present.
+# Without APT there is nothing to do: the lab itself explains what a local node lacks.
 test-packages: private PACKAGES := skopeo $(if $(shell command -v busybox),,busybox-static)
 test-packages: private OPTIONAL_PACKAGES :=
 test-packages: | packages
-packages test-packages:
-	@is_installed() { dpkg-query --show --showformat='$${db:Status-Status}\n' $$1 2>/dev/null | grep -qx installed; }; \
+venv-package: private PACKAGES = $(shell $(PYTHON) -c 'import ensurepip' 2>/dev/null || echo python3-venv)
+venv-package: private OPTIONAL_PACKAGES :=
+packages test-packages venv-package:
+	@command -v dpkg-query >/dev/null || exit 0; \
+	is_installed() { dpkg-query --show --showformat='$${db:Status-Status}\n' $$1 2>/dev/null | grep -qx installed; }; \
 	is_known() { LC_ALL=C apt-cache policy $$1 | grep -q "Candidate: [0-9]"; }; \
 	list_missing() { \
 		for name in $(PACKAGES); do is_installed $$name || echo $$name; done; \
@@ -53,17 +59,17 @@ packages test-packages:
 			-o DPkg::Lock::Timeout=300 $$(list_missing); \
 	}
 
-.venv/.installed: pyproject.toml | packages
+.venv/.installed: pyproject.toml constraints.txt | venv-package
 	$(PYTHON) -m venv .venv
-	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[run]'
+	$(INSTALL) '.[run]'
 	@touch $@
 
 .venv/.tools: .venv/.installed
-	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
+	$(INSTALL) '.[dev]'
 	@touch $@
 
 .venv/.mutmut: .venv/.tools
-	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[mutation]'
+	$(INSTALL) '.[mutation]'
 	@touch $@
 
 # Only the binary: installing the package would start a registry on all network interfaces.
@@ -82,19 +88,19 @@ run: packages .venv/.installed ## show the finding in a quick run on local nodes
 article: packages .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
 
-summary: packages .venv/.installed ## regenerate summary.md from stored results
+summary: .venv/.installed ## regenerate summary.md from stored results
 	$(BIN)/lab summary --results $(RESULTS)
 
 test: setup ## run all tests except e2e; tests on real nodes use cached binaries or LAB_ARTIFACTS
 	$(BIN)/pytest $(PARALLEL) $(PYTEST_FLAGS)
 
-test-fast: setup ## run the tests that need no node
+test-fast: .venv/.tools ## run the tests that need no node
 	$(BIN)/pytest $(PARALLEL) -m 'not e2e and not node' $(PYTEST_FLAGS)
 
 e2e: setup ## run the end-to-end tests: all stages, a killed run, a fake k3s, QEMU, API servers
 	$(BIN)/pytest -m e2e $(PYTEST_FLAGS)
 
-lint: setup ## run ruff, mypy, import-linter and shellcheck
+lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
@@ -105,8 +111,14 @@ lint: setup ## run ruff, mypy, import-linter and shellcheck
 mutate: .venv/.mutmut ## mutation-test the code that decides a verdict; needs no node, works in build/mutation/
 	$(BIN)/python benchmarks/mutation.py $(MUTATE)
 
-confirm-k3s: setup ## check the assumptions in docs/k3s.md on a droplet (costs money) or on HOST=user@addr
+confirm-k3s: .venv/.installed ## check the assumptions in docs/k3s.md on a droplet (costs money) or on HOST=user@addr
 	LAB=$(CURDIR)/$(BIN)/lab sh tests/e2e/confirm_k3s.sh
+
+constraints: | venv-package ## pin the newest releases of all Python packages in constraints.txt
+	$(PYTHON) -m venv build/uv
+	build/uv/bin/pip install --quiet --disable-pip-version-check --upgrade uv
+	build/uv/bin/uv pip compile pyproject.toml --all-extras --universal --python-version 3.11 --upgrade --quiet \
+		--no-annotate --custom-compile-command 'make constraints' --output-file constraints.txt
 
 clean: ## remove .venv and the tools' caches
 	rm -rf .venv .mypy_cache .ruff_cache .pytest_cache .hypothesis .ci/cache *.egg-info build

@@ -15,6 +15,7 @@ import pytest
 
 from lab.explain.why import list_known_minors
 from lab.observe import starvation
+from tests import reaper
 from tests.engines import Engine, select_qemu
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -48,6 +49,12 @@ def has_version(version: str) -> bool:
 def require_version(version: str) -> None:
     if not has_version(version):
         pytest.skip(f"{NO_BINARIES} of {version}")
+
+
+def pytest_configure(config):
+    """Workers inherit the mark of the first process."""
+    if not hasattr(config, "workerinput"):
+        reaper.start()
 
 
 @pytest.hookimpl(optionalhook=True)

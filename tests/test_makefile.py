@@ -4,8 +4,12 @@ import os
 import shlex
 import shutil
 import subprocess
+import tomllib
+from itertools import chain
 
 import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
 
 from tests.conftest import ROOT
 
@@ -40,3 +44,38 @@ def test_an_unknown_optional_package_is_skipped(tmp_path, missing, installed):
     arguments = shlex.split(output.partition("apt-get noninteractive install")[2])
     assert [name for name in arguments if name in missing.split("|")] == installed
     assert bool(output) == bool(installed)
+
+
+@pytest.mark.parametrize("target", ["article", "summary", "confirm-k3s", "test-fast", "lint"])
+def test_a_target_without_local_nodes_needs_no_apt(tmp_path, target):
+    """The fake Python creates an environment whose programs only print their arguments."""
+    tools = tmp_path / "bin"
+    tools.mkdir()
+    for name in ("sh", "mkdir", "ln", "touch"):
+        (tools / name).symlink_to(shutil.which(name))
+    links = "pip lab pytest ruff mypy lint-imports shellcheck"
+    script = (
+        f'[ "$1" = -m ] || exit 0; mkdir -p .venv/bin; for name in {links}; do ln -s {tools}/echo .venv/bin/$name; done'
+    )
+    for name, text in {"python3": script, "echo": 'echo "$@"'}.items():
+        (tools / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tools / name).chmod(0o755)
+    (tmp_path / "tests/e2e").mkdir(parents=True)
+    for name in ("pyproject.toml", "constraints.txt", "tests/e2e/confirm_k3s.sh"):
+        (tmp_path / name).touch()
+    argv = [shutil.which("make"), "--silent", f"--file={ROOT}/Makefile", target]
+    result = subprocess.run(argv, cwd=tmp_path, env={"PATH": str(tools)}, capture_output=True, text=True)
+
+    assert (result.returncode, result.stderr) == (0, "")
+    assert "--constraint constraints.txt" in result.stdout
+
+
+def test_every_dependency_is_pinned_within_its_range():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+    lines = [line for line in (ROOT / "constraints.txt").read_text().splitlines() if not line.startswith("#")]
+    pins = [pin for pin in map(Requirement, lines) if pin.marker is None or pin.marker.evaluate()]
+    versions = {canonicalize_name(pin.name): str(pin.specifier).removeprefix("==") for pin in pins}
+
+    for wanted in map(Requirement, chain(project["dependencies"], *project["optional-dependencies"].values())):
+        if wanted.name != "node-lab" and (wanted.marker is None or wanted.marker.evaluate()):
+            assert versions.get(canonicalize_name(wanted.name), "0") in wanted.specifier, "run `make constraints`"

@@ -58,6 +58,8 @@ def archive() -> bytes:
         (b"a: 1\nb: \0\n", "line 2"),
         (b"\x7fELF\0\0\0\0", "NUL"),
     ],
+    # The workers must collect the same IDs, and a zip file contains the current time.
+    ids=["gzip", "zip", "NUL in text", "program"],
 )
 def test_binary_input_is_rejected_with_the_reason(data, cause):
     with pytest.raises(UsageError, match=rf"^web\.yaml: .*{cause}"):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import subprocess
 import sys
@@ -19,6 +20,7 @@ from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.common.startup import explain_stuck
 from lab.tryout.sizing import size_node
+from tests import reaper
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads, parse_workloads
 
@@ -271,6 +273,7 @@ def test_a_pod_that_will_not_run_is_not_waited_for(status, part):
 @pytest.mark.e2e
 def test_why_matches_every_value_of_the_chart_pods_on_real_nodes(cache, artifacts):
     environment = {"LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "PATH": "/usr/sbin:/usr/bin:/sbin:/bin"}
+    environment[reaper.MARK] = os.environ[reaper.MARK]
     argv = [sys.executable, "-m", "lab", "try", str(CHARTS), "--versions", "1.36,1.37"]
     result = subprocess.run(argv, cwd=ROOT, env=environment, capture_output=True, text=True, check=False)
 

@@ -13,6 +13,8 @@ import pytest
 from lab.observe.lines import filter_by_kind, parse_records
 from tests.stages.node_programs import BURSTABLE, NO_PROCESS, UID, Clock
 
+needs_memfd = pytest.mark.skipif(not hasattr(os, "memfd_create"), reason="this Python has no os.memfd_create")
+
 # --- cpu_window -------------------------------------------------------------------------------------------------------
 
 
@@ -116,6 +118,7 @@ def test_a_window_reports_missing_pods(scripts, tree, capsys, monkeypatch):
 # --- hog --------------------------------------------------------------------------------------------------------------
 
 
+@needs_memfd
 def test_the_hog_holds_its_target_in_whole_blocks_and_counts_samples_below_its_floor(scripts, monkeypatch):
     monkeypatch.setattr(scripts.hog, "BLOCK_MIB", 2)
     hog = scripts.hog.Hog(target_mib=1000, floor_mib=500)
@@ -147,6 +150,7 @@ def press(scripts: SimpleNamespace, monkeypatch: Any, places: dict[str, str], at
     return answer, round(clock.now - start, 1)
 
 
+@needs_memfd
 def test_the_hog_keeps_the_pressure_for_a_while_after_the_last_eviction(scripts, tree, monkeypatch):
     places = {"a": tree("a"), "b": tree("b")}
     at = {3.0: places["a"], 5.0: places["b"]}
@@ -154,12 +158,14 @@ def test_the_hog_keeps_the_pressure_for_a_while_after_the_last_eviction(scripts,
     assert press(scripts, monkeypatch, places, at, deadline_s=60.0, hold_s=2.0) == (True, 7.1)
 
 
+@needs_memfd
 def test_the_hog_gives_up_at_its_deadline(scripts, tree, monkeypatch):
     places = {"a": tree("a")}
 
     assert press(scripts, monkeypatch, places, {}, deadline_s=4.0, hold_s=2.0) == (False, 4.1)
 
 
+@needs_memfd
 def test_pods_evicted_just_before_the_deadline_count_as_evicted(scripts, tree, monkeypatch):
     places = {"a": tree("a")}
 
