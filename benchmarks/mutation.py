@@ -79,7 +79,7 @@ AREAS = {
             "lab.experiment.escapes": ["*"],
             "lab.experiment.masking": ["*"],
             "lab.experiment.secrets": ["*"],
-            "lab.results.bare_masks": ["*"],
+            "lab.results.old_rules": ["*"],
             "lab.stages.common.masked_output": ["*"],
         },
         [

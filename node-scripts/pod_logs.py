@@ -42,8 +42,8 @@ def print_container(folder: str) -> None:
         original = LOGS + link.removeprefix(KEPT)
         emit("instance", uid=uid, container=container, restarts=number)
         # Only the original has its rotated files next to it.
-        for text, is_tail in select_lines(read_log(original if os.path.exists(original) else link)):
-            emit("log", text=text, tail=is_tail)
+        for line in select_lines(read_log(original if os.path.exists(original) else link)):
+            emit("log", **line)
 
 
 def main(mode: str) -> None:

@@ -122,22 +122,30 @@ class Watcher:
             del self._folders[descriptor]
 
 
-def select_lines(entries: Iterable[bytes]) -> list[tuple[str, bool]]:
-    """Return the last ``name=value`` line of every name and the tail of a CRI log, and whether each is in the tail."""
+def select_lines(entries: Iterable[bytes]) -> list[dict[str, object]]:
+    """Return the last ``name=value`` line of every name and the tail of a CRI log.
+
+    Each line has its text, the number of lines before it, and whether it is in the tail.
+    """
     tail: deque[tuple[int, bytes]] = deque(maxlen=TAIL_LINES)
     named: dict[bytes, tuple[int, bytes]] = {}
     is_partial: dict[bytes, bool] = {}
-    for number, entry in enumerate(entries):
+    position = 0
+    for entry in entries:
         fields = entry.split(b" ", 3)
         if len(fields) < 4 or not entry.endswith(b"\n"):
             continue
         _, stream, tag, text = fields
         if not is_partial.get(stream):
-            tail.append((number, text[:-1]))
+            tail.append((position, text[:-1]))
+            position += 1
             if (match := ASSIGNMENT.match(text)) and (match[1] in named or len(named) < MAX_NAMES):
                 named[match[1]] = tail[-1]
         is_partial[stream] = tag == b"P"
-    return [(line[1].decode(errors="replace")[:MAX_LINE], line in tail) for line in sorted({*named.values(), *tail})]
+    return [
+        {"text": line[1].decode(errors="replace")[:MAX_LINE], "position": line[0], "tail": line in tail}
+        for line in sorted({*named.values(), *tail})
+    ]
 
 
 def read_log(path: str) -> Iterable[bytes]:
@@ -173,8 +181,8 @@ def main() -> None:
     for container, path in (kept | list_logs()).items():
         status = json.loads(read(f"{STATUSES}/{container}/status") or "{}")
         emit("instance", id=container, started_ns=status.get("StartedAt"), finished_ns=status.get("FinishedAt"))
-        for line, is_tail in select_lines(read_log(path)):
-            emit("log", id=container, text=line, tail=is_tail)
+        for line in select_lines(read_log(path)):
+            emit("log", id=container, **line)
     emit("end", own_s=round(own_s, 2))
 
 

@@ -73,7 +73,7 @@ def judge(
         else:
             verdict = language.judge(claim, cell, view, cause)
             warning = write_warning(claim, stage, pods, steps)
-            verdicts.append(_add_warning(verdict, warning))
+            verdicts.append(add_warning(verdict, warning))
     return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))
 
 
@@ -82,10 +82,13 @@ def _join_reasons(reasons: Sequence[str]) -> str:
     return "; ".join(reason for reason in distinct if reason)
 
 
-def _add_warning(verdict: Verdict, warning: str) -> Verdict:
+def add_warning(verdict: Verdict, warning: str) -> Verdict:
+    """Return a verdict with a further warning, if that is not empty."""
     if not warning:
         return verdict
-    return replace(verdict, warning=warning, reason=f"warning: {warning}; {verdict.reason}")
+    return replace(
+        verdict, warning=_join_reasons([warning, verdict.warning]), reason=f"warning: {warning}; {verdict.reason}"
+    )
 
 
 def _read_steps(raw: Mapping[str, str]) -> list[JSON]:

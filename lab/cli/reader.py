@@ -81,6 +81,8 @@ class Reader:
         """Judge all stored attempts. Only ``migrate`` writes anything."""
         attempts = store.attempts()
         self._report_stray_files(attempts)
+        for folder in store.list_remnants():
+            self._warn([f"ignoring {folder}: it has none of the files of an attempt, so you can delete it"])
         cells = list(dict.fromkeys(attempt.cell for attempt in attempts))
         if cells and not self._is_validated:
             self._warn(self._list_step_errors(cells))

@@ -7,9 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from lab.core.masks import split_at_masks
+from lab.core.old_rules import OldRule
 
-BARE_MASKS = "bare-masks"
-"""A key that is added to raw output in which a release up to 0.4.0 may have replaced a Secret's value with ``***``."""
 MAX_MESSAGE_CHARS = 1000
 """The length at which log lines and the messages of pods and events are cut."""
 UNKNOWN_KEYS = "***"
@@ -93,11 +92,12 @@ class TextReader:
     """Finds the gaps in the texts of one attempt."""
 
     has_bare_masks: bool = False
+    has_whole_tails: bool = False
 
     @classmethod
     def from_raw(cls, raw: Mapping[str, str]) -> TextReader:
         """Return the reader for an attempt's raw output."""
-        return cls(has_bare_masks=BARE_MASKS in raw)
+        return cls(has_bare_masks=OldRule.BARE_MASKS in raw, has_whole_tails=OldRule.WHOLE_TAILS in raw)
 
     def read(self, text: str) -> str:
         """Read a text that was masked."""

@@ -42,6 +42,8 @@ class ContainerLog:
     view: Mapping[str, float | str | Gap]
     value_lines: Mapping[str, int]
     tail: Sequence[str]
+    lacks_earlier_lines: bool = False
+    """Whether the log has, or may have, lines before the tail."""
 
     @classmethod
     def from_records(cls, records: Sequence[Record], reader: TextReader) -> ContainerLog:
@@ -65,16 +67,25 @@ class ContainerLog:
         if len(value_lines) >= MAX_NAMES:
             view[UNKNOWN_KEYS] = _MORE_NAMES
         values = {name: _drop_hidden(view[name]) for name in value_lines}
-        return cls(values=values, view=view, value_lines=value_lines, tail=tail)
+        is_cut = _lacks_earlier_lines(records, reader)
+        return cls(values=values, view=view, value_lines=value_lines, tail=tail, lacks_earlier_lines=is_cut)
 
     def join_tail(self) -> str:
-        """Return the last lines as one text. A full tail may not be the whole log."""
-        parts: list[Part] = [_EARLIER_LINES] if len(self.tail) >= TAIL_LINES else []
+        """Return the last lines as one text, which starts with a gap if that is not the whole log."""
+        parts: list[Part] = [_EARLIER_LINES] if self.lacks_earlier_lines else []
         for index, line in enumerate(self.tail):
             if index:
                 parts.append("\n")
             parts += get_parts(line)
         return build_text("\n".join(self.tail), parts)
+
+
+def _lacks_earlier_lines(records: Sequence[Record], reader: TextReader) -> bool:
+    """Releases up to 0.7.1 did not record the position of a line, so a full tail of theirs may be cut."""
+    tail = [record for record in records if record["tail"]]
+    if tail and "position" in tail[0]:
+        return bool(tail[0]["position"])
+    return len(tail) >= TAIL_LINES and not reader.has_whole_tails
 
 
 def _drop_hidden(value: float | str | Gap) -> float | str | None:

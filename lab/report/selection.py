@@ -1,7 +1,8 @@
 """Select the stored attempts that may share a table.
 
-In each environment the newest attempt of a cell and stage is used. :mod:`lab.results.identity` decides which of them
-are comparable. :class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies.
+In each environment the newest attempt of a cell and stage is used, and one that the lab ships only if there is no
+other. :mod:`lab.results.identity` decides which of them are comparable.
+:class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies.
 """
 
 from __future__ import annotations
@@ -154,7 +155,7 @@ def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
     newest: dict[tuple[Facts, str, str], Reading] = {}
     replaced: list[Reading] = []
     left_out: dict[str, list[str]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: (_get_position(attempt), attempt.started)):
+    for attempt in sorted(attempts, key=lambda attempt: (_get_position(attempt), attempt.precedence)):
         if attempt.quick or not attempt.countable:
             reason = "; ".join(attempt.uncountable_reasons) or "a quick run"
             left_out.setdefault(reason, []).append(format_attempt(attempt))
@@ -295,4 +296,5 @@ def get_sort_key(cell: Cell) -> tuple[object, ...]:
 
 def format_attempt(attempt: Attempt) -> str:
     """Return a name such as ``upstream-v1.36.5 kernel attempt 2``."""
-    return f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}"
+    origin = f" of release {attempt.release}" if attempt.is_shipped else ""
+    return f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}{origin}"

@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 
 from lab import __version__
 from lab.core.model import sha256_json, sha256_text
-from lab.report import summary, unmarked_summary
+from lab.report import summary, summary_tables
 from lab.report.finding import Finding
 from lab.report.selection import Selection
 
@@ -45,12 +46,12 @@ def check(text: str, findings: Sequence[Finding], selection: Selection, notes: s
         return Answer(is_current=True, text="is up to date")
     if any(finding.doubts for finding in findings):
         return Answer(is_current=False, text="cannot be verified: correct the errors in the experiment's files")
-    if is_own:
-        return _reject("is out of date")
     if marker:
-        difference = _compare_marker(text, marker, selection)
-    elif unmarked_summary.is_recognized(text):
-        difference = unmarked_summary.find_difference(text, selection, notes)
+        difference = _compare_marker(text, marker, selection, notes)
+        if is_own and not difference:
+            difference = _name_first_change(text, render_marked(findings, selection, notes))
+    elif summary_tables.is_unmarked(text):
+        difference = summary_tables.find_difference(text, selection, notes)
     else:
         return _reject("cannot be verified, because it has neither a marker nor the tables of an earlier release")
     if difference:
@@ -62,12 +63,19 @@ def _reject(reason: str) -> Answer:
     return Answer(is_current=False, text=f"{reason}: run `lab summary`")
 
 
-def _compare_marker(text: str, marker: re.Match[str], selection: Selection) -> str:
+def _compare_marker(text: str, marker: re.Match[str], selection: Selection, notes: str) -> str:
     if marker["text"] != _hash_text(text.replace(marker[0], "", 1)):
         return "it was edited"
     if marker["results"] != _hash_results(selection):
-        return "attempts, verdicts or inputs have changed"
+        named = summary_tables.has_tables(text) and summary_tables.find_difference(text, selection, notes)
+        return named or "attempts, verdicts or inputs have changed"
     return ""
+
+
+def _name_first_change(text: str, current: str) -> str:
+    pairs = enumerate(zip_longest(text.split("\n"), current.split("\n")), 1)
+    number = next(number for number, (old, new) in pairs if old != new)
+    return f"the results are the same, but its text differs from line {number} on"
 
 
 def _hash_text(text: str) -> str:

@@ -1,6 +1,7 @@
-"""Compare a summary of a release before 0.3.0, which has no marker, with the stored results.
+"""Compare the tables of a stored summary with the results.
 
-These layouts are final: one of f2e5ea6, and one that e38f15d to 0a67a5e7 share for verdicts and attempts.
+For a summary of a release before 0.3.0, which has no marker, this decides whether it is current. Those layouts are
+final: one of f2e5ea6, and one that e38f15d to 0a67a5e7 share. For a later summary, it only names what differs.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ _CELL_SEPARATOR = re.compile(r"(?<!\\)\|")
 _CLAIM_ID = re.compile(r"\(`([^`]+)`\)$")
 _FIRST_STAGE = re.compile(r"## Stage: .* \((?P<stage>[\w-]+)\)")
 _FIRST_ATTEMPT = re.compile(r"- (?P<cell>v\d[^:]*): attempt (?P<number>\d+) of \d+, run (?P<run>[^,]+),")
-_ATTEMPT_NAME = re.compile(r"\b\w+-v\d\S* [\w-]+ attempt \d+")
+_ATTEMPT_NAME = re.compile(r"\b\w+-v\d\S* [\w-]+ attempt \d+(?: of release \d+(?:\.\d+)+)?")
 _CHANGED = re.compile(r"changed since \S+ was measured")
 
 
@@ -38,9 +39,14 @@ class _Verdict(NamedTuple):
     outcome: str
 
 
-def is_recognized(text: str) -> bool:
+def is_unmarked(text: str) -> bool:
     """Return whether an earlier release wrote the text. A later summary that has lost its marker was edited."""
-    return not _LATER_LAYOUT.search(text) and bool(_read_attempts(text))
+    return not _LATER_LAYOUT.search(text) and has_tables(text)
+
+
+def has_tables(text: str) -> bool:
+    """Return whether the text has a layout that this module can read."""
+    return bool(_read_attempts(text))
 
 
 def find_difference(text: str, selection: Selection, notes: str) -> str:
@@ -57,19 +63,31 @@ def find_difference(text: str, selection: Selection, notes: str) -> str:
     excluded = set(selection.list_excluded_names()) ^ set(_ATTEMPT_NAME.findall(text))
     if other_names := excluded - set(_ATTEMPT_NAME.findall(notes)):
         return f"{min(other_names)} was added or removed"
-    if other_verdicts := verdicts ^ set(_read_verdicts(text)):
-        first = min(other_verdicts)
-        return f"the verdict of {first.claim} on {first.cell} differs"
-    if _has_edited_inputs(selection) != bool(_CHANGED.search(text)):
-        return "the experiment's inputs have changed"
+    written = set(_read_verdicts(text))
+    if verdicts != written:
+        return _describe_verdicts(written - verdicts, verdicts - written)
+    edited = _list_edited_inputs(selection)
+    if bool(edited) != bool(_CHANGED.search(text)):
+        return f"the experiment's inputs have changed: {', '.join(edited) or 'they are those of the results again'}"
     return ""
 
 
-def _has_edited_inputs(selection: Selection) -> bool:
+def _describe_verdicts(before: set[_Verdict], now: set[_Verdict]) -> str:
+    old = {(verdict.claim, verdict.cell): verdict.outcome for verdict in before}
+    new = {(verdict.claim, verdict.cell): verdict.outcome for verdict in now}
+    first, *others = sorted(old | new)
+    claim, cell = first
+    change = f"it was {old.get(first, 'absent')} and is {new.get(first, 'absent')}"
+    text = f"the verdict of {claim} on {cell} differs: {change}"
+    return f"{text}, and {len(others)} more differ" if others else text
+
+
+def _list_edited_inputs(selection: Selection) -> list[str]:
+    names: list[str] = []
     for group in selection.groups:
-        if any(table.changes for table in group.comparisons.values()):
-            return True
-    return False
+        for table in group.comparisons.values():
+            names += table.changes
+    return list(dict.fromkeys(names))
 
 
 def _read_attempts(text: str) -> set[_Attempt]:

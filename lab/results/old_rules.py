@@ -1,28 +1,56 @@
-"""Compatibility: releases up to 0.4.0 masked a Secret's value as ``***``, which a program can also print."""
+"""Read an old attempt by the rules under which it was measured, so that its verdicts stay.
+
+Parsers see only raw output. Each rule that applies is therefore added to it as a key of :class:`OldRule`.
+"""
 
 from __future__ import annotations
 
+from pathlib import Path
+
 from lab.core.model import Raw
-from lab.core.partial_text import BARE_MASKS
+from lab.core.old_rules import OldRule
+from lab.experiment import Experiment
+from lab.results.identity.revisions import find_revision
+from lab.results.identity.stored import INPUT_ERRORS, identify, list_changes
 from lab.results.store import Attempt
 from lab.stages.common.admission import read_admissions
 
-_RELEASES = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+_RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
+"""These took all stored text as complete."""
 _REAL_IMAGES = "script/pod_watch.py"
-"""An input of exactly the attempts that these releases masked."""
+"""An input of exactly the attempts that have logs, and that these releases masked."""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
-def read_with_bare_masks(attempt: Attempt) -> Raw:
-    """Read the raw output, and add the key that tells parsers if ``***`` may be a mask."""
+def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
+    """Return the raw output with its rules. ``folder`` is that of the experiment."""
     raw = attempt.raw()
-    was_masked = attempt.release in _RELEASES and _REAL_IMAGES in attempt.stamp.inputs
-    if was_masked and _may_have_secrets(attempt, raw):
-        raw[BARE_MASKS] = ""
-    return raw
+    rules = []
+    if attempt.release in _RELEASES_WITHOUT_GAPS and _REAL_IMAGES in attempt.stamp.inputs:
+        rules.append(OldRule.WHOLE_TAILS)
+        if _may_have_secrets(attempt, raw, folder):
+            rules.append(OldRule.BARE_MASKS)
+    if attempt.stage == "steps" and find_revision(attempt) == 1:
+        rules.append(OldRule.STEP_WITHOUT_AFTER)
+    return raw | dict.fromkeys(rules, "")
 
 
-def _may_have_secrets(attempt: Attempt, raw: Raw) -> bool:
-    """A stamp has the names of manifests but not their kinds, so any that is not a pod's may be a Secret's."""
+def _may_have_secrets(attempt: Attempt, raw: Raw, folder: Path) -> bool:
+    """A stamp has the names of manifests but not their kinds. Only an unchanged manifest can tell its kind."""
     names = {key.removeprefix("manifest/") for key in attempt.stamp.inputs if key.startswith("manifest/")}
-    return not names.issubset([*_NOT_OBJECTS, *read_admissions(raw)])
+    objects = names.difference(_NOT_OBJECTS, read_admissions(raw))
+    if not objects:
+        return False
+    try:
+        experiment = Experiment.load(folder)
+    except INPUT_ERRORS:
+        return True
+    if identify(attempt, experiment).experiment_error:
+        return True
+    changes = list_changes(attempt, experiment)
+    for name in objects:
+        if name not in experiment.cases or f"manifest/{name}" in changes:
+            return True
+        if any(obj.get("kind") == "Secret" for obj in experiment.cases[name].objects):
+            return True
+    return False

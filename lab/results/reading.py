@@ -7,10 +7,11 @@ from dataclasses import dataclass, fields
 from typing import Any
 
 from lab.claims import history
-from lab.claims.judge import judge
+from lab.claims.judge import add_warning, judge
 from lab.core.model import EXIT_UNKNOWN, Outcome, Verdict, combine_exit_codes, get_exit_code
-from lab.results.bare_masks import read_with_bare_masks
+from lab.core.old_rules import OldRule
 from lab.results.migration import find_prior_claims
+from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt
 from lab.stages import Observation, by_name
 
@@ -50,15 +51,28 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         prior = find_prior_claims(attempt, claims)
         later = {claim.id for claim in claims.claims if claim.digest not in prior.digests}
         is_assumed = prior.assumed
-    judged = judge(by_name[attempt.stage], attempt.cell, read_with_bare_masks(attempt), claims.claims, later)
+    stage = by_name[attempt.stage]
+    raw = read_with_rules(attempt, claims.path.parent)
+    judged = judge(stage, attempt.cell, raw, claims.claims, later)
+    verdicts = judged.verdicts
+    if OldRule.WHOLE_TAILS in raw and "log_tail" in claims.text:
+        without_rule = {name: text for name, text in raw.items() if name != OldRule.WHOLE_TAILS}
+        cautious = judge(stage, attempt.cell, without_rule, claims.claims, later)
+        verdicts = tuple(map(_warn_about_tail, verdicts, cautious.verdicts))
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
         observation=judged.observation,
         view=judged.view,
         problem=judged.problem,
-        verdicts=judged.verdicts,
+        verdicts=verdicts,
         claims_assumed=bool(is_assumed and judged.verdicts),
     )
+
+
+def _warn_about_tail(stored: Verdict, cautious: Verdict) -> Verdict:
+    if stored.outcome is cautious.outcome:
+        return stored
+    return add_warning(stored, "log_tail is full, and its release did not record if lines were dropped: measure again")
 
 
 def read_all(attempts: Iterable[Attempt], claims: history.ClaimFile) -> list[Reading]:

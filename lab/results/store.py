@@ -3,9 +3,12 @@
 ::
 
     results/<cell>/<stage>/<NNNN>/   raw/*  stamp.json  SHA256SUMS
+    results/<cell>/<stage>/<NNNN>-<release>/   the same, if a release of the lab ships it
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same for quick runs, which no summary includes
+
+A run never writes the second form, so `git pull` cannot bring a path that a user's attempt has.
 
 Only raw output is stored; values and verdicts are computed on every read. An attempt consists of the files listed in
 ``SHA256SUMS``. Format 1 also has ``observation.json`` and ``verdict.json``; format 3 adds the claim digests.
@@ -34,6 +37,7 @@ FORMAT = 3
 """The format version of new attempts. Older formats remain readable."""
 SUMS = "SHA256SUMS"
 PROBE_BYTES = 1 << 16
+_OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
 
 
@@ -65,8 +69,19 @@ class Attempt:
 
     @property
     def place(self) -> str:
-        """The display name: ``cell/stage/number``."""
-        return f"{self.cell.name}/{self.stage}/{self.number:04d}"
+        """The display name: ``cell/stage/number``, followed by the release if that ships it."""
+        suffix = f"-{self.release}" if self.is_shipped else ""
+        return f"{self.cell.name}/{self.stage}/{self.number:04d}{suffix}"
+
+    @property
+    def is_shipped(self) -> bool:
+        """Whether it came with a release of the lab."""
+        return self.path.name == f"{self.number:04d}-{self.release}"
+
+    @property
+    def precedence(self) -> tuple[bool, str]:
+        """A key that is highest for the attempt to use. An upgrade does not replace what the user has measured."""
+        return not self.is_shipped, self.started
 
     @property
     def started_unix(self) -> float:
@@ -123,13 +138,20 @@ class Store:
 
     def attempts(self, *, quick: bool = False, cell: Cell | None = None, stage: str | None = None) -> list[Attempt]:
         """Load the sealed attempts, sorted by cell, stage and number. Raise ResultsError if one is corrupt."""
-        paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
-        folders = sorted(path for path in paths if path.is_dir())
+        folders = [folder for folder in self._list_numbered(quick) if not _is_remnant(folder)]
         if stage is not None:
             folders = [folder for folder in folders if folder.parent.name == stage]
         if cell is not None:
             folders = [folder for folder in folders if folder.parent.parent.name == cell.name]
         return [_load(folder) for folder in folders]
+
+    def list_remnants(self) -> list[Path]:
+        """Return the folders that have the name of an attempt, but none of its files."""
+        return [folder for folder in self._list_numbered(quick=False) if _is_remnant(folder)]
+
+    def _list_numbered(self, quick: bool) -> list[Path]:
+        paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
+        return sorted(path for path in paths if path.is_dir())
 
     def adopt(self, attempt: Attempt, uncountable: Sequence[str], run_id: str) -> Attempt:
         """Store an attempt of another results folder under the next free number here."""
@@ -242,7 +264,8 @@ class AttemptWriter:
 
     def _take_next_number(self) -> Path | None:
         """Move the attempt to its final folder; None if a concurrent run took that number first."""
-        taken = [int(path.name) for path in self._folder.iterdir() if path.name.isdecimal()]
+        starts = [path.name.partition("-")[0] for path in self._folder.iterdir()]
+        taken = [int(start) for start in starts if start.isdecimal()]
         number = max(taken, default=0) + 1
         record = {**self._record, "attempt": number, "finished": now()}
         (self._partial / "stamp.json").write_text(format_json(record), encoding="utf-8")
@@ -276,6 +299,13 @@ def read_text(file: Path) -> str:
 def hash_file(file: Path) -> str:
     """Return the SHA-256 of a file in hexadecimal."""
     return hashlib.sha256(file.read_bytes()).hexdigest()
+
+
+def _is_remnant(folder: Path) -> bool:
+    """Git keeps the folder of a removed attempt if that has an untracked file, such as ``.DS_Store``."""
+    if (folder / SUMS).exists() or (folder / "stamp.json").exists():
+        return False
+    return not any(path.suffix in _OUTPUT_SUFFIXES for path in folder.glob("raw/[!.]*"))
 
 
 def _verify(folder: Path) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -31,7 +31,7 @@ def compare_newest(
         return []
     planned = lab.identify_plan(stage, cell, plan.options)
     newest = {}
-    for attempt in sorted(valid, key=lambda attempt: (attempt.started, attempt.number)):
+    for attempt in sorted(valid, key=lambda attempt: (attempt.precedence, attempt.number)):
         difference = compare(identify(attempt, lab.experiment), planned)
         if not difference.environment:
             newest[attempt.cell.name] = attempt, difference

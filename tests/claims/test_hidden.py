@@ -13,10 +13,11 @@ from lab.claims.expressions import evaluate_condition
 from lab.claims.language import Claim, judge
 from lab.core.masks import format_mask
 from lab.core.model import Cell, Outcome
-from lab.core.partial_text import BARE_MASKS, MAX_MESSAGE_CHARS, TextReader
+from lab.core.old_rules import OldRule
+from lab.core.partial_text import MAX_MESSAGE_CHARS, TextReader
 from lab.experiment.masking import Masker
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
-from lab.results.bare_masks import read_with_bare_masks
+from lab.results.old_rules import read_with_rules
 from lab.results.store import Store
 from lab.stages.steps.stage import STAGE
 from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
@@ -255,7 +256,7 @@ def view_step(text, extra):
 
 
 @pytest.mark.parametrize(
-    ("mask", "extra", "expected"), [(MASK, {}, None), ("***", {BARE_MASKS: ""}, None), ("***", {}, True)]
+    ("mask", "extra", "expected"), [(MASK, {}, None), ("***", {OldRule.BARE_MASKS: ""}, None), ("***", {}, True)]
 )
 def test_every_text_of_a_step_knows_its_masks(mask, extra, expected):
     view = view_step(f"Pod was {mask}", extra)
@@ -275,7 +276,7 @@ def test_an_error_that_quotes_the_end_of_a_message_may_lack_any_word():
 def test_stars_are_masks_only_in_an_old_attempt_that_may_have_had_a_secret(tmp_path):
     shutil.copytree(ATTEMPT, tmp_path / "upstream-v1.37.1/steps/0001")
     (old,) = Store(tmp_path).attempts()
-    assert BARE_MASKS not in read_with_bare_masks(old)
+    assert OldRule.BARE_MASKS not in read_with_rules(old, tmp_path)
     stamp = replace(old.stamp, inputs={**old.stamp.inputs, "manifest/db": "0"})
-    assert BARE_MASKS in read_with_bare_masks(replace(old, stamp=stamp))
-    assert BARE_MASKS not in read_with_bare_masks(replace(old, stamp=stamp, release="0.5.0"))
+    assert OldRule.BARE_MASKS in read_with_rules(replace(old, stamp=stamp), tmp_path)
+    assert OldRule.BARE_MASKS not in read_with_rules(replace(old, stamp=stamp, release="0.5.0"), tmp_path)

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count, group_pairs
 from lab.core.model import JSON, Raw
+from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
@@ -222,6 +223,8 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timel
     default_problem = "" if answer else "the step was not taken"
     # The kernel log is the last file of a snapshot.
     snapshot = _parse_snapshot(current, number, timeline, waits) if "kernel.log" in own else None
+    if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
+        snapshot = _drop_unlogged_kills(snapshot)
     duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
     slowdown = None
     if snapshot and duration_s:
@@ -241,6 +244,12 @@ def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timel
         slowdown=slowdown,
         files=frozenset(file for file, text in own.items() if text),
     )
+
+
+def _drop_unlogged_kills(snapshot: Snapshot) -> Snapshot:
+    """The status also shows the kills before a step. Only those in its part of the kernel's log are its own."""
+    events = tuple(event for event in snapshot.events if event.kind is not Kind.OOM_KILL or event.source)
+    return replace(snapshot, events=events)
 
 
 def _describe_answer(answer: JSON | None) -> str | None:

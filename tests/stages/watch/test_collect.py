@@ -32,4 +32,10 @@ def test_the_duration_counts_from_the_start_and_ends_with_the_pod(monkeypatch, n
 def test_the_script_keeps_the_tail_and_the_last_value_of_every_name(scripts):
     entries = [b"F n=1", b"F n=2", *[b"F noise"] * 99, b"P " + b"x" * 16384, b"F n=3", b"F \xff"]
     lines = scripts.pod_watch.select_lines(b"time stdout " + entry + b"\n" for entry in entries)
-    assert lines == [("n=2", False), *[("noise", True)] * 48, ("x" * 2000, True), ("\ufffd", True)]
+    assert [line["position"] for line in lines] == [1, *range(53, 103)]
+    assert [(line["text"], line["tail"]) for line in lines] == [
+        ("n=2", False),
+        *[("noise", True)] * 48,
+        ("x" * 2000, True),
+        ("\ufffd", True),
+    ]

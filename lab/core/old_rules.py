@@ -1,0 +1,14 @@
+"""The rules by which earlier releases measured. :mod:`lab.results.old_rules` decides which apply to an attempt."""
+
+from enum import StrEnum
+
+
+class OldRule(StrEnum):
+    """A key that is added to an attempt's raw output when it is read. It is never stored."""
+
+    BARE_MASKS = "bare-masks"
+    """A Secret's value may have been replaced with ``***``, which a program can also print."""
+    WHOLE_TAILS = "whole-tails"
+    """The last lines of a log counted as all of it."""
+    STEP_WITHOUT_AFTER = "step-without-after"
+    """A step began only after the wait of its ``after``."""

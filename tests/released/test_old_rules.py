@@ -1,0 +1,51 @@
+"""An old attempt is read by the rules of its release, and says where that matters."""
+
+import shutil
+from pathlib import Path
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.partial_text import TextReader, find_gap
+from lab.observe.container_logs import TAIL_LINES, ContainerLog
+from tests.released.test_released import readings
+
+
+def copy(name, tmp_path):
+    return Path(shutil.copytree(Path(__file__).with_name(name), tmp_path / "experiment"))
+
+
+def read_verdicts(folder):
+    [reading] = readings(folder).values()
+    return {verdict.claim: verdict for verdict in reading.verdicts}
+
+
+def test_only_the_claim_about_a_full_tail_has_a_warning(tmp_path):
+    verdicts = read_verdicts(copy("02cd1733-logs", tmp_path))
+
+    assert [claim for claim, verdict in verdicts.items() if "log_tail is full" in verdict.warning] == ["no-error-in-50"]
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "outcome"),
+    [("seq 49", "seq 48", "HELD"), ("MODE: fast", "MODE: slow", "UNKNOWN"), ("name: settings}\ndata", "[", "UNKNOWN")],
+)
+def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_path, old, new, outcome):
+    folder = copy("02cd1733-logs", tmp_path)
+    [file] = [path for path in folder.glob("manifests/*.yaml") if old in path.read_text()]
+    file.write_text(file.read_text().replace(old, new))
+
+    assert read_verdicts(folder)["four-workers"].outcome.value == outcome
+
+
+@pytest.mark.parametrize(("first", "is_cut"), [(0, False), (1, True), (None, True)])
+def test_a_full_tail_is_the_whole_log_only_if_no_line_precedes_it(first, is_cut):
+    records = [{"text": "a", "tail": True, "line": number} for number in range(TAIL_LINES)]
+    if first is not None:
+        records = [record | {"position": first + record["line"]} for record in records]
+
+    assert bool(find_gap(ContainerLog.from_records(records, TextReader()).join_tail())) == is_cut
+
+
+def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):
+    assert main(["summary", "--check", str(copy("80304d0-after", tmp_path))]) == 0
