@@ -111,7 +111,7 @@ lint: .venv/.tools ## run ruff, mypy, import-linter and shellcheck
 mutate: .venv/.mutmut ## mutation-test the code that decides a verdict; needs no node, works in build/mutation/
 	$(BIN)/python benchmarks/mutation.py $(MUTATE)
 
-confirm-k3s: .venv/.installed ## check the assumptions in docs/k3s.md on a droplet (costs money) or on HOST=user@addr
+confirm-k3s: .venv/.installed ## check the assumptions in lab/kubernetes/k3s.md on a droplet (costs money) or on HOST=user@addr
 	LAB=$(CURDIR)/$(BIN)/lab sh tests/e2e/confirm_k3s.sh
 
 constraints: | venv-package ## pin the newest releases of all Python packages in constraints.txt

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What the lab takes from k3s's sources and documents, tried on a node on which it runs: the checklist of docs/k3s.md,
+# What the lab takes from k3s's sources and documents, tried on a node on which it runs: the checklist of lab/kubernetes/k3s.md,
 # whose numbers stand in front. Changes nothing. Argument: the release (v1.34.12+k3s1).
 # Output: "yes N WHAT" or "NO N WHAT" with what was seen below; exit status 1 when there was any NO.
 set -u

@@ -8,7 +8,8 @@ import pytest
 from lab.cli.main import main
 from tests.captures_helper import ROOT
 
-PAGES = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("benchmarks/*.md"), ROOT / "experiments/README.md"]
+MANUAL = sorted(ROOT.glob("docs/**/*.md"))
+PAGES = [*MANUAL, *ROOT.glob("*.md"), *ROOT.glob("benchmarks/*.md"), ROOT / "experiments/README.md"]
 README = (ROOT / "README.md").read_text()
 CODE_BLOCK = re.compile(r"^```(\w*)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 GITHUB_COLUMNS = 80
@@ -36,6 +37,18 @@ def test_every_link_has_a_target(page):
         if not target.exists() or (anchor and anchor not in list_anchors(target)):
             broken.append(link)
     assert broken == []
+
+
+def test_the_index_links_to_every_page():
+    index = ROOT / "docs/README.md"
+    linked = {index.parent / link for link in re.findall(r"\]\(([^)#]+)", index.read_text())}
+    assert set(MANUAL) - linked == {index}
+
+
+def test_the_tutorial_cannot_rent_a_droplet():
+    runs = re.findall(r"^(?:\$ )?lab (?:run|bisect) .*", (ROOT / "docs/tutorial.md").read_text(), re.MULTILINE)
+    assert runs
+    assert all("--provider local" in run for run in runs)
 
 
 def test_no_code_in_the_readme_is_cut_off():

@@ -18,7 +18,8 @@ from tests import bundled_results
 from tests.captures_helper import ROOT
 from tests.nodes import cloud
 
-PAGES = sorted(ROOT.glob("docs/*.md"))
+PAGES = sorted(ROOT.glob("docs/**/*.md"))
+COMMAND_PAGES = [page for page in PAGES if page.read_text().startswith("# `lab ")]
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n# ([\w/-]+\.\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SUBCOMMANDS_WITH_NODES = {"try", "run", "bisect", "nodes", "ssh", "fetch"}
@@ -43,7 +44,8 @@ class Example(NamedTuple):
 def list_examples():
     examples = []
     for page in PAGES:
-        examples += [Example(page.name, *match) for match in CONSOLE_BLOCK.findall(page.read_text())]
+        name = page.relative_to(ROOT / "docs").as_posix()
+        examples += [Example(name, *match) for match in CONSOLE_BLOCK.findall(page.read_text())]
     return [example for example in examples if not example.needs_node]
 
 
@@ -103,8 +105,8 @@ def test_an_example_prints_what_the_manual_shows(example, environment, tmp_path)
     assert matches(example.output, result.stdout), f"The manual shows:\n{example.output}\nFound:\n{result.stdout}"
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_a_page_shows_a_command_and_its_output_before_any_other_code(page):
+@pytest.mark.parametrize("page", COMMAND_PAGES, ids=lambda page: page.name)
+def test_the_page_of_a_command_shows_its_output_before_any_other_code(page):
     text = page.read_text()
     assert CONSOLE_BLOCK.match(text, text.index("```"))
 

@@ -26,7 +26,8 @@ headline: The pod is Burstable on Kubernetes {versions}
 <!-- The heading of this file is the title of the reports. The optional `headline` is their answer, if the claim holds.
 
 With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
-.containers['app'].cpu_max and .oom_score_adj. `lab why` computes them; see docs/experiments.md for other names. -->
+.containers['app'].cpu_max and .oom_score_adj. `lab why` computes them.
+See docs/reference/experiments.md for other names. -->
 """
 NEW_ATTRIBUTES = """\
 # Stored results are checksummed: Git on Windows must not convert their line endings.

@@ -1,4 +1,4 @@
-"""The schema of ``manifests/cases.toml``; docs/experiments.md and docs/steps.md describe every key."""
+"""The schema of ``manifests/cases.toml``; experiments.md and steps.md in docs/reference/ describe every key."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""k3s, which runs all components in one process. docs/k3s.md lists the behaviour that this relies on.
+"""k3s, which runs all components in one process. k3s.md in this folder lists the behaviour that this relies on.
 
 The process is not frozen during measurements, as that would freeze the kubelet. Each CPU window records its usage.
 """

@@ -209,7 +209,7 @@ def test_every_option_is_documented(capfd):
     assert main(["run", "--help"]) == EXIT_OK
     options = set(re.findall(r"--[a-z][a-z-]+", capfd.readouterr().out)) - {"--help"}
     assert len(options) > 30
-    assert options <= set(re.findall(r"--[a-z][a-z-]+", (ROOT / "docs/run.md").read_text()))
+    assert options <= set(re.findall(r"--[a-z][a-z-]+", (ROOT / "docs/reference/run.md").read_text()))
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Try on a droplet (with HOST=user@addr: on a machine of yours that you can reinstall) what docs/k3s.md takes for true:
+# Try on a droplet (with HOST=user@addr: on a machine of yours that you can reinstall) what lab/kubernetes/k3s.md takes for true:
 # install each of VERSIONS, measure, run the checklist on the node, take it down.
 # Environment: LAB (the program, default lab), VERSIONS, HOST, RESULTS (a folder; default: a new temporary one).
 set -eu

@@ -89,7 +89,7 @@ def test_a_removed_field_is_part_of_the_stamp():
 
 
 def test_the_manual_lists_every_row():
-    manual = (ROOT / "docs" / "substitutions.md").read_text()
+    manual = (ROOT / "docs/reference/substitutions.md").read_text()
     assert [row.name for row in (*TABLE, HANDLER) if f"| {row.name} |" not in manual] == []
 
 

@@ -14,7 +14,7 @@ import yaml
 from lab.cluster import client as live
 
 ROOT = Path(__file__).resolve().parents[2]
-TEXT = (ROOT / "docs" / "scan.md").read_text()
+TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan.md", "how-to/scan-in-ci.md"))
 
 
 def blocks():

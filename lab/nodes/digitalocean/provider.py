@@ -96,7 +96,7 @@ class DropletProvider(folders.FolderProvider):
             allowed = firewall.resolve_allowed_range(self._options.allow_from)
         except LabError as error:
             kind = UsageError if isinstance(error, UsageError) else NodeError
-            return [Check("cloud", str(error), "see docs/digitalocean.md", kind)]
+            return [Check("cloud", str(error), "see docs/how-to/digitalocean.md", kind)]
         return [
             Check("cloud", f"the token works: nodes are droplets ({offer}); the account has {usage}"),
             Check("firewall", f"will allow SSH from {allowed}"),

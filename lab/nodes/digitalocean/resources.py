@@ -57,7 +57,7 @@ def _build_refusal(error: ApiError, scope: str) -> ProviderRefusal:
     """Return the error that stops the run, because every cell would send the same rejected request."""
     message = str(error).rstrip(".")
     if error.is_auth_error:
-        message += f"; check that the token has the scope {scope} (docs/digitalocean.md)"
+        message += f"; check that the token has the scope {scope} (docs/how-to/digitalocean.md)"
     return ProviderRefusal(message)
 
 

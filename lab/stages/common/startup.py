@@ -30,7 +30,7 @@ SLOW_CONFIRM_S = 40.0
 SLOW_TO_CLEAR = ("untolerated taint", "claim", "no nodes available")
 """The words in messages of Kubernetes that are normal while a node, a driver or a namespace is new."""
 START_ERRORS = (START_ERROR, "RunContainerError", "CreateContainerError", "CreateContainerConfigError")
-HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any (see docs/nodes.md)."
+HUGE_PAGES_HINT = " The node has too few huge pages; under User-Mode Linux it cannot have any."
 IMAGE_FAULTS = ("ErrImageNeverPull", "ErrImagePull", "ImagePullBackOff", "ImageInspectError")
 """Reasons that describe the lab's node or images rather than the pod. They must not decide a claim."""
 _NOISE = re.compile(r'rpc error: .*runc create failed: | \(properties \[.*\]\)| ["`]\S*[0-9a-f]{64}\S*["`]')

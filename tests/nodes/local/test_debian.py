@@ -194,7 +194,7 @@ def test_a_mirror_or_off_replaces_the_default_snapshot(monkeypatch):
 
 
 def test_the_documentation_lists_the_tested_versions():
-    text = (ROOT / "docs/install.md").read_text()
+    text = (ROOT / "docs/reference/systems.md").read_text()
     assert [name for name, version in debian.TESTED.items() if f"`{name}` | {version} |" not in text] == []
 
 
