@@ -29,6 +29,9 @@ PACKAGES := bc bison debian-archive-keyring e2fsprogs fakeroot flex gcc git libc
 OPTIONAL_PACKAGES := libvdeplug-slirp qemu-system-x86 qemu-utils vdeplug
 # Without a provider, a DigitalOcean token in the environment would rent droplets.
 LOCAL := $(if $(filter --provider% --host%,$(RUN_FLAGS)),,--provider local)
+# `make article` uses the lab's own choice: droplets if a token is set, unless its flags select other nodes.
+REMOTE_HINTS = $(DIGITALOCEAN_TOKEN)$(DIGITALOCEAN_ACCESS_TOKEN)$(filter --provider% --host%,$(RUN_FLAGS))
+ARTICLE_PACKAGES := $(if $(filter local --provider=local,$(RUN_FLAGS)),packages,$(if $(REMOTE_HINTS),,packages))
 REGISTRY := $(if $(shell command -v dpkg-query),$(BIN)/docker-registry)
 
 help: ## list the targets
@@ -85,7 +88,7 @@ run: packages .venv/.installed ## show the finding in a quick run on local nodes
 	$(BIN)/lab run --quick --stages $(STAGES) --versions $(VERSIONS) --gate-leg $(GATE_LEG) \
 		--results $(RESULTS) $(LOCAL) $(RUN_FLAGS)
 
-article: packages .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
+article: $(ARTICLE_PACKAGES) .venv/.installed ## reproduce the article: all versions, three repetitions, stored in results/; rents droplets if a token is set
 	$(BIN)/lab run --preset article --results $(RESULTS) $(RUN_FLAGS)
 
 summary: .venv/.installed ## regenerate summary.md from stored results

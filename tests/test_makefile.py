@@ -28,6 +28,19 @@ def test_make_run_uses_local_nodes_unless_its_flags_select_others(flags, is_loca
     assert ("--provider local" in command) == is_local
 
 
+@pytest.mark.parametrize(
+    ("variables", "is_local"),
+    [
+        ([], True),
+        (["DIGITALOCEAN_TOKEN=a"], False),
+        (["DIGITALOCEAN_TOKEN=a", "RUN_FLAGS=--provider local"], True),
+        (["RUN_FLAGS=--host me@203.0.113.7"], False),
+    ],
+)
+def test_make_article_installs_debian_packages_only_for_local_nodes(variables, is_local):
+    assert ("mmdebstrap" in run_make("--dry-run", "article", *variables)) == is_local
+
+
 @pytest.mark.parametrize(("missing", "installed"), [("vdeplug", []), ("bc|qemu-utils|vdeplug", ["bc", "qemu-utils"])])
 def test_an_unknown_optional_package_is_skipped(tmp_path, missing, installed):
     scripts = {

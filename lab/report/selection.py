@@ -274,7 +274,7 @@ def get_facts(attempt: Attempt) -> Facts:
 
 
 def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
-    """Return the environment, cell and stage, in which a newer attempt replaces an older one."""
+    """Return the environment, cell and stage, in which an attempt replaces those of lower precedence."""
     return get_facts(attempt), attempt.cell.name, attempt.stage
 
 

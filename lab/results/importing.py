@@ -6,6 +6,7 @@ from pathlib import Path
 
 from lab.claims import history
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
+from lab.results.shipped import came_with_the_lab
 from lab.results.store import Attempt, Store
 
 
@@ -26,7 +27,7 @@ def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id
             is_valid = not (quick or reasons or attempt.environment.invalid_reasons)
             has_valid_copy = any(copy.countable for copy in copies)
             if not copies or (is_valid and not has_valid_copy):
-                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id)
+                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id, is_shipped=came_with_the_lab(attempt))
                 store_prior_claims(adopted, prior)
     return count
 

@@ -59,7 +59,9 @@ class Attempt:
     uncountable_reasons: tuple[str, ...]
     extra: JSON
     release: str = ""
-    """The version of the lab that stored it."""
+    """The version of the lab that measured it."""
+    is_copy_of_shipped: bool = False
+    """Whether it was imported from the attempts that came with another installation."""
     claim_digests: frozenset[str] | None = None
     """The claims that existed when it started; None in formats 1 and 2."""
     files: tuple[str, ...] = ()
@@ -81,7 +83,7 @@ class Attempt:
     @property
     def precedence(self) -> tuple[bool, str]:
         """A key that is highest for the attempt to use. An upgrade does not replace what the user has measured."""
-        return not self.is_shipped, self.started
+        return not (self.is_shipped or self.is_copy_of_shipped), self.started
 
     @property
     def started_unix(self) -> float:
@@ -114,13 +116,15 @@ class Store:
         extra: Mapping[str, Any],
         started: str = "",
         scratch: Path | None = None,
+        release: str = __version__,
+        is_copy_of_shipped: bool = False,
     ) -> AttemptWriter:
         """Start an attempt. With ``scratch``, its raw output stays below that folder until it is sealed."""
         folder = self._get_folder(quick) / cell.name / stage
         reasons = [*uncountable, *environment.invalid_reasons]
         record: JSON = {
             "format": FORMAT,
-            "lab": __version__,
+            "lab": release,
             "stage": stage,
             "run": run_id,
             "cell": cell.as_json(),
@@ -134,6 +138,8 @@ class Store:
             "uncountable_reasons": reasons,
             "claim_digests": None if claim_digests is None else sorted(claim_digests),
         }
+        if is_copy_of_shipped:
+            record["copy_of_shipped"] = True
         return AttemptWriter(folder, record, scratch)
 
     def attempts(self, *, quick: bool = False, cell: Cell | None = None, stage: str | None = None) -> list[Attempt]:
@@ -153,7 +159,7 @@ class Store:
         paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
         return sorted(path for path in paths if path.is_dir())
 
-    def adopt(self, attempt: Attempt, uncountable: Sequence[str], run_id: str) -> Attempt:
+    def adopt(self, attempt: Attempt, uncountable: Sequence[str], run_id: str, *, is_shipped: bool = False) -> Attempt:
         """Store an attempt of another results folder under the next free number here."""
         writer = self.begin(
             cell=attempt.cell,
@@ -166,6 +172,8 @@ class Store:
             uncountable=uncountable,
             extra=attempt.extra,
             started=attempt.started,
+            release=attempt.release,
+            is_copy_of_shipped=is_shipped,
         )
         with writer:
             for name, text in attempt.raw().items():
@@ -351,6 +359,7 @@ def _load(path: Path) -> Attempt:
             extra=record["extra"],
             quick=record["smoke"],
             release=record.get("lab", ""),
+            is_copy_of_shipped=record.get("copy_of_shipped", False),
             claim_digests=None if digests is None else frozenset(digests),
             files=files,
             stray_files=stray_files,

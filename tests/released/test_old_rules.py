@@ -8,6 +8,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.partial_text import TextReader, find_gap
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
+from lab.results.store import Store
 from tests.released.test_released import readings
 
 
@@ -36,6 +37,16 @@ def test_asterisks_are_text_while_the_files_prove_that_there_was_no_secret(tmp_p
     file.write_text(file.read_text().replace(old, new))
 
     assert read_verdicts(folder)["four-workers"].outcome.value == outcome
+
+
+def test_an_imported_attempt_keeps_the_rules_of_its_release(tmp_path):
+    folder = copy("02cd1733-logs", tmp_path)
+    before = read_verdicts(folder)
+    [attempt] = Store((folder / "results").rename(tmp_path / "other")).attempts()
+
+    Store(folder / "results").adopt(attempt, [], attempt.run_id)
+
+    assert read_verdicts(folder) == before
 
 
 @pytest.mark.parametrize(("first", "is_cut"), [(0, False), (1, True), (None, True)])
