@@ -5,13 +5,14 @@ import shutil
 from lab.results.store import Store
 from tests.conftest import ROOT
 
-LAST_RUN = "20261226T130440Z-f27c"
+LAST_RUN = "20261228T230341Z-71ae"
 """The newest bundled run. Tests and the manual quote its CPU and memory figures, which differ in every run."""
 
 
 def list_attempts():
-    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.run_id <= LAST_RUN]
-    assert attempts, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'
+    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.is_shipped]
+    newest = max(attempt.run_id for attempt in attempts)
+    assert newest == LAST_RUN, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'
     return attempts
 
 

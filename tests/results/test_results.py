@@ -17,6 +17,7 @@ from lab.results.migration import find_prior_claims
 from lab.results.reading import read
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
+from tests import bundled_results
 from tests.conftest import ROOT
 from tests.git_helper import Repository
 
@@ -75,11 +76,7 @@ def test_no_attempt_needs_git(experiment, attempts, tmp_path):
 
 @pytest.fixture(scope="module")
 def bundled() -> list[Attempt]:
-    """The attempts in results/ that Git tracks. A run in the same clone adds others."""
-    tracked = list_tracked("results/*/stamp.json")
-    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.path / "stamp.json" in tracked]
-    assert attempts
-    return attempts
+    return bundled_results.list_attempts()
 
 
 def list_tracked(pattern: str) -> set[Path]:
@@ -95,9 +92,17 @@ def test_no_bundled_attempt_is_superseded(bundled):
     assert not superseded, f"remove from results/, as 'Make a release' in CONTRIBUTING.md says: {' '.join(superseded)}"
 
 
-def test_the_bundled_run_records_are_those_of_the_bundled_attempts(bundled):
+def test_no_run_can_write_the_path_of_a_bundled_attempt():
+    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.run_id == bundled_results.LAST_RUN]
+    unnamed = [attempt.place for attempt in attempts if not attempt.is_shipped]
+    assert attempts
+    assert not unnamed, f"rename, as 'Make a release' in CONTRIBUTING.md says: {' '.join(unnamed)}"
+
+
+def test_every_bundled_attempt_has_a_run_record_and_no_record_is_left_over(bundled):
     recorded = {path.parent.name for path in list_tracked("results/_runs/*")}
-    assert recorded == {attempt.run_id for attempt in bundled}
+    stored = {attempt.run_id for attempt in Store(ROOT / "results").attempts()}
+    assert {attempt.run_id for attempt in bundled} <= recorded <= stored
 
 
 def test_every_bundled_attempt_itself_proves_that_its_claims_are_older(bundled):

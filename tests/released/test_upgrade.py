@@ -1,0 +1,115 @@
+"""The manual's steps upgrade a clone that was used, and lose none of its results."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from lab.cli.main import main
+from lab.results.store import Store
+from tests import bundled_results
+from tests.conftest import ROOT
+
+PREVIOUS = "784077fe"
+RUN = "20261227T000000Z-0000"
+"""Between the runs that the two releases ship."""
+ENVIRONMENT = {
+    "PATH": os.environ["PATH"],
+    "GIT_CONFIG_NOSYSTEM": "1",
+    **{f"GIT_{role}_NAME": "T" for role in ("AUTHOR", "COMMITTER")},
+    **{f"GIT_{role}_EMAIL": "t@example.org" for role in ("AUTHOR", "COMMITTER")},
+}
+
+COMMIT = "git add results && git commit -qm 'My run'"
+USES = {
+    "untracked": "",
+    "committed": COMMIT,
+    "staged after a commit": "git commit -q --allow-empty -m Mine && git add results",
+    "with edited notes": "echo 'My note.' | cat - results/notes.md >edited && mv edited results/notes.md",
+    # The tests of the previous release ask for this.
+    "instead of the bundled attempts": f"git rm -qr results/upstream-v1.34.12 results/upstream-v1.37.1 && {COMMIT}",
+}
+
+
+def run_shell(script, folder):
+    result = subprocess.run(["sh", "-ec", script], cwd=folder, env=ENVIRONMENT, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
+
+
+@pytest.fixture
+def clone(tmp_path):
+    """A clone of the previous release. Its origin has the last commit that measured the bundled experiment."""
+    argv = ["git", "cat-file", "-e", PREVIOUS]
+    if subprocess.run(argv, cwd=ROOT, env=ENVIRONMENT, capture_output=True).returncode:
+        pytest.skip("needs the Git history")
+    release = run_shell("git log -1 --format=%H -- tests/bundled_results.py", ROOT).strip()
+    run_shell(f"git clone -q --bare --shared '{ROOT}' origin && git -C origin branch -f release {release}", tmp_path)
+    run_shell(f"git clone -q --shared -n -b release origin clone && git -C clone reset -q --hard {PREVIOUS}", tmp_path)
+    return tmp_path / "clone"
+
+
+def store_full_run(clone):
+    """Write what a run of two versions writes, from copies of the bundled attempts."""
+    store = Store(clone / "results")
+    attempts = [attempt for attempt in store.attempts() if attempt.cell.label in ("v1.34.12", "v1.37.1")]
+    copies = [store.adopt(replace(attempt, started="2026-12-27T00:00:00+00:00"), [], RUN) for attempt in attempts]
+    chart = clone / "results/cpu.svg"
+    chart.write_text("".join(f"{line} \n" for line in chart.read_text().splitlines()))
+    return copies
+
+
+def read_verdicts(clone, capfd, *flags):
+    capfd.readouterr()
+    assert main(["summary", str(clone), "--json", *flags]) == 0
+    return json.loads(capfd.readouterr().out)
+
+
+def read_with_its_own_release(clone):
+    argv = [sys.executable, "-m", "lab", "summary", "--json"]
+    result = subprocess.run(argv, cwd=clone, env=ENVIRONMENT, capture_output=True, text=True, check=True)
+    return json.loads(result.stdout)
+
+
+def select_own(verdicts):
+    own = [verdict for verdict in verdicts if verdict["run"] == RUN]
+    return sorted((verdict["cell"], verdict["claim"], verdict["outcome"]) for verdict in own)
+
+
+def upgrade(clone):
+    page = (ROOT / "docs/how-to/upgrade.md").read_text()
+    run_shell(re.search(r"```sh\n(.*?)```", page, re.DOTALL)[1], clone)
+    assert not run_shell("git stash list; git ls-files --unmerged", clone)
+
+
+@pytest.mark.parametrize("use", USES.values(), ids=USES)
+def test_the_documented_steps_keep_a_run(clone, use, capfd):
+    own = store_full_run(clone)
+    before = select_own(read_with_its_own_release(clone))
+    run_shell(use, clone)
+    (clone / "results/upstream-v1.36.5/cpu/0002/.DS_Store").touch()
+
+    upgrade(clone)
+
+    assert before
+    assert select_own(read_verdicts(clone, capfd)) == before
+    stored = {attempt.place for attempt in Store(clone / "results").attempts()}
+    assert stored == {attempt.place for attempt in [*own, *bundled_results.list_attempts()]}
+    assert main(["summary", "--check", str(clone)]) == 0
+    assert "cpu/0002: it has none of the files of an attempt" in " ".join(capfd.readouterr().err.split())
+
+
+def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp_path, capfd):
+    store_full_run(clone)
+    shutil.copytree(clone / "results", tmp_path / "backup")
+    run_shell("git clean -qfd && git restore .", clone)
+    upgrade(clone)
+
+    verdicts = read_verdicts(clone, capfd, "--add", str(tmp_path / "backup"))
+
+    assert {verdict["run"] for verdict in verdicts} == {RUN, bundled_results.LAST_RUN}
