@@ -84,8 +84,12 @@ def plant_subchart(chart: Path, condition: str, *, is_packed: bool) -> None:
 
 
 def plant_patch(kustomization: Path) -> None:
-    operation = {"op": "add", "path": "/spec/template/spec/resources", "value": {}}
-    kustomization.with_name("planted.yaml").write_text(yaml.safe_dump([operation]))
+    """Also add a request: without one, the pod is BestEffort on every version, and the block changes nothing."""
+    operations = [
+        {"op": "add", "path": "/spec/template/spec/resources", "value": {}},
+        {"op": "add", "path": "/spec/template/spec/containers/0/resources", "value": {"requests": {"cpu": "1"}}},
+    ]
+    kustomization.with_name("planted.yaml").write_text(yaml.safe_dump(operations))
     settings = yaml.safe_load(kustomization.read_text())
     settings.setdefault("patches", []).append({"path": "planted.yaml", "target": {"kind": "Deployment"}})
     kustomization.write_text(yaml.safe_dump(settings))

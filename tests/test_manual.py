@@ -21,7 +21,7 @@ from tests.nodes import cloud
 PAGES = sorted(ROOT.glob("docs/**/*.md"))
 COMMAND_PAGES = [page for page in PAGES if page.read_text().startswith("# `lab ")]
 CONSOLE_BLOCK = re.compile(r"^```console\n\$ ([^\n]+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
-FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n# ([\w/-]+\.\w+)\n(.*?)^```", re.MULTILINE | re.DOTALL)
+FILE_BLOCK = re.compile(r"^```(?:yaml|toml)\n(# ([\w/-]+\.\w+)\n.*?)^```", re.MULTILINE | re.DOTALL)
 SUBCOMMANDS_WITH_NODES = {"try", "run", "bisect", "nodes", "ssh", "fetch"}
 # The estimates of time and cost depend on the machine and on its earlier runs.
 ESTIMATE = re.compile(r"(roughly |about \$)[\d.]+")
@@ -65,11 +65,11 @@ def prepare_directory(example, tmp_path):
     if example.arguments[0] == "diff":
         bundled_results.copy_experiment(directory)
         return directory
-    files = FILE_BLOCK.findall((ROOT / "docs" / example.page).read_text())
-    is_shown = any(name.split("/")[0] in example.arguments for name, _ in files)
-    if not is_shown and example.arguments[0] != "new":
+    if example.arguments[0] == "new":
+        return tmp_path
+    files = [(name, text) for text, name in FILE_BLOCK.findall((ROOT / "docs" / example.page).read_text())]
+    if not any(name.split("/")[0] in example.arguments for name, _ in files):
         return ROOT
-    shutil.copytree(ROOT / "examples", directory / "examples")
     for name, text in files:
         path = directory / name
         path.parent.mkdir(parents=True, exist_ok=True)

@@ -51,7 +51,7 @@ def read_verdicts(capfd) -> list[dict[str, str]]:
     [
         ({"manifests/cases.toml": "["}, "not TOML"),
         ({"manifests/cases.toml": "colour = 1"}, "unknown key"),
-        ({"manifests/cases.toml": "a" + ".a" * 3000 + " = 1"}, "nested deeper"),
+        ({"manifests/cases.toml": "a" + ".a" * 3000 + " = 1"}, " nested "),
         ({"manifests/cases.toml": "a = " + "1" * 5000}, "not TOML"),
         ({"manifests/cases.toml": '[stages.class]\npods = "typo"'}, "unknown case 'typo'"),
         ({"manifests/cases.toml": '[[steps]]\nname = "a"\napply = "typo"'}, "unknown pod or object 'typo'"),

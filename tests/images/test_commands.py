@@ -11,6 +11,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import NodeError
 from lab.nodes.kernel_parameters import check_accepted
+from lab.nodes.local.provider import LocalProvider
 from tests.conftest import NEWEST
 from tests.image_helper import build_shell_image
 
@@ -53,7 +54,9 @@ def write_experiment(folder, settings, images=("lab.local/app:1",) * 3):
         ),
     ],
 )
-def test_plan_rejects(tmp_path, capfd, settings, flags, message):
+def test_plan_rejects(tmp_path, capfd, monkeypatch, settings, flags, message):
+    # This machine need not be able to boot a node.
+    monkeypatch.setattr(LocalProvider, "require_ready", lambda self: None)
     assert main(["plan", *write_experiment(tmp_path / "experiment", settings), *flags]) == 2
     assert message in " ".join(capfd.readouterr().err.split())
 

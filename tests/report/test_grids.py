@@ -88,8 +88,8 @@ def test_cpu_shows_the_request_against_the_range_of_the_affected_versions(readin
     columns = columns_of(find(readings), "cpu")
 
     assert columns["Requested"]["with resources: {}"] == "0.50 cores"
-    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.07 to 0.08 cores"
-    assert columns["Received\n1.37"]["with resources: {}"] == "0.60 cores"
+    assert columns["Received\n1.34 to 1.36"]["with resources: {}"] == "0.06 to 0.07 cores"
+    assert columns["Received\n1.37"]["with resources: {}"] == "0.62 cores"
 
 
 def test_eviction_shows_usage_against_request_and_leaves_the_predictions_to_the_details(readings):

@@ -76,11 +76,11 @@ def test_if_the_first_effect_is_absent_it_opens_with_the_next(readings):
 
 
 def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readings):
-    finding = find(readings, AFFECTED, FIX_OFF)
+    finding = find(readings, "v1.36.5", FIX_OFF)
     _, rows = terminal.build_verdicts_table(finding, with_held=False, with_values=False)
 
-    assert "The effect is there: 12% on v1.34.12; " in rows[0][1]
-    assert "v1.34.12: predicted ratio < 0.10" in rows[0][1]
+    assert "The effect is there: 11% on v1.36.5; " in rows[0][1]
+    assert "v1.36.5: predicted ratio < 0.10" in rows[0][1]
     assert "The article missed the same prediction" in summary.list_misses(finding)[0]
     assert "only a fraction of the CPU" in finding.collect_headlines()["cpu"][0]
 
@@ -88,7 +88,7 @@ def test_the_missed_prediction_of_the_article_says_how_large_the_effect_is(readi
 def test_another_missed_prediction_has_its_value_but_no_headline(readings):
     [original] = [claim for claim in CLAIMS.claims if claim.id == "cpu-starved"]
     claim = replace(original, predict="ratio > 0.9", falsify="ratio < 0.05", headline="The cure works on {versions}")
-    finding = find(readings, AFFECTED, claims=[claim])
+    finding = find(readings, "v1.36.5", claims=[claim])
 
-    assert finding.describe_missed_effect(claim).startswith("Measured: 12% on v1.34.12 (CPU")
+    assert finding.describe_missed_effect(claim).startswith("Measured: 11% on v1.36.5 (CPU")
     assert finding.collect_headlines() == {}

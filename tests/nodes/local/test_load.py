@@ -39,7 +39,8 @@ def test_four_processes_on_one_cpu_wait_longer_than_they_run():
 
 
 def test_a_group_that_has_exited_has_no_times():
-    with run_group("sleep 600") as leader:
+    # A child of the shell could still be in the group after the shell has been reaped.
+    with run_group("exec sleep 600") as leader:
         clock = processes.SchedulerClock(leader.pid)
         assert clock.read() is not None
     assert clock.read() is None
