@@ -139,7 +139,8 @@ class Waits:
     @classmethod
     def from_records(cls, records: Sequence[JSON]) -> Waits:
         """Read a ``start`` record, and the samples of the ``machine`` and of the ``node``."""
-        start, *samples = records
+        start, *written = records
+        samples = [{**sample, "t": float(sample["t"])} for sample in written]
         machine = [sample for sample in samples if sample["kind"] == "machine"]
         node = [sample for sample in samples if sample["kind"] == "node"]
         node_pairs = list(itertools.pairwise(node))

@@ -90,6 +90,12 @@ def test_an_attempt_without_samples_keeps_its_values():
     assert Waits.from_raw({}).find(0, 1e10, "web") is None
 
 
+def test_a_sample_without_a_time_is_refused():
+    first, *others = sample_machine(0, 3)
+    with pytest.raises(ParseError):
+        Waits.from_raw({LOAD_FILE: format_load([first | {"t": None}, *others])})
+
+
 @settings(derandomize=True, max_examples=150, deadline=None)
 @given(st.data())
 def test_damaged_samples_are_read_or_refused(data):
