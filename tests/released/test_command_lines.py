@@ -151,7 +151,13 @@ lab try examples/web.yaml --keep --node-memory 2Gi
 lab why --live cache
 lab why apps -n shop
 """
-DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE
+RELEASE_0_8_0 = """\
+lab run --versions v1.34.12,v1.37.1 --max-cost 0.50
+lab scan --helm shop -f -
+lab scan . --render --strict --exclude vendor/ --exclude '*.go'
+lab why . --render --exclude vendor/
+"""
+DOCUMENTED = F2E5EA6 + E38F15D + RELEASE_0A67A5E7 + RELEASE_02CD1733 + RELEASE_784077FE + RELEASE_0_8_0
 GONE = """\
 lab demo
 lab diff results article --html diff.html
