@@ -29,15 +29,21 @@ pytestmark = pytest.mark.e2e
 
 WORKLOADS = generate(int(os.environ.get("LAB_TEST_SEED", "1")), 40)
 BATCH = 8
+SMALL_BATCH = 2
+"""On a slow machine, the start of eight pods starves the node. The lab then advises fewer pods."""
 WATCH_S = 25
 ORACLE_S = 75
 """From the creation of a batch. The slowest probe kills 45 s after the start of its container."""
 
 
-def list_batches():
-    names = iter(WORKLOADS)
-    while batch := list(itertools.islice(names, BATCH)):
+def list_batches(names=WORKLOADS, size=BATCH):
+    remaining = iter(names)
+    while batch := list(itertools.islice(remaining, size)):
         yield batch
+
+
+def is_undecided_by_starvation(outcome):
+    return outcome.verdict is Verdict.UNKNOWN and any(finding.starvation for finding in outcome.findings)
 
 
 def ask_the_lab(names, folder, cache, artifacts):
@@ -99,6 +105,9 @@ def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
     answers = {}
     for batch in list_batches():
         answers |= ask_the_lab(batch, tmp_path / batch[0], cache, artifacts)
+    starved = [name for name, (outcome, _) in answers.items() if is_undecided_by_starvation(outcome)]
+    for batch in list_batches(starved, SMALL_BATCH):
+        answers |= ask_the_lab(batch, tmp_path / f"{batch[0]}-again", cache, artifacts)
     (tmp_path / "idle.json").write_text(json.dumps(build_pod("idle")))
     news = {}
     with keep_cluster(Engine(), cache, artifacts, str(tmp_path / "idle.json"), "--node-cpus=2") as cluster:
