@@ -178,7 +178,7 @@ class Scan:
             return
         templates = self._walker.charts.open(self._walker.charts.find(os.path.dirname(file)) or ".")
         template = templates.find(file)
-        if template and any(line.location != template.location for line in templates.expand(template)):
+        if template and {line.location for line in templates.expand(template)} - {template.location}:
             self._add_suspects(templates, template)
 
     def _add_packed_templates(self, chart: str) -> None:
