@@ -82,7 +82,7 @@ class Reader:
         attempts = store.attempts()
         self._report_stray_files(attempts)
         for folder in store.list_remnants():
-            self._warn([f"ignoring {folder}: it has none of the files of an attempt, so you can delete it"])
+            self._warn([f"ignoring {folder}: it has none of the files of an attempt"])
         cells = list(dict.fromkeys(attempt.cell for attempt in attempts))
         if cells and not self._is_validated:
             self._warn(self._list_step_errors(cells))

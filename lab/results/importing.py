@@ -27,7 +27,8 @@ def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id
             is_valid = not (quick or reasons or attempt.environment.invalid_reasons)
             has_valid_copy = any(copy.countable for copy in copies)
             if not copies or (is_valid and not has_valid_copy):
-                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id, is_shipped=came_with_the_lab(attempt))
+                is_shipped = came_with_the_lab(attempt)
+                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id, is_copy_of_shipped=is_shipped)
                 store_prior_claims(adopted, prior)
     return count
 

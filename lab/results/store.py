@@ -159,7 +159,9 @@ class Store:
         paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
         return sorted(path for path in paths if path.is_dir())
 
-    def adopt(self, attempt: Attempt, uncountable: Sequence[str], run_id: str, *, is_shipped: bool = False) -> Attempt:
+    def adopt(
+        self, attempt: Attempt, uncountable: Sequence[str], run_id: str, *, is_copy_of_shipped: bool = False
+    ) -> Attempt:
         """Store an attempt of another results folder under the next free number here."""
         writer = self.begin(
             cell=attempt.cell,
@@ -173,7 +175,7 @@ class Store:
             extra=attempt.extra,
             started=attempt.started,
             release=attempt.release,
-            is_copy_of_shipped=is_shipped,
+            is_copy_of_shipped=is_copy_of_shipped,
         )
         with writer:
             for name, text in attempt.raw().items():
