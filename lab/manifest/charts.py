@@ -25,6 +25,7 @@ class Charts:
 
     def __init__(self) -> None:
         self.find = functools.cache(find_chart)
+        self.list_helm_flags = functools.cache(list_helm_flags)
         self._templates: dict[str, ChartTemplates] = {}
 
     def open(self, chart: str) -> ChartTemplates:
@@ -96,9 +97,11 @@ def is_part(file: str, chart: str) -> bool:
 
 def list_other_values(chart: str) -> list[str]:
     """Return the files of a chart that have a usual name for values, or only keys of its default values."""
-    default_keys = _read_keys(os.path.join(chart, "values.yaml"))
     files = [os.path.normpath(path) for path in sorted(Path(chart).glob("**/*.y*ml")) if path.is_file()]
     others = [file for file in files if not is_part(file, chart)]
+    if all(map(is_values_file, others)):
+        return others
+    default_keys = _read_keys(os.path.join(chart, "values.yaml"))
     return [file for file in others if is_values_file(file) or set() < _read_keys(file) <= default_keys]
 
 

@@ -10,16 +10,20 @@ RELEVANT = re.compile(r"apiVersion|containers|(?i:podSpec|pod-spec|podResource|\
 """An unreadable file that does not match is unrelated to Kubernetes."""
 EMBEDDED = re.compile(r"(?:containers|resources?)[\"']?\s*:|/spec\b|\[\[ *[\"']?runners", re.IGNORECASE)
 """A string in an object that matches may be a manifest, a patch or a runner configuration."""
-CREATES_PODS = re.compile(
-    r"[cC]ontainers(?:\\?[\"'])?[ \t]*(?:\+?:|=|\(|\{)(?![ \t]*(?:\d|true\b|false\b))"
-    r"|[cC]ontainers/[-\d]|/spec/(?:resources|(?:initC|c)ontainers)"
-    r"|[\s\"_]container\"? \{|container\.new\(|runners\.kubernetes|helm_release|helm (?:install|upgrade) |kubectl run "
-    r"|kubectl create (?:deploy|job|cronjob)"
-    r"|kind\"? *[:=] *[\"']?(?:Pod|Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)\b"
-)
-"""Text in any language that matches may create or patch pods."""
 HELM_RELEASE_KINDS = ("HelmRelease", "HelmChart", "HelmChartConfig")
 
+_ASSIGNMENT = r"(?:\\?[\"'])?[ \t]*(?:\+?:|=|\(|\{)(?![ \t]*(?:\d|true\b|false\b))"
+_SIGNS_OF_PODS = (
+    re.compile(rf"containers(?:{_ASSIGNMENT}|/[-\d])"),
+    re.compile(rf"Containers(?:{_ASSIGNMENT}|/[-\d])"),
+    re.compile(r"container(?:\.new\(|(?<=[\s\"_]container)\"? \{)"),
+    re.compile(r"/spec/(?:resources|initContainers|containers)"),
+    re.compile(r"runners\.kubernetes"),
+    re.compile(r"helm(?:_release| install | upgrade )"),
+    re.compile(r"kubectl (?:run |create (?:deploy|job|cronjob))"),
+    re.compile(r"kind\"? *[:=] *[\"']?(?:Pod|Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)\b"),
+)
+"""Each starts with literal text, which `re` finds many times faster than it tries the branches of one pattern."""
 _ADMISSION = re.compile(
     r"admissionregistration\.k8s\.io/\w+(?:WebhookConfiguration|Policy)|(?:policies\.)?kyverno\.io/\w*Policy"
     r"|(?:constraints|mutations)\.gatekeeper\.sh/\w+|policies\.kubewarden\.io/\w*Policy\w*"
@@ -39,6 +43,11 @@ _TEST = re.compile(
     r"|Tests?\.(?:java|kt|cs)$|\.(?:bats|snap)$"
 )
 _PATCH_FILE = re.compile(r"(?<![a-z])patch(?:es/)?[^/]*$")
+
+
+def has_sign_of_pods(text: str) -> bool:
+    """Return whether text in any language may create or patch pods."""
+    return any(pattern.search(text) for pattern in _SIGNS_OF_PODS)
 
 
 def is_documentation(file: str) -> bool:
@@ -112,7 +121,7 @@ def mentions_pods(obj: Object) -> bool:
     pending: list[Any] = [obj]
     while pending:
         node = pending.pop()
-        if isinstance(node, str) and len(node) > 10 and CREATES_PODS.search(node):
+        if isinstance(node, str) and len(node) > 10 and has_sign_of_pods(node):
             return True
         if isinstance(node, list):
             pending += node

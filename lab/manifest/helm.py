@@ -7,6 +7,7 @@ import re
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -21,9 +22,8 @@ from lab.manifest.values_files import ValuesFile
 AFFECTED_MINORS = (34, 35, 36)
 Minors = tuple[int, ...]
 
-_DOCUMENT = re.compile(r"^(?=---\n# Source: )", re.MULTILINE)
+_DOCUMENT = re.compile(r"\n(?=---\n# Source: )")
 _SOURCE = re.compile(r"---\n# Source: [^/\n]+/(.+)")
-_VERSION_USE = re.compile(r"Capabilities|^kubeVersion", re.MULTILINE)
 _POD_KEYS = ("containers", "initContainers")
 _DECIDING_KEYS = ("kind", "namespace", "resources", "limits", "hard", "overhead", "runtimeClassName")
 
@@ -49,9 +49,10 @@ def _may_depend_on_version(chart: str) -> bool:
 
 def _mentions_version(path: str) -> bool:
     try:
-        return os.path.isfile(path) and _VERSION_USE.search(read_text(path)) is not None
+        text = read_text(path) if os.path.isfile(path) else ""
     except UnreadableText:
         return False
+    return "Capabilities" in text or "\nkubeVersion" in f"\n{text}"
 
 
 def format_version_flag(minors: Minors) -> str:
@@ -75,7 +76,7 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
     """
     texts: dict[str, dict[Minors, str]] = defaultdict(lambda: defaultdict(str))
     for minors, output in outputs.items():
-        for document in _DOCUMENT.split(output):
+        for document in _split_output(output):
             if document.strip():
                 match = _SOURCE.match(document)
                 texts[match[1] if match else ""][minors] += document
@@ -90,6 +91,11 @@ def merge_versions(outputs: Mapping[Minors, str], *, is_partial: bool = False) -
         is_universal = len(variants) == 1 and len(by_minors) == len(outputs) and not is_partial
         for minors, text in variants.values():
             yield template, RenderedText(text, () if is_universal else minors)
+
+
+def _split_output(output: str) -> list[str]:
+    starts = [match.end() for match in _DOCUMENT.finditer(output)]
+    return [output[start:end] for start, end in pairwise([0, *starts, len(output)])]
 
 
 def _summarize(text: str) -> str:

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
 from lab.manifest.exclusions import Exclusions
-from lab.manifest.fragments import CREATES_PODS, is_documentation, is_test
+from lab.manifest.fragments import has_sign_of_pods, is_documentation, is_test
 from lab.manifest.kustomize import NAMES
 from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
 
@@ -88,5 +88,5 @@ def may_create_pods(file: str) -> bool:
     if is_documentation(file) or is_test(file):
         return False
     with suppress(UnreadableText):
-        return CREATES_PODS.search(read_text(file)) is not None
+        return has_sign_of_pods(read_text(file))
     return False

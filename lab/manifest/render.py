@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -12,7 +12,7 @@ from pathlib import Path
 from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import charts, helm, lineage, tools
-from lab.manifest.fragments import CREATES_PODS
+from lab.manifest.fragments import has_sign_of_pods
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
@@ -77,7 +77,7 @@ class Rendering:
             for file in unit.outputs:
                 self._by_output[file] = unit
         rendered = [unit for unit in self.units if unit.outputs]
-        self._charts = {Path(os.path.abspath(unit.root)): unit for unit in rendered if unit.is_chart}
+        self._charts = {os.path.abspath(unit.root): unit for unit in rendered if unit.is_chart}
         self._output_files = set(map(identify_file, self._by_output))
         self._replaced = self._identify_replaced_files()
         rendered_roots = {root for root, unit in self._by_root.items() if unit.outputs}
@@ -104,7 +104,7 @@ class Rendering:
 
     def find_chart_unit(self, path: str) -> Unit | None:
         """Return the rendered chart that a file or directory is a part of."""
-        for parent in Path(os.path.abspath(path)).parents:
+        for parent in _list_parents(path):
             unit = self._charts.get(parent)
             if unit and self._known_charts.is_part(path, unit.root):
                 return unit
@@ -178,6 +178,14 @@ class Rendering:
         return files
 
 
+def _list_parents(path: str) -> Iterator[str]:
+    """Yield the absolute directories above a path. This runs for every file, and `Path.parents` is slow."""
+    child = os.path.abspath(path)
+    while (parent := os.path.dirname(child)) != child:
+        yield parent
+        child = parent
+
+
 def _select_charts(files: Sequence[str], known_charts: charts.Charts) -> list[str]:
     """Return the charts of the input without their subcharts, and those of which the input has only a part."""
     chart_files = [file for file in files if os.path.basename(file) == charts.CHART_FILE]
@@ -191,7 +199,7 @@ def _select_charts(files: Sequence[str], known_charts: charts.Charts) -> list[st
         is_in_found_chart = not folders.isdisjoint(Path(file).absolute().parents)
         if not is_in_found_chart and known_charts.is_part(file, chart):
             selected.append(chart)
-    return [chart for chart in dict.fromkeys(selected) if charts.list_helm_flags(chart) is not None]
+    return [chart for chart in dict.fromkeys(selected) if known_charts.list_helm_flags(chart) is not None]
 
 
 def _is_subchart(chart: Path, others: set[Path]) -> bool:
@@ -237,7 +245,7 @@ def _plan_kustomization(root: str, kustomizations: Kustomizations) -> Unit:
 
 def _defines_pods(file: str) -> bool:
     with suppress(UnreadableText):
-        return CREATES_PODS.search(read_text(file)) is not None
+        return has_sign_of_pods(read_text(file))
     return False
 
 
@@ -245,7 +253,7 @@ def _is_plain_workload(file: str) -> bool:
     """Return whether a file is a manifest with pods that can be applied as it is."""
     with suppress(UnreadableText):
         text = read_text(file) if file.lower().endswith(MANIFEST_SUFFIXES) and os.path.isfile(file) else ""
-        return "apiVersion" in text and "{{" not in text and CREATES_PODS.search(text) is not None
+        return "apiVersion" in text and "{{" not in text and has_sign_of_pods(text)
     return False
 
 

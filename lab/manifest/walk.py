@@ -202,9 +202,9 @@ class Walker:
 
     def skip_text(self, text: str, file: str) -> None:
         """Record text that is not parsed, if it may create pods."""
-        if not fragments.CREATES_PODS.search(text):
-            return
         if fragments.is_documentation(file) and not self._is_named(file):
+            return
+        if not fragments.has_sign_of_pods(text):
             return
         if fragments.is_test(file) and not self._is_named(file):
             self.omissions.tests[file] = None
@@ -231,9 +231,7 @@ class Walker:
 
     def skip_template_text(self, text: str, file: str) -> None:
         """Record a part of a file that is a template, unless it cannot contain a pod."""
-        from lab.manifest.templates.documents import may_contain_pod
-
-        if self.is_chart_template(file) or may_contain_pod(text):
+        if self.is_chart_template(file) or _may_contain_pod(text):
             self.skip_template(file)
 
     def is_unrendered(self, problem: Problem, source: Source) -> bool:
@@ -442,7 +440,7 @@ class Walker:
             return
         unit = self._find_unit(chart, is_chart=True)
         is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or self.charts.is_part(file, chart) or charts.list_helm_flags(chart) is None:
+        if is_unrendered or self.charts.is_part(file, chart) or self.charts.list_helm_flags(chart) is None:
             self._skip_chart(chart)
         elif charts.is_values_file(file):
             # Only the default values were rendered.
@@ -452,7 +450,7 @@ class Walker:
             self._add(Unevaluated(reason, command, file))
 
     def _skip_chart(self, chart: str) -> None:
-        flags = charts.list_helm_flags(chart)
+        flags = self.charts.list_helm_flags(chart)
         if flags is None:
             return
         unit = self._find_unit(chart, is_chart=True)
@@ -502,6 +500,12 @@ def _quote(path: str) -> str:
 
 def _format_helm(chart: str, *flags: str) -> str:
     return shlex.join(["helm", "template", *flags, format_argument(chart)])
+
+
+def _may_contain_pod(template: str) -> bool:
+    from lab.manifest.templates.documents import may_contain_pod
+
+    return may_contain_pod(template)
 
 
 def _is_plain_manifest(text: str) -> bool:

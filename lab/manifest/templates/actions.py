@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import re
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -12,6 +13,8 @@ ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
 """Matches an action within one line. See :func:`join_actions`."""
 ELSE = "else "
 """The prefix of a scope that applies if the condition after it is false."""
+CACHED_LINES = 4096
+"""Templates repeat most of their lines, and so does each include."""
 
 _WHOLE_ACTION = re.compile(r"\{\{-?\s*/\*.*?\*/\s*-?\}\}|\{\{.*?\}\}", re.DOTALL)
 _COMMENT = re.compile(r"\{\{-?\s*/\*")
@@ -78,14 +81,20 @@ def get_keyword(action: str) -> str:
 
 def update_scopes(scopes: list[str], line: str) -> None:
     """Open and close the control structures of a line. The innermost open one comes last."""
-    for action in ACTION.findall(line):
-        keyword = get_keyword(action)
+    if "{{" not in line:
+        return
+    for keyword, action in _list_keywords(line):
         if keyword in _OPENING:
             scopes.append(action)
         elif keyword == "else" and scopes:
             scopes[-1] = action.removeprefix("else").strip() or ELSE + scopes[-1]
         elif keyword == "end" and scopes:
             scopes.pop()
+
+
+@functools.lru_cache(CACHED_LINES)
+def _list_keywords(line: str) -> tuple[tuple[str, str], ...]:
+    return tuple((get_keyword(action), action) for action in ACTION.findall(line))
 
 
 def find_definitions(text: str) -> Iterator[Definition]:

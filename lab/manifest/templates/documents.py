@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import fnmatch
+import functools
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from lab.manifest.fragments import CREATES_PODS
-from lab.manifest.templates.actions import ACTION, is_silent, join_actions, update_scopes
+from lab.manifest.fragments import has_sign_of_pods
+from lab.manifest.templates.actions import ACTION, CACHED_LINES, is_silent, join_actions, update_scopes
 from lab.manifest.templates.chart import Location
 from lab.manifest.templates.expansion import Line, is_at_margin
 
@@ -75,6 +77,16 @@ _GROUPS_WITHOUT_PODS = {
 }
 
 
+class _Content(NamedTuple):
+    """What a line adds to a document. ``literal`` is the line without its actions."""
+
+    literal: str
+    has_output: bool
+    prints_at_margin: bool = False
+    declaration: re.Match[str] | None = None
+    """Its ``kind`` or ``apiVersion``."""
+
+
 @dataclass
 class Document:
     """A document of a template. It has several ``kinds`` or ``api_versions`` if conditions choose among them."""
@@ -117,9 +129,12 @@ class Document:
             return True
         if self._has_group_without_pods():
             return False
-        if any(kind in _HOLDERS for kind in self.kinds) and any(CREATES_PODS.search(line.text) for line in self.lines):
+        if any(kind in _HOLDERS for kind in self.kinds) and self._has_sign_of_pods():
             return True
         return not all(map(self._is_kind_without_pods, self.kinds))
+
+    def _has_sign_of_pods(self) -> bool:
+        return has_sign_of_pods("\n".join(line.text for line in self.lines))
 
     def _has_group_without_pods(self) -> bool:
         groups = {version.rpartition("/")[0] for version in self.api_versions}
@@ -151,16 +166,18 @@ def split_documents(lines: Sequence[Line]) -> Iterator[Document]:
     document = Document()
     scopes: list[str] = []
     for index, line in enumerate(lines):
-        has_actions = "{{" in line.text
-        literal = ACTION.sub("", line.text) if has_actions else line.text
-        if has_actions:
-            update_scopes(scopes, line.text)
-        if literal.startswith("---") or _starts_alternative(document, literal):
+        if document.has_body and line.text.startswith(" ") and "{{" not in line.text:
+            # Such a line, as most are, tells nothing new about its document.
+            document.lines.append(line)
+            continue
+        content = _read_content(line.text)
+        update_scopes(scopes, line.text)
+        if content.literal.startswith("---") or _starts_alternative(document, content.literal):
             yield document
             document = Document(start=index)
         document.lines.append(line)
-        if not literal.lstrip().startswith(("#", "---")):
-            _read_line(document, line.text, literal, scopes)
+        if content.has_output:
+            _add_content(document, content, scopes)
     yield document
 
 
@@ -170,20 +187,34 @@ def _starts_alternative(document: Document, literal: str) -> bool:
     return declaration is not None and (declaration[1] == "kind" or bool(document.api_versions))
 
 
-def _read_line(document: Document, text: str, literal: str, scopes: Sequence[str]) -> None:
+@functools.lru_cache(CACHED_LINES)
+def _read_content(text: str) -> _Content:
+    has_actions = "{{" in text
+    literal = ACTION.sub("", text) if has_actions else text
+    if literal.lstrip().startswith(("#", "---")):
+        return _Content(literal, has_output=False)
     has_literal = bool(literal.strip())
+    if not has_actions:
+        return _Content(literal, has_output=has_literal, declaration=_TYPE.match(text))
     printing = [match for match in ACTION.finditer(text) if not is_silent(match[1])]
     if not has_literal:
         # Alone in a line, this only validates a value.
         printing = [match for match in printing if not match[1].startswith("required ") or "|" in match[1]]
-    if document.scopes is None and (printing or has_literal):
+    prints_at_margin = any(is_at_margin(text[: match.start()], match[0]) for match in printing)
+    may_declare = "kind" in literal or "apiVersion" in literal
+    declaration = _TYPE.match(ACTION.sub(_keep_printing, text)) if may_declare else None
+    return _Content(literal, has_literal or bool(printing), prints_at_margin, declaration)
+
+
+def _add_content(document: Document, content: _Content, scopes: Sequence[str]) -> None:
+    if document.scopes is None:
         document.scopes = tuple(scopes)
-    if any(is_at_margin(text[: match.start()], match[0]) for match in printing):
+    if content.prints_at_margin:
         document.has_unknown_text = True
-    if document.kinds and has_literal and literal.startswith(" "):
+    if document.kinds and content.literal.startswith(" ") and not content.literal.isspace():
         document.has_body = True
-    if declaration := _TYPE.match(ACTION.sub(_keep_printing, text)):
-        key, value = declaration.groups()
+    if content.declaration:
+        key, value = content.declaration.groups()
         values = document.kinds if key == "kind" else document.api_versions
         values.append(value.strip("\"'"))
 

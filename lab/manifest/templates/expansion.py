@@ -19,6 +19,7 @@ MAX_LINES = 20_000
 """Beyond this, includes are left as they are. Named templates that include each other can multiply their lines."""
 _NAMED = re.compile(r'\b(?:include|template|block)\s+"([^"]+)"')
 _FILE = re.compile(r'\.Files\.Get\s+"([^"]+)"')
+_INCLUDING = re.compile("include|template|block|Files")
 _INDENT = re.compile(r"\bn?indent\s+(\d+)")
 _RESHAPING = re.compile(r"\b(?:sha\d+sum|b64enc|s?quote|toJson)\b")
 _STRUCTURE = re.compile(r"\b(?:resources|requests|limits|containers|spec)[\"']?:")
@@ -72,15 +73,17 @@ class Expander:
                     bodies[entry.name] = _Body(body, chart.location.join(name), first, entry.is_trimmed)
         return bodies
 
-    def _expand(self, chart: Chart, body: _Body, indent: int, callers: tuple[_Body, ...]) -> Iterator[Line]:
+    def _expand(self, chart: Chart, body: _Body, indent: int, callers: tuple[_Body, ...]) -> list[Line]:
         margin = " " * indent
+        lines: list[Line] = []
         for number, text in enumerate(body.text.split("\n"), body.first):
             self._remaining -= 1
             line = Line(margin + text, body.location, number)
-            if "{{" in text and self._remaining > 0:
-                yield from self._expand_line(chart, line, indent, (*callers, body))
+            if _may_include(text) and self._remaining > 0:
+                lines.extend(self._expand_line(chart, line, indent, (*callers, body)))
             else:
-                yield line
+                lines.append(line)
+        return lines
 
     def _expand_line(self, chart: Chart, line: Line, indent: int, callers: tuple[_Body, ...]) -> Iterator[Line]:
         start = 0
@@ -126,6 +129,11 @@ class Expander:
             if included and self._may_describe_pod(chart, included):
                 return True
         return False
+
+
+def _may_include(line: str) -> bool:
+    """Most lines include nothing, and this is much faster than reading their actions."""
+    return "{{" in line and _INCLUDING.search(line) is not None
 
 
 def is_at_margin(before: str, action: str) -> bool:
