@@ -5,6 +5,7 @@ Subcommands import measurement dependencies lazily, so that `lab scan` starts qu
 
 from __future__ import annotations
 
+import gc
 import io
 import os
 import sys
@@ -118,7 +119,10 @@ def start(*prefix: str) -> None:
             # Windows would write redirected JSON, YAML and HTML in a legacy code page.
             is_legacy = sys.platform == "win32" and "PYTHONIOENCODING" not in os.environ
             stream.reconfigure(encoding="utf-8" if is_legacy else None, errors="replace")
-    sys.exit(main([*prefix, *sys.argv[1:]]))
+    code = main([*prefix, *sys.argv[1:]])
+    # Python would search all objects for cycles before it exits, which takes a twentieth of a short scan.
+    gc.freeze()
+    sys.exit(code)
 
 
 def kubectl_plugin() -> None:

@@ -16,16 +16,18 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
 from lab.core.formatting import wrap
 from lab.core.model import mask_secrets
 from lab.core.progress import Display
 from lab.core.texts import printable
+
+if TYPE_CHECKING:
+    from rich.table import Table
 
 REDRAW_S = 1.0
 HEARTBEAT_S = 25.0
@@ -250,6 +252,8 @@ def _paint(receiver: socket.socket, parent: int, started: float) -> None:
 
 def render_rows(rows: dict[str, Task], started: float, now: float) -> Table:
     """Lay out the rows: name, status and estimated time left."""
+    from rich.table import Table
+
     table = Table.grid(padding=(0, 2))
     table.add_column(style="bold", overflow="fold")
     table.add_column()
