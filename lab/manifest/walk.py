@@ -7,17 +7,17 @@ from __future__ import annotations
 
 import os
 import re
-import shlex
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.core.model import UsageError
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest import charts, fragments, releases
+from lab.manifest import charts, fragments
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.fields import find_unknown_fields
 from lab.manifest.kustomize import Kustomizations
+from lab.manifest.ledger import Ledger
 from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
@@ -26,22 +26,20 @@ from lab.manifest.read import (
     Problem,
     RenderedText,
     find_files,
-    format_argument,
     identify_file,
     is_special_file,
     read,
 )
 from lab.manifest.repositories import GitSource, Repositories, list_sources
-from lab.manifest.scope import Located, Placement, Scopes
+from lab.manifest.scope import Placement, Scopes
 from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
-from lab.manifest.workloads import NAMESPACED_KINDS, Object, Title, Workload, get_mapping, get_namespace, is_built_in
+from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
 from lab.rules.validation import find_structure_error
 
 if TYPE_CHECKING:
     from lab.manifest.render import Rendering, Unit
 
 _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
-_MISSING_DEPENDENCY = re.compile("missing in charts/|dependenc")
 
 
 class Source(NamedTuple):
@@ -76,12 +74,6 @@ class Walker:
         self.charts = known_charts or charts.Charts()
         self._listing = Listing(paths, self.exclusions)
         self.problems = list(self._listing.problems)
-        self.unevaluated: dict[Unevaluated, None] = {}
-        self._lab = f"lab {subcommand}"
-        self._live = "lab scan --live" if subcommand == "scan" else "lab why --live"
-        self._render_flag = " --render" if render else ""
-        arguments = [format_argument(path) for path in paths]
-        self._dry_run = shlex.join(["lab", "try", *arguments, "--live"]) + self._render_flag
         self._repositories = Repositories(paths)
         self._sources: list[tuple[Item, list[GitSource]]] = []
         files = [listed.path for listed in self._listing.files.values()]
@@ -92,8 +84,14 @@ class Walker:
 
             self._rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
-        self._flux = releases.FluxTargets()
-        self._releases: dict[Unevaluated, Item] = {}
+        self.ledger = Ledger(
+            subcommand,
+            paths,
+            known_charts=self.charts,
+            kustomizations=self._kustomizations,
+            rendering=self._rendering,
+            scopes=self.scopes,
+        )
         self._count = 0
         self._reached: set[int] = set()
         self._has_pod_without_namespace = False
@@ -106,15 +104,16 @@ class Walker:
                 yield from self._open_file(path, named=named)
         for folder in self._listing.unentered:
             if not self._is_replaced(folder) and self._has_unread_pods(folder):
-                name = format_file_name(os.path.normpath(folder))
-                command = f"{self._lab} {_quote(name)}{self._render_flag}"
-                self._add(Unevaluated(UnevaluatedReason.UNNAMED, command, name))
+                self.ledger.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
-            self._skip_kustomization(root)
+            self.ledger.add_kustomization(root)
         self._skip_other_repositories()
-        # A Kustomization of Flux may come after the releases that it deploys.
-        updated = {entry: self._describe_release(item) for entry, item in self._releases.items()}
-        self.unevaluated = {updated.get(entry, entry): None for entry in self.unevaluated}
+        self.ledger.update_releases()
+
+    @property
+    def unevaluated(self) -> Collection[Unevaluated]:
+        """What was not evaluated so far."""
+        return self.ledger.entries
 
     @property
     def rendering(self) -> Rendering | None:
@@ -126,7 +125,7 @@ class Walker:
         file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
         is_expected = named or file.lower().endswith(SUFFIXES)
         if not is_expected and file.lower().endswith(_ARCHIVES):
-            self._skip_file(file, UnevaluatedReason.ARCHIVE, self._live)
+            self.ledger.add_file(file, UnevaluatedReason.ARCHIVE)
             return
         if is_expected and not named and is_special_file(path):
             self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
@@ -142,16 +141,16 @@ class Walker:
             self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
             return
         if os.path.basename(file) == charts.CHART_FILE:
-            self._skip_file(file, UnevaluatedReason.CHART, self._live)
+            self.ledger.add_file(file, UnevaluatedReason.CHART)
         yield Source(text, file, named)
 
     def _open_rendered(self) -> Iterator[Source]:
         units = self._rendering.units if self._rendering else []
         for unit in units:
             if unit.error and unit.is_chart:
-                self._skip_chart(unit.root)
+                self.ledger.add_chart(unit.root)
             elif unit.error:
-                self._skip_kustomization(unit.root)
+                self.ledger.add_kustomization(unit.root)
             if unit.is_chart and unit.outputs:
                 yield from self._open_chart(unit)
             else:
@@ -166,12 +165,12 @@ class Walker:
         omitted = {id(text) for source in excluded for text in unit.by_source.get(source, ())}
         for file, texts in unit.outputs.items():
             yield from (Source(text, file) for text in texts if id(text) not in omitted)
-        command = self._pipe(_format_helm(unit.root, "--values=VALUES.yaml"))
+        command = self.ledger.format_rendering(unit.root, "--values=VALUES.yaml")
         disabled = [entry for entry in templates.list_disabled(unit.by_source) if entry.template.source not in excluded]
         for entry in accounting.describe(templates, disabled, command):
             # The input may be only a part of the chart.
             if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
-                self._add(entry)
+                self.ledger.add(entry)
 
     def is_listed(self, file: str) -> bool:
         """Return whether a file is a part of the input."""
@@ -181,16 +180,13 @@ class Walker:
         """A GitRepository of Flux may come after the objects that refer to it."""
         for item, sources in self._sources:
             if not all(self._repositories.is_in_input(source, item.file) for source in sources):
-                self._skip_object(item, UnevaluatedReason.REPOSITORY, self._live)
+                self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
 
     def _find_origin(self, file: str) -> Unit | None:
         return self._rendering.find_origin(file) if self._rendering else None
-
-    def _find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
-        return self._rendering.find_unit(root, is_chart=is_chart) if self._rendering else None
 
     def _has_unread_pods(self, folder: str) -> bool:
         for file in find_files(folder, lambda error: None, ANY_SUFFIX):
@@ -209,13 +205,11 @@ class Walker:
         if fragments.is_test(file) and not self._is_named(file):
             self.omissions.tests[file] = None
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
-            self._skip_file(file, UnevaluatedReason.CODE, self._live)
-        elif file.endswith(".jsonnet"):
-            self._skip_file(file, UnevaluatedReason.UNRENDERED, self._pipe(f"jsonnet {_quote(file)}"))
-        elif not file.lower().endswith(SUFFIXES) and _is_plain_manifest(text):
-            self._skip_file(file, UnevaluatedReason.UNNAMED, f"{self._lab} {_quote(file)}")
+            self.ledger.add_file(file, UnevaluatedReason.CODE)
+        elif not file.lower().endswith((*SUFFIXES, ".jsonnet")) and _is_plain_manifest(text):
+            self.ledger.add_file(file, UnevaluatedReason.UNNAMED)
         else:
-            self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
+            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
 
     def _is_named(self, file: str) -> bool:
         listed = self._listing.files.get(identify_file(file))
@@ -225,14 +219,10 @@ class Walker:
         """Record YAML without any mapping. Much code is valid as one long scalar."""
         self.skip_text(re.sub(r"(?m)^[ \t]*#.*", "", text), file)
 
-    def skip_template(self, file: str) -> None:
-        """Record a file that is a template."""
-        self._skip_file(file, UnevaluatedReason.UNRENDERED, self._live)
-
     def skip_template_text(self, text: str, file: str) -> None:
         """Record a part of a file that is a template, unless it cannot contain a pod."""
         if self.is_chart_template(file) or _may_contain_pod(text):
-            self.skip_template(file)
+            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
 
     def is_unrendered(self, problem: Problem, source: Source) -> bool:
         """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
@@ -299,10 +289,10 @@ class Walker:
         if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
             if matches or fragments.mentions_pods(obj):
                 for root in self._kustomizations.list_roots(folder):
-                    self._skip_kustomization(root)
+                    self.ledger.add_kustomization(root)
             return []
         if kind == "Kustomization":
-            self._flux.add(obj, item.file)
+            self.ledger.flux.add(obj, item.file)
         elif kind == "GitRepository":
             self._repositories.add(obj)
         elif kind is None and fragments.is_api_description(obj):
@@ -316,7 +306,7 @@ class Walker:
             # An API server has validated it, and a cluster has many.
             return list(matches)
         if not matches and fragments.affects_admission(obj, kind):
-            self._skip_object(item, UnevaluatedReason.ADMISSION, self._dry_run)
+            self.ledger.add_object(item, UnevaluatedReason.ADMISSION)
             return []
         whole = []
         if kind and kind not in fragments.HELM_RELEASE_KINDS:
@@ -325,9 +315,9 @@ class Walker:
         # `lab why` and `lab try` reject such a workload instead.
         if is_evaluated or not whole:
             for path, message in unknown:
-                self.skip_field(item, item.line(path), message)
+                self.ledger.add_field(item, item.line(path), message)
         if kind in fragments.HELM_RELEASE_KINDS:
-            self._skip_release(item)
+            self.ledger.add_release(item)
         elif not is_context and not unknown:
             has_patches = len(whole) < len(matches)
             is_fragment = has_patches or (not matches and fragments.mentions_pods(obj))
@@ -342,38 +332,14 @@ class Walker:
         errors = tuple(message for _, message in unknown)
         return [replace(match, errors=errors) for match in whole]
 
-    def _skip_release(self, item: Item) -> None:
-        if self.scopes.is_selected(item.file, get_namespace(item.value)):
-            entry = self._describe_release(item)
-            self._releases[entry] = item
-            self._add(entry)
-
-    def _describe_release(self, item: Item) -> Unevaluated:
-        namespace = get_namespace(item.value)
-        inclusions = self._kustomizations.find_inclusions(item.file)
-        deployed_to = self._flux.find(item.file) or {entry.namespace for entry in inclusions if entry.namespace}
-        query = releases.format_query(item.value, deployed_to)
-        command = self._pipe(query) if query else self._live
-        title = _format_title(item)
-        return Unevaluated(
-            UnevaluatedReason.RELEASE,
-            command,
-            item.file,
-            item.first_line,
-            title,
-            namespace,
-            for_all=self._live,
-            subject=_read_subject(item.value),
-        )
-
     def _skip_fragment(self, item: Item, *, is_rendered: bool, is_evaluated: bool) -> None:
         """Record an object that leads to pods without describing them completely."""
         may_be_values = "apiVersion" not in item.value and not is_rendered
         if may_be_values and self.charts.find(os.path.dirname(item.file)):
-            self.skip_template(item.file)
+            self.ledger.add_file(item.file, UnevaluatedReason.UNRENDERED)
         elif not is_evaluated:
             reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
-            self._skip_object(item, reason, self._live)
+            self.ledger.add_object(item, reason)
 
     def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
         for inclusion in self._kustomizations.find_inclusions(item.file):
@@ -381,7 +347,7 @@ class Walker:
                 continue
             name = str(get_mapping(item.value, "metadata").get("name"))
             if any(patch.matches(kind, name) for patch in inclusion.patches):
-                self._skip_kustomization(inclusion.root)
+                self.ledger.add_kustomization(inclusion.root)
 
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """See :meth:`lab.manifest.scope.Scopes.place`."""
@@ -399,90 +365,12 @@ class Walker:
         for obj in self.scopes.objects:
             if id(obj) in self._reached:
                 if obj["kind"] in unapplied:
-                    self._skip_located(obj, UnevaluatedReason.ADMISSION, command + self._render_flag)
+                    self.ledger.add_unapplied(obj, command)
             elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
                 inclusions = self._kustomizations.find_inclusions(obj.file)
                 has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
                 if self._has_pod_without_namespace or not has_namespace:
-                    self._skip_located(obj, UnevaluatedReason.SCOPE, self._live)
-
-    def skip_field(self, item: Item, line: int | None, message: str) -> None:
-        """Record an unknown field."""
-        dry_run = "kubectl apply --dry-run=server -f"
-        if unit := self._find_origin(item.file):
-            build = _format_helm(unit.root) if unit.is_chart else self._kustomizations.format_build(unit.root)
-            command = f"{build} | {dry_run} -"
-        else:
-            source = _quote(item.file) if os.path.isfile(item.file) else "-"
-            command = f"{dry_run} {source}"
-        title = f"{_format_title(item)}: {message}"
-        namespace = get_namespace(item.value)
-        subject = _read_subject(item.value)
-        self._add(Unevaluated(UnevaluatedReason.FIELD, command, item.file, line, title, namespace, subject=subject))
-
-    def _skip_located(self, obj: Located, reason: UnevaluatedReason, command: str) -> None:
-        subject = _read_subject(obj)
-        self._add(Unevaluated(reason, command, obj.file, obj.line, obj.title, get_namespace(obj), subject=subject))
-
-    def _skip_object(self, item: Item, reason: UnevaluatedReason, command: str) -> None:
-        namespace = get_namespace(item.value)
-        if self.scopes.is_selected(item.file, namespace):
-            title = _format_title(item)
-            subject = _read_subject(item.value)
-            self._add(Unevaluated(reason, command, item.file, item.first_line, title, namespace, subject=subject))
-
-    def _skip_file(self, file: str, reason: UnevaluatedReason, command: str) -> None:
-        """Record a file, or the chart that it is a part of."""
-        chart = self.charts.find(os.path.dirname(file))
-        if chart is None or not (is_manifest(file) or self.charts.is_part(file, chart)):
-            for_all = command if reason is UnevaluatedReason.CODE else ""
-            self._add(Unevaluated(reason, command, file, for_all=for_all))
-            return
-        unit = self._find_unit(chart, is_chart=True)
-        is_unrendered = self._rendering is None or (unit is not None and not unit.outputs)
-        if is_unrendered or self.charts.is_part(file, chart) or self.charts.list_helm_flags(chart) is None:
-            self._skip_chart(chart)
-        elif charts.is_values_file(file):
-            # Only the default values were rendered.
-            helm = _format_helm(chart, f"--values={file}")
-            self._add(Unevaluated(reason, self._pipe(helm), file))
-        else:
-            self._add(Unevaluated(reason, command, file))
-
-    def _skip_chart(self, chart: str) -> None:
-        flags = self.charts.list_helm_flags(chart)
-        if flags is None:
-            return
-        unit = self._find_unit(chart, is_chart=True)
-        if unit and unit.has_failed and "kubeVersion" in unit.error:
-            flags = ["--kube-version=VERSION"]
-        elif unit and unit.has_failed and not (flags and _MISSING_DEPENDENCY.search(unit.error)):
-            flags = ["--values=VALUES.yaml"]
-        self._skip_unit(Unevaluated(UnevaluatedReason.CHART, self._pipe(_format_helm(chart, *flags)), chart), unit)
-
-    def _skip_kustomization(self, root: str) -> None:
-        if self._kustomizations.is_component(root):
-            self._add(Unevaluated(UnevaluatedReason.COMPONENT, "", root))
-        else:
-            build = self._kustomizations.format_build(root)
-            unit = self._find_unit(root, is_chart=False)
-            would_fail_again = unit and unit.has_failed and not self._kustomizations.needs_flags(root)
-            self._skip_unit(
-                Unevaluated(UnevaluatedReason.KUSTOMIZE, "" if would_fail_again else self._pipe(build), root), unit
-            )
-
-    def _skip_unit(self, entry: Unevaluated, unit: Unit | None) -> None:
-        """Record a chart or kustomization, unless it was rendered."""
-        if unit is None:
-            self._add(replace(entry, is_renderable=self._rendering is None))
-        elif unit.error:
-            self._add(replace(entry, error=unit.error))
-
-    def _add(self, entry: Unevaluated) -> None:
-        self.unevaluated[entry] = None
-
-    def _pipe(self, command: str) -> str:
-        return f"{command} | {self._lab} -"
+                    self.ledger.add_unplaced(obj)
 
 
 def _get_kind(item: Item) -> str | None:
@@ -492,14 +380,6 @@ def _get_kind(item: Item) -> str | None:
 
 def _is_stored_pod(matches: Sequence[Workload]) -> bool:
     return len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec
-
-
-def _quote(path: str) -> str:
-    return shlex.quote(format_argument(path))
-
-
-def _format_helm(chart: str, *flags: str) -> str:
-    return shlex.join(["helm", "template", *flags, format_argument(chart)])
 
 
 def _may_contain_pod(template: str) -> bool:
@@ -512,18 +392,3 @@ def _is_plain_manifest(text: str) -> bool:
     if "apiVersion" not in text:
         return False
     return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))
-
-
-def _read_subject(obj: Object) -> Title:
-    return Title(str(obj.get("kind") or ""), str(get_mapping(obj, "metadata").get("name") or ""))
-
-
-def _format_title(item: Item) -> str:
-    obj = item.value
-    name = get_mapping(obj, "metadata").get("name")
-    title = " ".join(str(part) for part in (obj.get("kind"), name) if part)
-    for key in ("apiVersion", "kind"):
-        if "spec" in obj and key not in obj:
-            subject = title or "an object"
-            return f"{subject} has no `{key}`"
-    return title

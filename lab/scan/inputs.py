@@ -215,7 +215,8 @@ class Scan:
         self._named_charts[file] = named
         self._walker.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
-        self._walker.unevaluated.update(dict.fromkeys(named.list_unevaluated()))
+        for entry in named.list_unevaluated():
+            self._walker.ledger.add(entry)
         for diagnosis in named.list_suspects():
             if diagnosis.location not in self._blocks:
                 self._add(diagnosis)
@@ -331,7 +332,7 @@ class Scan:
                 continue
             for error in find_field_errors(workload.spec):
                 line = item.line((*workload.path, *error.path))
-                self._walker.skip_field(item, line, error.text)
+                self._walker.ledger.add_field(item, line, error.text)
 
     def _add_item(self, item: Item, context: tuple[Object, ...] = (), **options: Any) -> list[Workload]:
         """Diagnose an object's pod specs and embedded strings. Return the former."""
