@@ -9,8 +9,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from lab.core.formatting import group_pairs
+from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest.kustomize import Patch, PatchTarget
 from lab.manifest.lineage import Contribution
+from lab.manifest.read import Item, read
 from lab.manifest.render import Rendering, Unit
 from lab.manifest.templates.coverage import ChartTemplates
 from lab.manifest.templates.documents import Document, split_documents
@@ -59,6 +61,7 @@ class BuildSources:
             lines = self._find_embedded(finding, unit)
         else:
             lines = self._find_exact(finding, unit) or self._find_selected(finding, unit)
+            lines = lines or self._find_operations(finding, unit)
         return replace(finding, sources=tuple(dict.fromkeys(lines)), overlay=unit.root)
 
     def _find_embedded(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
@@ -89,16 +92,46 @@ class BuildSources:
                 lines.append(entry.location)
         return lines
 
-    def _list_candidates(self, finding: ScanDiagnosis, unit: Unit) -> list[tuple[Contribution, ScanDiagnosis]]:
+    def _find_operations(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
+        """Return the lines of JSON patch files that write its block. Without the target, that may be any object's."""
+        lines = []
+        for contribution in self._trace(unit):
+            patch = contribution.patch
+            if patch is None or patch.target is None or patch.is_inline:
+                continue
+            if _is_patched(finding, finding, contribution, patch) is not False:
+                file = patch.file if os.path.isabs(unit.root) else os.path.relpath(patch.file)
+                lines += _list_operations(file, finding.path)
+        return lines
+
+    def _trace(self, unit: Unit) -> list[Contribution]:
         if unit.root not in self._contributions:
-            traced = self._rendering.trace(unit)
-            self._contributions[unit.root] = [entry for entry in traced if entry.file in self._written]
+            self._contributions[unit.root] = self._rendering.trace(unit)
+        return self._contributions[unit.root]
+
+    def _list_candidates(self, finding: ScanDiagnosis, unit: Unit) -> list[tuple[Contribution, ScanDiagnosis]]:
         candidates = []
-        for contribution in self._contributions[unit.root]:
-            for entry in self._written[contribution.file]:
+        for contribution in self._trace(unit):
+            for entry in self._written.get(contribution.file, ()):
                 if entry.reason == finding.reason and _is_part_of(entry, contribution.patch):
                     candidates.append((contribution, entry))
         return candidates
+
+
+def _list_operations(file: str, spec_path: str) -> list[SourceLine]:
+    """Return the operations of a JSON patch that give the pod spec at a path an empty block."""
+    pointer = "/".join(["", *re.findall(r"[^.\[\]]+", spec_path), "resources"])
+    try:
+        items = [entry for entry in read(read_text(file), file) if isinstance(entry, Item)]
+    except UnreadableText:
+        return []
+    lines = []
+    for item in items:
+        value = item.value.get("value")
+        is_empty = isinstance(value, dict) and not any(value.values())
+        if is_empty and item.value.get("op") in ("add", "replace") and item.value.get("path") == pointer:
+            lines.append(SourceLine(format_file_name(file), item.line(("value",))))
+    return lines
 
 
 def _is_same_object(finding: ScanDiagnosis, written: ScanDiagnosis, contribution: Contribution) -> bool:

@@ -10,6 +10,12 @@ from tests.cli.test_render_findings import HEALTHY
 
 # ruff: noqa: F811
 ADD = '[{"op": "add", "path": "/spec/resources", "value": {}}]'
+OPERATIONS = """\
+- {op: add, path: /metadata/annotations, value: {}}
+- op: add
+  path: /spec/resources
+  value: {requests: {}}
+"""
 REMOVE = "patches: [{target: {kind: Pod, name: web}, patch: '- {op: remove, path: /spec/resources}'}]\n"
 PATCH = "apiVersion: v1\nkind: Pod\nmetadata: {name: %s}\nspec:\n  resources: {}\n"
 
@@ -68,6 +74,8 @@ def test_the_same_name_in_another_namespace_is_another_object():
         ("{path: p.yaml}", PATCH % "web", ("prod/p.yaml", 5)),
         ("{path: p.yaml}", PATCH % "base-web", ("prod/p.yaml", 5)),
         ("{path: p.yaml, target: {kind: Pod}}", PATCH % "any", ("prod/p.yaml", 5)),
+        ("{path: p.yaml, target: {kind: Pod, name: web}}", ADD, ("prod/p.yaml", 1)),
+        ("{path: p.yaml, target: {kind: Pod}}", OPERATIONS, ("prod/p.yaml", 4)),
         (f"{{patch: '{ADD}', target: {{kind: Pod, name: web}}}}", "", (f"prod/{K}", 3)),
     ],
 )
@@ -86,6 +94,19 @@ def test_a_json_patch_in_a_file_is_matched_by_its_target():
     write({K: "{namePrefix: a-, resources: [job.yaml], patches: [{path: p.yaml, target: {kind: Job, name: web}}]}"})
 
     assert list_results() == [("p.yaml", 1, "error")]
+
+
+@needs_kubectl
+def test_a_json_patch_for_another_pod_is_not_blamed():
+    write({"web.yaml": HEALTHY, "db.yaml": HEALTHY.replace("web", "db"), "a.yaml": ADD, "b.yaml": ADD})
+    patches = "[{path: a.yaml, target: {kind: Pod, name: web}}, {path: b.yaml, target: {kind: Pod, name: db}}]"
+    write({K: f"{{resources: [web.yaml, db.yaml], patches: {patches}}}"})
+
+    findings = run_json("scan . --render")["findings"]
+    assert {entry["name"]: [source["file"] for source in entry["sources"]] for entry in findings} == {
+        "web": ["a.yaml"],
+        "db": ["b.yaml"],
+    }
 
 
 @needs_kubectl
