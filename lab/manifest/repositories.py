@@ -18,6 +18,10 @@ from lab.manifest.workloads import Object, get_mapping, get_namespace, is_built_
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
 _NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
 """With these keys and no path, a repository provides a chart, values or the parameters of a generator."""
+_OVERRIDES = {
+    "helm": ("values", "valuesObject", "valueFiles", "parameters", "fileParameters"),
+    "kustomize": ("patches", "components"),
+}
 _ADDRESS = re.compile(r"(?:[\w+]+://)?(?:[^/]*@)?([^:/]+)(?::\d+/|[:/])(.+)")
 
 
@@ -27,6 +31,8 @@ class GitSource(NamedTuple):
     path: str
     url: str = ""
     reference: tuple[str, str, str | None] | None = None
+    has_overrides: bool = False
+    """Whether Argo CD renders it with values, patches or a plugin of its own."""
 
 
 class Repositories:
@@ -74,10 +80,18 @@ def list_sources(obj: Object) -> Iterator[GitSource]:
             pending += node
         elif isinstance(node, dict):
             if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
-                yield GitSource(str(node.get("path", ".")), url=str(node["repoURL"]))
+                yield GitSource(
+                    str(node.get("path", ".")), url=str(node["repoURL"]), has_overrides=_has_overrides(node)
+                )
             elif "path" in node and "sourceRef" in node:
                 yield GitSource(str(node["path"]), reference=_read_reference(node, obj))
             pending += node.values()
+
+
+def _has_overrides(source: Object) -> bool:
+    settings = [get_mapping(source, tool).get(key) for tool, keys in _OVERRIDES.items() for key in keys]
+    has_plugin = source.get("plugin") is not None
+    return has_plugin or any(setting and setting != ["values.yaml"] for setting in settings)
 
 
 def _read_reference(node: Object, obj: Object) -> tuple[str, str, str | None]:

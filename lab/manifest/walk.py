@@ -107,7 +107,7 @@ class Walker:
                 self.ledger.add_folder(folder)
         for root in list(self._kustomizations.incomplete):
             self.ledger.add_kustomization(root)
-        self._skip_other_repositories()
+        self._skip_sources()
         self.ledger.update_releases()
 
     @property
@@ -176,11 +176,13 @@ class Walker:
         """Return whether a file is a part of the input."""
         return identify_file(file) in self._listing.files
 
-    def _skip_other_repositories(self) -> None:
+    def _skip_sources(self) -> None:
         """A GitRepository of Flux may come after the objects that refer to it."""
         for item, sources in self._sources:
             if not all(self._repositories.is_in_input(source, item.file) for source in sources):
                 self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
+            elif any(source.has_overrides for source in sources):
+                self.ledger.add_object(item, UnevaluatedReason.OVERRIDES)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
@@ -206,7 +208,7 @@ class Walker:
             self.omissions.tests[file] = None
         elif fragments.is_source_code(file, text) or fragments.is_test(file):
             self.ledger.add_file(file, UnevaluatedReason.CODE)
-        elif not file.lower().endswith((*SUFFIXES, ".jsonnet")) and _is_plain_manifest(text):
+        elif not file.lower().endswith(SUFFIXES) and not file.endswith(".jsonnet") and _is_plain_manifest(text):
             self.ledger.add_file(file, UnevaluatedReason.UNNAMED)
         else:
             self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)

@@ -36,6 +36,27 @@ def test_only_a_source_in_this_clone_is_evaluated(source, url, clone, code):
     assert ("1 remote source" in output) == bool(code)
 
 
+@pytest.mark.parametrize(
+    ("settings", "code"),
+    [
+        ("helm: {valuesObject: {a: 1}}", 1),
+        ("helm: {valueFiles: [../prod.yaml]}", 1),
+        ("helm: {parameters: [{name: a, value: b}]}", 1),
+        ("kustomize: {components: [../more]}", 1),
+        ("plugin: {}", 1),
+        ("helm: {releaseName: a, valueFiles: [values.yaml]}", 0),
+        ("kustomize: {namePrefix: a-}", 0),
+    ],
+)
+def test_a_source_that_argo_cd_customizes_is_listed(settings, code):
+    source = application("https://git.test/team/shop", f"., {settings}")
+    write({"web.yaml": pod(), "source.yaml": source, **ORIGIN})
+
+    exit_code, output = run("scan . --strict")
+    assert exit_code == code
+    assert ("1 customized source" in output) == bool(code)
+
+
 def test_a_source_in_this_clone_must_be_in_the_input():
     write({"argo/web.yaml": pod(), "argo/app.yaml": application("https://git.test/team/shop"), **ORIGIN})
 
