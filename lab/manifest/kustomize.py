@@ -25,6 +25,7 @@ REMOTE_BASE = re.compile(
 )
 """Kustomize fetches a resource that starts like this, even if a directory has that name."""
 _DECIDING = {"resources", "overhead", "runtimeClassName", "limits", "hard", "$patch"}
+_SELECTORS = {"labels": "labelSelector", "annotations": "annotationSelector"}
 _CONTAINERS = {"containers", "initContainers"}
 _PARENTS = {"", "spec", "template", "jobTemplate", "namespace", *_CONTAINERS}
 _HARMLESS_TRANSFORMER = re.compile(r"(?:Annotations|ImageTag|Label|Prefix|Suffix|PrefixSuffix)Transformer")
@@ -50,8 +51,11 @@ class Patch(NamedTuple):
     target: PatchTarget | None
     own: tuple[PatchTarget, ...]
     is_inline: bool
-    has_selector: bool
-    """Whether the target also depends on labels, annotations or a namespace."""
+    entry_path: tuple[str, int]
+    """Where the kustomization lists it."""
+    namespace: str = ""
+    selectors: tuple[tuple[str, str], ...] = ()
+    """The target's selectors, each after the key of the metadata that it applies to."""
 
 
 class Inclusion(NamedTuple):
@@ -290,14 +294,14 @@ class _Loader:
         self._entry.resources = self._resolve_list("resources") + self._resolve_list("bases")
         self._entry.components = self._resolve_list("components")
         for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
-            for patch in _get_list(self._value, key):
-                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
+            for index, patch in enumerate(_get_list(self._value, key)):
+                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch}, (key, index))
         self._add_replacements()
         self._add_transformers()
         self._add_generators()
         return self._entry
 
-    def _add_patch(self, patch: Object) -> None:
+    def _add_patch(self, patch: Object, entry_path: tuple[str, int]) -> None:
         source = patch.get("path") or patch.get("patch")
         objects = self._expand(source)
         selector = get_mapping(patch, "target")
@@ -309,8 +313,9 @@ class _Loader:
         path = self._resolve(source)
         is_inline = not os.path.isfile(path)
         file = self._file if is_inline else path
-        has_selector = any(map(selector.get, ("labelSelector", "annotationSelector", "namespace")))
-        self._entry.all_patches.append(Patch(file, target, own, is_inline, has_selector))
+        selectors = tuple((key, str(selector[name])) for key, name in _SELECTORS.items() if selector.get(name))
+        namespace = str(selector.get("namespace") or "")
+        self._entry.all_patches.append(Patch(file, target, own, is_inline, entry_path, namespace, selectors))
 
     def _add_replacements(self) -> None:
         for source in list_mappings(self._value, "replacements"):

@@ -38,7 +38,7 @@ from lab.rules.validation import find_field_errors
 from lab.scan.answer import Report
 from lab.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import ScanDiagnosis, SourceLine, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis, SourceLine, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
@@ -193,8 +193,8 @@ class Scan:
     def _add_suspects(self, templates: ChartTemplates, template: Template) -> None:
         from lab.scan.templates import diagnose_expanded
 
-        for diagnosis, _ in diagnose_expanded(templates.expand(template)):
-            self._add_block(diagnosis)
+        for suspect in diagnose_expanded(templates.expand(template)):
+            self._add_block(suspect.diagnosis)
 
     def _reads_template(self, file: str) -> bool:
         return self._templates or self._walker.is_chart_template(file)
@@ -269,6 +269,10 @@ class Scan:
         for index, diagnosis in enumerate(self.report.diagnoses):
             if named := self._named_charts.get(diagnosis.file):
                 self.report.diagnoses[index] = locate_in_chart(diagnosis, named.templates)
+        rendered = {line for diagnosis in self.report.diagnoses if diagnosis.affected for line in diagnosis.sources}
+        self.report.diagnoses = [
+            entry for entry in self.report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
+        ]
 
     def _keep_plain_findings(self) -> None:
         """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
@@ -15,6 +15,7 @@ from lab.manifest.read import format_argument
 from lab.manifest.templates import accounting
 from lab.manifest.templates.chart import Chart, Location, parse_mapping
 from lab.manifest.templates.coverage import ChartTemplates
+from lab.manifest.templates.switches import Switches
 from lab.manifest.unevaluated import Unevaluated
 from lab.manifest.values_files import ValuesFile
 from lab.manifest.workloads import Object
@@ -29,7 +30,10 @@ class NamedChart:
         self, chart: str, output: helm.NamedOutput, values: Sequence[ValuesFile], exclusions: Exclusions
     ) -> None:
         self.templates = _open_templates(chart)
+        self._has_values = bool(values)
+        self._exclusions = exclusions
         excluded = accounting.list_excluded(self.templates, exclusions)
+        self._included = [template for source, template in self.templates.by_source.items() if source not in excluded]
         texts = [text for source, texts in output.by_source.items() if source not in excluded for text in texts]
         self.manifests = "".join(texts)
         disabled = self.templates.list_disabled(output.by_source, [_read_values(file) for file in values])
@@ -41,15 +45,34 @@ class NamedChart:
         return list(accounting.describe(self.templates, self._disabled, self._command))
 
     def list_suspects(self) -> list[ScanDiagnosis]:
-        """Return the blocks in them that may render empty."""
+        """Return the blocks that may render empty, and that the output does not show."""
         diagnoses = {}
+        if not self._has_values:
+            for diagnosis in self._list_conditional_blocks():
+                note = f"{diagnosis.note}, but the default values may skip it; for a definite answer, pass -f FILE"
+                diagnoses[diagnosis.location] = replace(diagnosis, note=note)
         for entry in self._disabled:
             advice = f"set {' and '.join(entry.switches)}" if entry.switches else "switch it on"
-            for diagnosis, position in diagnose_expanded(self.templates.expand(entry.template)):
+            for diagnosis, position, _ in diagnose_expanded(self.templates.expand(entry.template)):
                 if any(document.has_line(position) for document in entry.documents):
                     note = f"{diagnosis.note}, but these values do not render it; for a definite answer, {advice}"
                     diagnoses[diagnosis.location] = replace(diagnosis, note=note)
         return list(diagnoses.values())
+
+    def _list_conditional_blocks(self) -> Iterator[ScanDiagnosis]:
+        """Yield the blocks that the default values may not have rendered, although their template has output."""
+        included = set()
+        for template in self._included:
+            switches = Switches(lambda: [self.templates.chart.values], template.path)
+            for suspect in diagnose_expanded(self.templates.expand(template)):
+                included.add(suspect.diagnosis.location)
+                if not switches.evaluate(suspect.scopes):
+                    yield suspect.diagnosis
+        for template in {template.chart: template for template in self._included}.values():
+            for lines in self.templates.expand_read_files(template):
+                for diagnosis, _, _ in diagnose_expanded(lines):
+                    if diagnosis.location not in included and not self._exclusions.exclude(diagnosis.file):
+                        yield diagnosis
 
 
 def _open_templates(chart: str) -> ChartTemplates:

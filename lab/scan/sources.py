@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import fnmatch
+import functools
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
+from itertools import chain
 
 from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
@@ -17,12 +19,19 @@ from lab.manifest.render import Rendering, Unit
 from lab.manifest.templates.coverage import ChartTemplates
 from lab.manifest.templates.documents import Document, split_documents
 from lab.manifest.templates.expansion import Line
+from lab.manifest.workloads import Object, get_mapping, get_namespace
 from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
 from lab.scan.facts import EMPTY_BLOCK
 from lab.scan.templates import diagnose_expanded
 
 _NAME = re.compile(r"[\w.-]+")
 _WILDCARDS = re.compile(r"[\w.*-]+")
+_EQUALITY = re.compile(r"\s*([\w./-]+)\s*(!=|==?)\s*([\w.-]*)\s*")
+
+_Match = tuple[SourceLine, bool | None]
+"""A line, and whether it applies to an object. None means that this is unknown."""
+_Identity = tuple[object, object, object]
+"""The kind, name and namespace of an object."""
 
 
 def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
@@ -35,7 +44,7 @@ def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDi
     if len(origins) != 1:
         return finding
     [(lines, document)] = origins
-    blocks = [diagnosis.location for diagnosis, position in diagnose_expanded(lines) if document.has_line(position)]
+    blocks = [entry.diagnosis.location for entry in diagnose_expanded(lines) if document.has_line(entry.position)]
     return replace(finding, sources=tuple(dict.fromkeys(blocks)))
 
 
@@ -54,14 +63,16 @@ class BuildSources:
         self._written = group_pairs((os.path.realpath(entry.file), entry) for entry in written)
         self._rendering = rendering
         self._contributions: dict[str, list[Contribution]] = {}
+        self._read_items = functools.cache(_read_items)
+        self._metadata: dict[str, dict[_Identity, Object]] = {}
 
     def locate(self, finding: ScanDiagnosis, unit: Unit) -> ScanDiagnosis:
         """Add the lines of the resources and patches that give its object the block."""
         if finding.inside or finding.reason == RUNNER_CONFIG:
             lines = self._find_embedded(finding, unit)
         else:
-            lines = self._find_exact(finding, unit) or self._find_selected(finding, unit)
-            lines = lines or self._find_operations(finding, unit)
+            lines = _select_lines(self._match_written(finding, unit))
+            lines = lines or _select_lines(self._match_operations(finding, unit))
         return replace(finding, sources=tuple(dict.fromkeys(lines)), overlay=unit.root)
 
     def _find_embedded(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
@@ -73,36 +84,46 @@ class BuildSources:
                 lines += [entry.location for entry in entries if (entry.kind, entry.name, entry.reason) == identity]
         return lines
 
-    def _find_exact(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
-        lines = []
+    def _match_written(self, finding: ScanDiagnosis, unit: Unit) -> Iterator[_Match]:
         for contribution, entry in self._list_candidates(finding, unit):
             if contribution.patch is None:
-                is_same = _is_same_object(finding, entry, contribution)
+                yield entry.location, _is_same_object(finding, entry, contribution)
             else:
-                is_same = _is_patched(finding, entry, contribution, contribution.patch) is True
-            if is_same:
-                lines.append(entry.location)
-        return lines
+                yield entry.location, self._is_patched(finding, entry, contribution, unit)
 
-    def _find_selected(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
-        """Return the patches that may select the object, by labels or by a pattern that the lab does not evaluate."""
-        lines = []
-        for contribution, entry in self._list_candidates(finding, unit):
-            if contribution.patch and _is_patched(finding, entry, contribution, contribution.patch) is None:
-                lines.append(entry.location)
-        return lines
-
-    def _find_operations(self, finding: ScanDiagnosis, unit: Unit) -> list[SourceLine]:
-        """Return the lines of JSON patch files that write its block. Without the target, that may be any object's."""
-        lines = []
+    def _match_operations(self, finding: ScanDiagnosis, unit: Unit) -> Iterator[_Match]:
+        """Match the JSON patch files. Without its target, `/spec/resources` may be the field of any object."""
         for contribution in self._trace(unit):
             patch = contribution.patch
             if patch is None or patch.target is None or patch.is_inline:
                 continue
-            if _is_patched(finding, finding, contribution, patch) is not False:
+            is_patched = self._is_patched(finding, finding, contribution, unit)
+            if is_patched is not False:
                 file = patch.file if os.path.isabs(unit.root) else os.path.relpath(patch.file)
-                lines += _list_operations(file, finding.path)
-        return lines
+                yield from ((line, is_patched) for line in _list_operations(file, finding.path))
+
+    def _is_patched(
+        self, finding: ScanDiagnosis, written: ScanDiagnosis, contribution: Contribution, unit: Unit
+    ) -> bool | None:
+        """Return whether a patch selects an object, or None if that is unknown."""
+        patch = contribution.patch
+        assert patch is not None
+        target = patch.target or PatchTarget(written.kind or "", written.name or "")
+        answers = [_has_kind(finding, target), _has_name(finding, target, contribution)]
+        namespace = patch.namespace if patch.target else written.namespace
+        if namespace and namespace != finding.namespace:
+            # The build may have changed the namespace, before the patch or after it.
+            answers.append(None)
+        for key, selector in patch.selectors:
+            answers += _match_selector(selector, get_mapping(self._find_metadata(finding, unit), key))
+        if False in answers:
+            return False
+        return None if None in answers else True
+
+    def _find_metadata(self, finding: ScanDiagnosis, unit: Unit) -> Object:
+        if unit.root not in self._metadata:
+            self._metadata[unit.root] = _index_metadata(unit)
+        return self._metadata[unit.root].get((finding.kind, finding.name, finding.namespace), {})
 
     def _trace(self, unit: Unit) -> list[Contribution]:
         if unit.root not in self._contributions:
@@ -113,20 +134,69 @@ class BuildSources:
         candidates = []
         for contribution in self._trace(unit):
             for entry in self._written.get(contribution.file, ()):
-                if entry.reason == finding.reason and _is_part_of(entry, contribution.patch):
+                if entry.reason == finding.reason and self._is_part_of(entry, contribution.patch):
                     candidates.append((contribution, entry))
         return candidates
+
+    def _is_part_of(self, written: ScanDiagnosis, patch: Patch | None) -> bool:
+        """A kustomization can have several inline patches. A JSON patch is read under the name of its target."""
+        if patch is None or not patch.is_inline:
+            return True
+        targets = [target for target in (patch.target, *patch.own) if target]
+        if not any(_has_kind(written, target) and target.name == (written.name or "") for target in targets):
+            return False
+        return any(_has_line(item, patch.entry_path, written.line) for item in self._read_items(patch.file))
+
+
+def _select_lines(matches: Iterable[_Match]) -> list[SourceLine]:
+    """Return the lines that apply. Failing that, a line is the cause if no other one can be."""
+    lines = group_pairs((applies, line) for line, applies in matches)
+    possible = list(dict.fromkeys(lines.get(None, ())))
+    return lines.get(True) or (possible if len(possible) == 1 else [])
+
+
+def _index_metadata(unit: Unit) -> dict[_Identity, Object]:
+    index: dict[_Identity, Object] = {}
+    for text in chain.from_iterable(unit.outputs.values()):
+        for item in read(text, ""):
+            if isinstance(item, Item):
+                metadata = get_mapping(item.value, "metadata")
+                index[str(item.value.get("kind")), str(metadata.get("name")), get_namespace(item.value)] = metadata
+    return index
+
+
+def _match_selector(selector: str, labels: Object) -> Iterator[bool | None]:
+    """Yield whether each requirement is met. Only those of equality are evaluated."""
+    for requirement in selector.split(","):
+        if match := _EQUALITY.fullmatch(requirement):
+            key, operator, value = match.groups()
+            yield (labels.get(key) == value) != (operator == "!=")
+        else:
+            yield None
+
+
+def _read_items(file: str) -> list[Item]:
+    try:
+        return [entry for entry in read(read_text(file), file) if isinstance(entry, Item)]
+    except UnreadableText:
+        return []
+
+
+def _has_line(item: Item, entry_path: tuple[str, int], line: int | None) -> bool:
+    """Return whether a line may belong to an entry of a list. In flow style, several entries share a line."""
+    key, index = entry_path
+    start = item.line(entry_path)
+    if line is None or start is None or line == start:
+        return True
+    following = item.line((key, index + 1)) if index + 1 < len(item.value.get(key) or ()) else None
+    return start < line and (following is None or line < following)
 
 
 def _list_operations(file: str, spec_path: str) -> list[SourceLine]:
     """Return the operations of a JSON patch that give the pod spec at a path an empty block."""
     pointer = "/".join(["", *re.findall(r"[^.\[\]]+", spec_path), "resources"])
-    try:
-        items = [entry for entry in read(read_text(file), file) if isinstance(entry, Item)]
-    except UnreadableText:
-        return []
     lines = []
-    for item in items:
+    for item in _read_items(file):
         value = item.value.get("value")
         is_empty = isinstance(value, dict) and not any(value.values())
         if is_empty and item.value.get("op") in ("add", "replace") and item.value.get("path") == pointer:
@@ -140,27 +210,12 @@ def _is_same_object(finding: ScanDiagnosis, written: ScanDiagnosis, contribution
     return identity == (finding.kind, finding.name or "", finding.namespace, finding.path)
 
 
-def _is_part_of(written: ScanDiagnosis, patch: Patch | None) -> bool:
-    """A kustomization can have several inline patches. A JSON patch is read under the name of its target."""
-    if patch is None or not patch.is_inline:
-        return True
-    targets = [patch.target, *patch.own]
-    return any(target and _has_kind(written, target) and target.name == (written.name or "") for target in targets)
-
-
-def _is_patched(
-    finding: ScanDiagnosis, written: ScanDiagnosis, contribution: Contribution, patch: Patch
-) -> bool | None:
-    """Return whether a patch selects an object, or None if that is unknown."""
-    target = patch.target or PatchTarget(written.kind or "", written.name or "")
-    if not _has_kind(finding, target):
-        return False
+def _has_name(finding: ScanDiagnosis, target: PatchTarget, contribution: Contribution) -> bool | None:
+    """Return None for a regular expression that the lab does not evaluate."""
     patterns = [pattern.replace(".*", "*") or "*" for pattern in target.name.split("|")]
     if not all(map(_WILDCARDS.fullmatch, patterns)):
         return None
-    if not any(fnmatch.fnmatchcase(finding.name or "", contribution.rename(pattern)) for pattern in patterns):
-        return False
-    return None if patch.has_selector else True
+    return any(fnmatch.fnmatchcase(finding.name or "", contribution.rename(pattern)) for pattern in patterns)
 
 
 def _has_kind(diagnosis: ScanDiagnosis, target: PatchTarget) -> bool:

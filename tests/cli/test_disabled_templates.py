@@ -219,3 +219,41 @@ def test_neither_an_ignored_file_nor_a_validation_is_a_template(calls):
     write({"app/.helmignore": "*.md\ntemplates/tests/\n", "app/templates/a.md": only_if(".Values.a", "Text\n")})
 
     assert list_disabled("scan . --render") == []
+
+
+LOOP = "{{- range .Values.pods }}\n{{- if .on }}\n---\n%s{{- end }}\n{{- end }}\n"
+FROM_FILES = '{{- range .Values.files }}\n---\n{{ tpl ($.Files.Get (printf "pods/%s.yaml" .)) $ }}\n{{- end }}\n'
+VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], files: [a], r: {limits: {cpu: 1}}}'
+
+
+@needs_helm
+@pytest.mark.parametrize(
+    ("template", "place"),
+    [
+        (HEALTHY + "{{- if .Values.more }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
+        (LOOP % (HEALTHY + "  resources: {{ toJson .r }}\n"), ("app/templates/web.yaml", 12)),
+        (FROM_FILES, ("app/pods/b.yaml", 5)),
+    ],
+)
+def test_a_block_that_the_default_values_skip_is_possible_until_values_are_given(template, place):
+    write({**chart("app", web=template), "app/values.yaml": VALUES, "own.yaml": "a: 1"})
+    write({"app/pods/a.yaml": HEALTHY, "app/pods/b.yaml": AFFECTED} if template == FROM_FILES else {})
+
+    assert [entry for entry in list_findings("scan --helm app") if entry[2] != "no"] == [(*place, "possible")]
+    assert run("scan --helm app -f own.yaml --strict")[0] == 0
+
+
+@needs_helm
+@pytest.mark.parametrize("condition", ["true", ".Values.files"])
+def test_a_block_that_the_default_values_render_is_no_further_finding(condition):
+    write(chart("app", web=only_if(condition, AFFECTED)) | {"app/values.yaml": VALUES})
+
+    assert [answer for *_, answer in list_findings("scan --helm app")] == ["yes"]
+
+
+@needs_helm
+def test_a_block_that_the_default_values_fill_is_evaluated():
+    template = only_if(".Values.files", HEALTHY + "  resources: {{ toJson .Values.r }}\n")
+    write(chart("app", web=template) | {"app/values.yaml": VALUES})
+
+    assert run("scan --helm app --strict")[0] == 0

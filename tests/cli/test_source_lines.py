@@ -157,3 +157,48 @@ def test_a_patch_is_a_source_only_for_the_objects_that_it_selects(target, source
 
     [finding] = run_json("scan . --render")["findings"]
     assert [source["file"] for source in finding["sources"]] == sources
+
+
+def write_patched_pods(first, second, *targets):
+    patches = "".join(f"- target: {{kind: Pod, {target}}}\n  patch: |\n    {ADD}\n" for target in targets)
+    write({"a.yaml": HEALTHY.replace("name: web", first), "b.yaml": HEALTHY.replace("name: web", second)})
+    write({K: f"resources: [a.yaml, b.yaml]\npatches:\n{patches}"})
+
+
+def list_source_lines():
+    findings = run_json("scan . --render")["findings"]
+    return [[source["line"] for source in finding["sources"]] for finding in findings]
+
+
+@needs_kubectl
+@pytest.mark.parametrize(
+    ("first", "second", "targets"),
+    [
+        ("name: web, namespace: a", "name: web, namespace: b", ["namespace: a", "namespace: b"]),
+        ("name: a, labels: {tier: a}", "name: b", ["labelSelector: tier=a", "labelSelector: tier!=a"]),
+        ("name: a, annotations: {x: a}", "name: b", ["annotationSelector: x==a", "name: b"]),
+    ],
+)
+def test_each_object_gets_the_line_of_the_patch_that_selects_it(first, second, targets):
+    write_patched_pods(first, second, *targets)
+
+    assert list_source_lines() == [[5], [8]]
+
+
+@needs_kubectl
+@pytest.mark.parametrize(("others", "lines"), [([], [5]), (["labelSelector: tier in (c)"], [None])])
+def test_a_selector_that_is_not_evaluated_is_blamed_only_if_it_is_the_only_one(others, lines):
+    write_patched_pods("name: a, labels: {tier: a}", "name: b", "labelSelector: tier in (a)", *others)
+
+    assert list_source_lines() == [lines]
+
+
+@needs_kubectl
+def test_a_patch_for_another_namespace_is_not_blamed():
+    write(
+        {"a.yaml": affected("web", "namespace: a"), "b.yaml": HEALTHY.replace("name: web", "name: web, namespace: b")}
+    )
+    write({"p.yaml": PATCH % "web, namespace: b", K: "{resources: [a.yaml, b.yaml], patches: [{path: p.yaml}]}"})
+
+    findings = run_json("scan . --render")["findings"]
+    assert [[source["file"] for source in finding["sources"]] for finding in findings] == [["a.yaml"], ["p.yaml"]]

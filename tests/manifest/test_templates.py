@@ -47,7 +47,7 @@ def test_any_text_is_read_and_every_block_keeps_its_line(texts):
 
     assert [join_actions(text).count("\n") for text in texts] == [text.count("\n") for text in texts]
     assert len(list(templates.list_disabled({}))) <= 1
-    for diagnosis, _ in diagnose_expanded(templates.expand(templates.by_source["templates/main"])):
+    for diagnosis, *_ in diagnose_expanded(templates.expand(templates.by_source["templates/main"])):
         name, line = diagnosis.member.removeprefix("a/templates/").split(":")
         assert "resources" in files[name].split("\n")[int(line) - 1]
 

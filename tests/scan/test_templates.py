@@ -42,7 +42,27 @@ UNSAFE = {
     "hasKey": '      {{- if hasKey .Values.p "a" }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n',
     "empty": "      {{- if empty .Values.p }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
     "comment with braces": "      {{/* with .Values.p */}}\n      resources: {{ toYaml .Values.p }}\n",
-}
+    "empty else": "      resources: {{ if .Values.p }}{{ toJson .Values.p }}{{ else }}{}{{ end }}\n",
+    "empty else at column 0": (
+        "      resources:\n{{- with .Values.p }}\n{{ toYaml . | indent 8 }}\n{{- else }}\n        {}\n{{- end }}\n"
+    ),
+    "one of two guarded": (
+        "      resources:\n"
+        "        {{- with .Values.a }}\n"
+        "        requests: {{ toJson . }}\n"
+        "        {{- end }}\n"
+        "        limits: {{ toJson .Values.b }}\n"
+    ),
+    "guarded quantity": (
+        "      resources:\n"
+        "        requests:\n"
+        "          {{- with .Values.cpu }}\n"
+        "          cpu: {{ . }}\n"
+        "          {{- end }}\n"
+    ),
+    "and not": "      {{- if and .Values.a (not .Values.p) }}\n      resources: {{ toYaml .Values.p }}\n      {{- end }}\n",
+    "before another key": "      resources: {}\n      {{- with .Values.a }}\n      {{- toYaml . | nindent 6 }}\n      {{- end }}\n",
+}  # fmt: skip
 SAFE = {
     "with": "      {{- with .Values.p }}\n      resources: {{- toYaml . | nindent 8 }}\n      {{- end }}\n",
     "with below": (
@@ -82,6 +102,27 @@ SAFE = {
     "another key's action": (
         "      resources:\n        requests:\n          cpu: 1\n{{ toYaml .Values.other | indent 6 }}\n"
     ),
+    "variable": "      {{- if $p }}\n      resources: {{ toYaml $p }}\n      {{- end }}\n",
+    "assignment": "      {{- with $p := .Values.a }}\n      resources: {{ toYaml $p }}\n      {{- end }}\n",
+    "guard before the key": "      {{ with .Values.p }}resources: {{ toJson . }}{{ end }}\n",
+    "either quantity": (
+        "      {{- if or .Values.cpu .Values.memory }}\n"
+        "      resources:\n"
+        "        requests:\n"
+        "          {{ with .Values.cpu }}cpu: {{ . }}{{ end }}\n"
+        "          {{ with .Values.memory }}memory: {{ . }}{{ end }}\n"
+        "      {{- end }}\n"
+    ),
+    "a quantity in each branch": (
+        "      resources:\n        requests:\n          {{ if .Values.a }}cpu: 1{{ else }}cpu: 2{{ end }}\n"
+    ),
+    "guarded before another key": (
+        "      resources:\n"
+        "      {{- with .Values.p }}\n"
+        "        {{- toYaml . | nindent 8 }}\n"
+        "      {{- end }}\n"
+        "      {{- toYaml .Values.other | nindent 6 }}\n"
+    ),
     "none": "      nodeSelector: {{ toYaml .Values.nodeSelector }}\n",
 }  # fmt: skip
 
@@ -102,6 +143,18 @@ def test_safe_forms_and_containers_give_no_finding(name, order):
     text = HEAD + (SAFE[name] + CONTAINERS if order == "before" else CONTAINERS + SAFE[name])
 
     assert list(diagnose_template(SourceText(text), "t.yaml")) == []
+
+
+def test_a_condition_in_the_line_of_the_key_does_not_hide_it():
+    text = HEAD + "      {{ if .Values.a }}resources: {{ toJson .Values.p }}{{ end }}\n" + CONTAINERS
+
+    assert [finding.line for finding in diagnose_template(SourceText(text), "t")] == [6]
+
+
+def test_the_advice_does_not_name_a_dot_that_the_block_binds():
+    [finding] = diagnose_template(SourceText(HEAD + UNSAFE["guarded quantity"] + CONTAINERS), "t")
+
+    assert "{{- if … }}" in finding.fixes[0]
 
 
 def test_dashes_at_the_same_indentation_are_the_list_of_containers():

@@ -13,18 +13,22 @@ ACTION = re.compile(r"\{\{-?\s*(.*?)\s*-?\}\}")
 """Matches an action within one line. See :func:`join_actions`."""
 ELSE = "else "
 """The prefix of a scope that applies if the condition after it is false."""
+OPENING = ("with", "if", "range", "define", "block")
+"""The keywords of the actions that `end` closes."""
 CACHED_LINES = 4096
 """Templates repeat most of their lines, and so does each include."""
 
 _WHOLE_ACTION = re.compile(r"\{\{-?\s*/\*.*?\*/\s*-?\}\}|\{\{.*?\}\}", re.DOTALL)
 _COMMENT = re.compile(r"\{\{-?\s*/\*")
 _KEYWORD = re.compile(r"\w*")
-_OPENING = ("with", "if", "range", "define", "block")
+_TOKEN = re.compile(r'"[^"]*"|[()]|[^\s()]+')
 _SILENT = re.compile(
     r"(?:with|if|range|define|else|end|fail|break|continue)\b|/\*|\$\w*(?:\s*,\s*\$\w*)?\s*:?=|.*\|\s*fail$"
 )
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|<%.*?%>")
 _DEFINITION = re.compile(r'(?:define|block)\s+"([^"]*)"')
+
+Expression = str | list["Expression"]
 
 
 class Definition(NamedTuple):
@@ -79,12 +83,26 @@ def get_keyword(action: str) -> str:
     return match[0] if match else ""
 
 
+def parse_expression(text: str) -> Expression:
+    """Parse words and parentheses into nested lists."""
+    stack: list[list[Expression]] = [[]]
+    for token in _TOKEN.findall(text):
+        if token == "(":
+            stack.append([])
+        elif token == ")" and len(stack) > 1:
+            closed = stack.pop()
+            stack[-1].append(closed)
+        else:
+            stack[-1].append(token)
+    return stack[0]
+
+
 def update_scopes(scopes: list[str], line: str) -> None:
     """Open and close the control structures of a line. The innermost open one comes last."""
     if "{{" not in line:
         return
     for keyword, action in _list_keywords(line):
-        if keyword in _OPENING:
+        if keyword in OPENING:
             scopes.append(action)
         elif keyword == "else" and scopes:
             scopes[-1] = action.removeprefix("else").strip() or ELSE + scopes[-1]
@@ -104,7 +122,7 @@ def find_definitions(text: str) -> Iterator[Definition]:
     opened: list[re.Match[str]] = []
     for match in ACTION.finditer(text):
         keyword = get_keyword(match[1])
-        if keyword in _OPENING:
+        if keyword in OPENING:
             opened.append(match)
         elif keyword == "end" and opened:
             opening = opened.pop()

@@ -17,10 +17,10 @@ from lab.manifest.templates.chart import Chart, Location
 
 MAX_LINES = 20_000
 """Beyond this, includes are left as they are. Named templates that include each other can multiply their lines."""
+INDENT = re.compile(r"\bn?indent\s+(\d+)")
 _NAMED = re.compile(r'\b(?:include|template|block)\s+"([^"]+)"')
 _FILE = re.compile(r'\.Files\.Get\s+"([^"]+)"')
 _INCLUDING = re.compile("include|template|block|Files")
-_INDENT = re.compile(r"\bn?indent\s+(\d+)")
 _RESHAPING = re.compile(r"\b(?:sha\d+sum|b64enc|s?quote|toJson)\b")
 _STRUCTURE = re.compile(r"\b(?:resources|requests|limits|containers|spec)[\"']?:")
 
@@ -31,6 +31,8 @@ class Line(NamedTuple):
     text: str
     location: Location
     number: int
+    margin: int = 0
+    """The indentation that includes have added to it."""
 
 
 class _Body(NamedTuple):
@@ -78,7 +80,7 @@ class Expander:
         lines: list[Line] = []
         for number, text in enumerate(body.text.split("\n"), body.first):
             self._remaining -= 1
-            line = Line(margin + text, body.location, number)
+            line = Line(margin + text, body.location, number, indent)
             if _may_include(text) and self._remaining > 0:
                 lines.extend(self._expand_line(chart, line, indent, (*callers, body)))
             else:
@@ -93,7 +95,7 @@ class Expander:
             if body is None or any(body.location == other.location and body.first == other.first for other in callers):
                 continue
             before = line.text[start : match.start()]
-            added = _INDENT.search(action)
+            added = INDENT.search(action)
             depth = indent + int(added[1]) if added else indent
             starts_document = depth == 0 and is_at_margin(before, match[0])
             if not (starts_document or self._may_describe_pod(chart, body)):
@@ -139,7 +141,7 @@ def _may_include(line: str) -> bool:
 def is_at_margin(before: str, action: str) -> bool:
     """Return whether an action, with its braces, may print at the left margin after the text ``before`` it."""
     literal = ACTION.sub("", before)
-    added = _INDENT.search(action)
+    added = INDENT.search(action)
     if added and int(added[1]) > 0:
         return False
     if "nindent" in action:

@@ -11,15 +11,12 @@ from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Any
 
-from lab.manifest.templates.actions import ELSE, get_keyword
+from lab.manifest.templates.actions import ELSE, Expression, get_keyword, parse_expression
 from lab.manifest.templates.chart import Dependency
 from lab.manifest.workloads import Object
 
-_TOKEN = re.compile(r'"[^"]*"|[()]|[^\s()]+')
 _VALUE = re.compile(r"\$?\.Values((?:\.\w+)+)")
 _VARIABLES = re.compile(r"^\$\w*(?:\s*,\s*\$\w*)?\s*:=")
-
-Expression = str | list["Expression"]
 
 
 class Switches:
@@ -64,7 +61,7 @@ class Switches:
     def _require_scope(self, scope: str) -> list[str] | None:
         condition = scope.removeprefix(ELSE)
         text = condition.removeprefix(get_keyword(condition)).strip()
-        return self._require(_parse(_VARIABLES.sub("", text)), is_wanted=not scope.startswith(ELSE))
+        return self._require(parse_expression(_VARIABLES.sub("", text)), is_wanted=not scope.startswith(ELSE))
 
     def _require(self, expression: Expression, *, is_wanted: bool) -> list[str] | None:
         """Return the settings that make an expression true, or false; None if they are unknown."""
@@ -125,17 +122,3 @@ def _combine(options: Sequence[list[str] | None], *, needs_all: bool) -> list[st
     if len(known) < len(options):
         return None
     return [setting for option in known for setting in option]
-
-
-def _parse(text: str) -> Expression:
-    """Parse words and parentheses into nested lists."""
-    stack: list[list[Expression]] = [[]]
-    for token in _TOKEN.findall(text):
-        if token == "(":
-            stack.append([])
-        elif token == ")" and len(stack) > 1:
-            closed = stack.pop()
-            stack[-1].append(closed)
-        else:
-            stack[-1].append(token)
-    return stack[0]
