@@ -56,7 +56,7 @@ class Repositories:
         remotes = set(map(_normalize, _list_remotes(clone)))
         if not remotes.issuperset(map(_normalize, urls)):
             return False
-        folder = Path(os.path.normpath(clone / source.path.lstrip("/")))
+        folder = _find_folder(source, clone)
         return os.path.isdir(folder) and any(folder.is_relative_to(root) for root in self._roots)
 
     def _list_urls(self, source: GitSource) -> list[str]:
@@ -88,10 +88,22 @@ def list_sources(obj: Object) -> Iterator[GitSource]:
             pending += node.values()
 
 
+def is_customized(source: GitSource, file: str) -> bool:
+    """Return whether Argo CD has its own settings for a source, in the ``file`` that names it or in its directory."""
+    clone = _find_clone(file)
+    if source.has_overrides or source.reference or clone is None:
+        return source.has_overrides
+    return any(_find_folder(source, clone).glob(".argocd-source*.yaml"))
+
+
+def _find_folder(source: GitSource, clone: Path) -> Path:
+    return Path(os.path.normpath(clone / source.path.lstrip("/")))
+
+
 def _has_overrides(source: Object) -> bool:
     settings = [get_mapping(source, tool).get(key) for tool, keys in _OVERRIDES.items() for key in keys]
     has_plugin = source.get("plugin") is not None
-    return has_plugin or any(setting and setting != ["values.yaml"] for setting in settings)
+    return has_plugin or any(setting and setting not in (["values.yaml"], ["./values.yaml"]) for setting in settings)
 
 
 def _read_reference(node: Object, obj: Object) -> tuple[str, str, str | None]:

@@ -30,7 +30,7 @@ from lab.manifest.read import (
     is_special_file,
     read,
 )
-from lab.manifest.repositories import GitSource, Repositories, list_sources
+from lab.manifest.repositories import GitSource, Repositories, is_customized, list_sources
 from lab.manifest.scope import Placement, Scopes
 from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
@@ -181,7 +181,7 @@ class Walker:
         for item, sources in self._sources:
             if not all(self._repositories.is_in_input(source, item.file) for source in sources):
                 self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
-            elif any(source.has_overrides for source in sources):
+            elif any(is_customized(source, item.file) for source in sources):
                 self.ledger.add_object(item, UnevaluatedReason.OVERRIDES)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:

@@ -15,12 +15,13 @@ from lab.manifest.read import format_argument
 from lab.manifest.templates import accounting
 from lab.manifest.templates.chart import Chart, Location, parse_mapping
 from lab.manifest.templates.coverage import ChartTemplates
-from lab.manifest.templates.switches import Switches
+from lab.manifest.templates.documents import split_documents
+from lab.manifest.templates.expansion import Line
 from lab.manifest.unevaluated import Unevaluated
 from lab.manifest.values_files import ValuesFile
 from lab.manifest.workloads import Object
 from lab.scan.diagnosis import ScanDiagnosis
-from lab.scan.templates import diagnose_expanded
+from lab.scan.templates import Suspect, diagnose_expanded
 
 
 class NamedChart:
@@ -53,7 +54,7 @@ class NamedChart:
                 diagnoses[diagnosis.location] = replace(diagnosis, note=note)
         for entry in self._disabled:
             advice = f"set {' and '.join(entry.switches)}" if entry.switches else "switch it on"
-            for diagnosis, position, _ in diagnose_expanded(self.templates.expand(entry.template)):
+            for diagnosis, position, *_ in diagnose_expanded(self.templates.expand(entry.template)):
                 if any(document.has_line(position) for document in entry.documents):
                     note = f"{diagnosis.note}, but these values do not render it; for a definite answer, {advice}"
                     diagnoses[diagnosis.location] = replace(diagnosis, note=note)
@@ -63,16 +64,23 @@ class NamedChart:
         """Yield the blocks that the default values may not have rendered, although their template has output."""
         included = set()
         for template in self._included:
-            switches = Switches(lambda: [self.templates.chart.values], template.path)
-            for suspect in diagnose_expanded(self.templates.expand(template)):
+            lines = self.templates.expand(template)
+            for suspect in diagnose_expanded(lines):
                 included.add(suspect.diagnosis.location)
-                if not switches.evaluate(suspect.scopes):
+                if _is_conditional(suspect, lines):
                     yield suspect.diagnosis
         for template in {template.chart: template for template in self._included}.values():
             for lines in self.templates.expand_read_files(template):
-                for diagnosis, _, _ in diagnose_expanded(lines):
+                for diagnosis, *_ in diagnose_expanded(lines):
                     if diagnosis.location not in included and not self._exclusions.exclude(diagnosis.file):
                         yield diagnosis
+
+
+def _is_conditional(suspect: Suspect, lines: Sequence[Line]) -> bool:
+    """Return whether the output of a document does not prove that all of its block was rendered."""
+    document = next(document for document in split_documents(lines) if document.has_line(suspect.position))
+    is_repeated = any(scope.startswith("range") for scope in suspect.scopes)
+    return suspect.has_branches or is_repeated or suspect.scopes != document.scopes
 
 
 def _open_templates(chart: str) -> ChartTemplates:

@@ -30,8 +30,8 @@ _EQUALITY = re.compile(r"\s*([\w./-]+)\s*(!=|==?)\s*([\w.-]*)\s*")
 
 _Match = tuple[SourceLine, bool | None]
 """A line, and whether it applies to an object. None means that this is unknown."""
-_Identity = tuple[object, object, object]
-"""The kind, name and namespace of an object."""
+_Index = dict[tuple[object, object, object], Object]
+"""Metadata, by the kind, name and namespace that its object has in the output."""
 
 
 def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
@@ -64,7 +64,7 @@ class BuildSources:
         self._rendering = rendering
         self._contributions: dict[str, list[Contribution]] = {}
         self._read_items = functools.cache(_read_items)
-        self._metadata: dict[str, dict[_Identity, Object]] = {}
+        self._metadata: dict[str, tuple[_Index, _Index]] = {}
 
     def locate(self, finding: ScanDiagnosis, unit: Unit) -> ScanDiagnosis:
         """Add the lines of the resources and patches that give its object the block."""
@@ -111,19 +111,24 @@ class BuildSources:
         target = patch.target or PatchTarget(written.kind or "", written.name or "")
         answers = [_has_kind(finding, target), _has_name(finding, target, contribution)]
         namespace = patch.namespace if patch.target else written.namespace
-        if namespace and namespace != finding.namespace:
-            # The build may have changed the namespace, before the patch or after it.
-            answers.append(None)
-        for key, selector in patch.selectors:
-            answers += _match_selector(selector, get_mapping(self._find_metadata(finding, unit), key))
+        if namespace or patch.selectors:
+            before, after = self._find_metadata(finding, unit)
+            answers += _match_metadata(namespace, patch, before, after) if before and after else [None]
         if False in answers:
             return False
         return None if None in answers else True
 
-    def _find_metadata(self, finding: ScanDiagnosis, unit: Unit) -> Object:
+    def _find_metadata(self, finding: ScanDiagnosis, unit: Unit) -> tuple[Object | None, Object | None]:
+        """Return the metadata of an object in its file and in the output, as far as they can be found."""
         if unit.root not in self._metadata:
-            self._metadata[unit.root] = _index_metadata(unit)
-        return self._metadata[unit.root].get((finding.kind, finding.name, finding.namespace), {})
+            resources = [entry for entry in self._trace(unit) if entry.patch is None]
+            written = [(item, entry) for entry in resources for item in self._read_items(entry.file)]
+            outputs = [read(text, "") for text in chain.from_iterable(unit.outputs.values())]
+            built = [(item, Contribution("")) for item in chain.from_iterable(outputs) if isinstance(item, Item)]
+            self._metadata[unit.root] = (_index_metadata(written), _index_metadata(built))
+        identity = (finding.kind, finding.name, finding.namespace)
+        before, after = self._metadata[unit.root]
+        return before.get(identity), after.get(identity)
 
     def _trace(self, unit: Unit) -> list[Contribution]:
         if unit.root not in self._contributions:
@@ -149,30 +154,40 @@ class BuildSources:
 
 
 def _select_lines(matches: Iterable[_Match]) -> list[SourceLine]:
-    """Return the lines that apply. Failing that, a line is the cause if no other one can be."""
+    """Return the lines that apply, or else those that may."""
     lines = group_pairs((applies, line) for line, applies in matches)
-    possible = list(dict.fromkeys(lines.get(None, ())))
-    return lines.get(True) or (possible if len(possible) == 1 else [])
+    return lines.get(True) or lines.get(None) or []
 
 
-def _index_metadata(unit: Unit) -> dict[_Identity, Object]:
-    index: dict[_Identity, Object] = {}
-    for text in chain.from_iterable(unit.outputs.values()):
-        for item in read(text, ""):
-            if isinstance(item, Item):
-                metadata = get_mapping(item.value, "metadata")
-                index[str(item.value.get("kind")), str(metadata.get("name")), get_namespace(item.value)] = metadata
+def _index_metadata(items: Iterable[tuple[Item, Contribution]]) -> _Index:
+    index: _Index = {}
+    for item, contribution in items:
+        metadata = get_mapping(item.value, "metadata")
+        name = contribution.rename(str(metadata.get("name")))
+        index[str(item.value.get("kind")), name, contribution.namespace or get_namespace(item.value)] = metadata
     return index
 
 
-def _match_selector(selector: str, labels: Object) -> Iterator[bool | None]:
-    """Yield whether each requirement is met. Only those of equality are evaluated."""
-    for requirement in selector.split(","):
-        if match := _EQUALITY.fullmatch(requirement):
-            key, operator, value = match.groups()
-            yield (labels.get(key) == value) != (operator == "!=")
-        else:
-            yield None
+def _match_metadata(namespace: str | None, patch: Patch, before: Object, after: Object) -> Iterator[bool | None]:
+    """Yield whether each requirement is met. A value that the build changes is unknown at the time of the patch."""
+    namespaces = {str(metadata.get("namespace") or "default") for metadata in (before, after)}
+    if namespace and namespace not in namespaces:
+        yield False if len(namespaces) == 1 else None
+    for field, selector in patch.selectors:
+        for requirement in selector.split(","):
+            yield _match_requirement(requirement, get_mapping(before, field), get_mapping(after, field))
+
+
+def _match_requirement(requirement: str, before: Object, after: Object) -> bool | None:
+    """Only requirements of equality are evaluated."""
+    match = _EQUALITY.fullmatch(requirement)
+    if match is None:
+        return None
+    key, operator, value = match.groups()
+    if before.get(key) != after.get(key):
+        return None
+    is_equal: bool = after.get(key) == value
+    return not is_equal if operator == "!=" else is_equal
 
 
 def _read_items(file: str) -> list[Item]:
@@ -183,13 +198,15 @@ def _read_items(file: str) -> list[Item]:
 
 
 def _has_line(item: Item, entry_path: tuple[str, int], line: int | None) -> bool:
-    """Return whether a line may belong to an entry of a list. In flow style, several entries share a line."""
+    """Return whether a line may be one of an inline patch."""
     key, index = entry_path
-    start = item.line(entry_path)
-    if line is None or start is None or line == start:
+    entries = item.value.get(key)
+    entry = entries[index] if isinstance(entries, list) and index < len(entries) else None
+    path, text = ((*entry_path, "patch"), entry.get("patch")) if isinstance(entry, dict) else (entry_path, entry)
+    if not line or not isinstance(text, str):
         return True
-    following = item.line((key, index + 1)) if index + 1 < len(item.value.get(key) or ()) else None
-    return start < line and (following is None or line < following)
+    source = item.extract(path, text)
+    return source.first <= line <= source.line(text.rstrip().count("\n"))
 
 
 def _list_operations(file: str, spec_path: str) -> list[SourceLine]:

@@ -12,8 +12,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from lab.manifest.read import SourceText
-from lab.manifest.templates.actions import ACTION, get_keyword, is_silent, update_scopes
-from lab.manifest.templates.blocks import find_values, may_render_empty
+from lab.manifest.templates.actions import ACTION, OPENING, get_keyword, is_silent, update_scopes
+from lab.manifest.templates.blocks import may_render_empty
+from lab.manifest.templates.conditions import find_values
 from lab.manifest.templates.expansion import INDENT, Line
 from lab.scan.advice import TEMPLATE_NON_FIXES
 from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis
@@ -35,6 +36,8 @@ class Suspect(NamedTuple):
     diagnosis: ScanDiagnosis
     position: int
     scopes: tuple[str, ...]
+    has_branches: bool
+    """Whether there are further conditions below its key."""
 
 
 def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
@@ -52,7 +55,7 @@ def diagnose_expanded(expanded: Sequence[Line]) -> Iterator[Suspect]:
         diagnosis = _diagnose_block(block, location.name, line)
         if location.member:
             diagnosis = replace(diagnosis, line=None, member=f"{location.member}:{line}")
-        yield Suspect(diagnosis, number, scopes)
+        yield Suspect(diagnosis, number, scopes, _has_keyword(block, OPENING))
 
 
 def _find_blocks(lines: list[str], margins: list[int]) -> Iterator[tuple[int, list[str], tuple[str, ...]]]:
@@ -99,7 +102,7 @@ def _diagnose_block(block: list[str], file: str, line: int | None) -> ScanDiagno
 def _suggest_guard(block: list[str]) -> str:
     """Suggest `if` rather than `with`: it does not rebind the dot, so the body can stay unchanged."""
     rendered = {value for action in _list_printing(block) for value in find_values(action)}
-    rebinds_dot = any(get_keyword(action) in ("with", "range") for action in ACTION.findall("\n".join(block)))
+    rebinds_dot = _has_keyword(block, ("with", "range"))
     is_known = len(rendered) == 1 and (not rebinds_dot or min(rendered).startswith((".Values.", "$.")))
     condition = f"if {rendered.pop()}" if is_known else "if …"
     return f"render `resources` only if it has content: {{{{- {condition} }}}} before it, {{{{- end }}}} after it"
@@ -149,23 +152,38 @@ def _get_document(lines: list[str], number: int) -> list[str]:
     return lines[start:end]
 
 
-def _read_block(lines: list[str], margins: list[int], indent: int) -> Iterator[str]:
-    """Yield lines up to the first that prints beside a key or further out."""
+def _read_block(lines: list[str], margins: list[int], indent: int) -> list[str]:
+    """Return the lines before the first that prints beside a key or further out, without the conditions of that."""
+    block = []
     for line, margin in zip(lines, margins, strict=True):
-        depth = len(line) - len(line.lstrip())
-        if depth <= indent and _ends_block(line, indent - margin):
-            return
-        yield line
+        if _ends_block(line, indent, margin):
+            break
+        block.append(line)
+    while block and _is_only_control(block[-1]):
+        block.pop()
+    return block
 
 
-def _ends_block(line: str, indent: int) -> bool:
-    """The indentation of an action says nothing about its output."""
-    if _measure_indent(line) is not None:
-        return True
+def _is_only_control(line: str) -> bool:
+    return _measure_indent(line) is None and not _list_printing([line]) and not _has_keyword([line], ("fail",))
+
+
+def _ends_block(line: str, indent: int, margin: int) -> bool:
+    depth = _measure_indent(line)
+    if depth is not None:
+        return depth <= indent
     if line.lstrip().startswith("#") or not _list_printing([line]):
         return False
+    # The indentation of an action says little about its output.
+    is_indented = len(line) - len(line.lstrip()) > indent
     added = INDENT.search(line)
-    return int(added[1]) <= indent if added else "indent" not in line
+    if added and ("nindent" in line or not is_indented):
+        return margin + int(added[1]) <= indent
+    return not is_indented and "indent" not in line
+
+
+def _has_keyword(lines: list[str], keywords: Sequence[str]) -> bool:
+    return any(get_keyword(action) in keywords for action in ACTION.findall("\n".join(lines)))
 
 
 def _list_printing(lines: list[str]) -> list[str]:

@@ -232,6 +232,8 @@ VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], fi
     [
         (HEALTHY + "{{- if .Values.more }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
         (LOOP % (HEALTHY + "  resources: {{ toJson .r }}\n"), ("app/templates/web.yaml", 12)),
+        (HEALTHY + "{{- if true }}{{ else if true }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
+        (HEALTHY + "  resources: {{ if .Values.more }}{}{{ end }}\n", ("app/templates/web.yaml", 9)),
         (FROM_FILES, ("app/pods/b.yaml", 5)),
     ],
 )

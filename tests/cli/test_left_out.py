@@ -57,6 +57,13 @@ def test_a_source_that_argo_cd_customizes_is_listed(settings, code):
     assert ("1 customized source" in output) == bool(code)
 
 
+def test_a_source_with_a_file_of_overrides_is_listed():
+    write({"web.yaml": pod(), "source.yaml": application("https://git.test/team/shop"), **ORIGIN})
+    write({".argocd-source.yaml": "helm: {parameters: [{name: a, value: b}]}"})
+
+    assert "1 customized source" in run("scan .")[1]
+
+
 def test_a_source_in_this_clone_must_be_in_the_input():
     write({"argo/web.yaml": pod(), "argo/app.yaml": application("https://git.test/team/shop"), **ORIGIN})
 

@@ -1,6 +1,7 @@
 """A finding in rendered output is reported once, at the line to fix."""
 
 import json
+from pathlib import Path
 
 import pytest
 
@@ -186,11 +187,26 @@ def test_each_object_gets_the_line_of_the_patch_that_selects_it(first, second, t
 
 
 @needs_kubectl
-@pytest.mark.parametrize(("others", "lines"), [([], [5]), (["labelSelector: tier in (c)"], [None])])
-def test_a_selector_that_is_not_evaluated_is_blamed_only_if_it_is_the_only_one(others, lines):
-    write_patched_pods("name: a, labels: {tier: a}", "name: b", "labelSelector: tier in (a)", *others)
+def test_a_selector_that_is_not_evaluated_may_select_any_object():
+    write_patched_pods("name: a, labels: {tier: a}", "name: b", "labelSelector: tier in (a)")
 
-    assert list_source_lines() == [lines]
+    assert list_source_lines() == [[5]]
+
+
+@needs_kubectl
+def test_a_label_that_the_build_changes_rules_out_no_patch():
+    write_patched_pods("name: a, labels: {tier: a}", "name: b", "labelSelector: tier=a")
+    Path(K).write_text(Path(K).read_text() + "labels: [{pairs: {tier: b}}]\n")
+
+    assert list_source_lines() == [[5]]
+
+
+@needs_kubectl
+def test_a_patch_keeps_its_line_if_the_build_changes_the_namespace():
+    write({"a.yaml": affected("web", "namespace: a"), "p.yaml": PATCH % "web, namespace: a"})
+    write({K: "{namespace: b, resources: [a.yaml], patches: [{path: p.yaml}]}"})
+
+    assert list_results() == [("a.yaml", 5, "error"), ("p.yaml", 5, "error")]
 
 
 @needs_kubectl

@@ -6,6 +6,9 @@ import random
 import re
 import subprocess
 
+from hypothesis import given
+from hypothesis import strategies as st
+
 from lab.manifest.templates.blocks import may_render_empty
 from tests.cli.test_render import needs_helm
 
@@ -21,6 +24,10 @@ CONDITIONS = (
     "if {0} | empty",
     "range {0}",
 )
+WORDS = st.sampled_from(
+    ["if", "else", "end", "with", "not", "or", "dict", "include", "toYaml", "|", "(", ")", ".", "$a", ":=", '"', ".a"]
+)
+ACTIONS = st.lists(WORDS, max_size=8).map(" ".join)
 
 
 def make_condition(rng):
@@ -78,3 +85,15 @@ def test_every_block_that_helm_can_print_empty_is_found_and_few_others(tmp_path)
     assert [blocks[number] for number in empty - found] == []
     # The conditions contradict each other far more often than those of a real chart.
     assert len(found - empty) < (len(blocks) - len(empty)) / 3
+
+
+@given(st.lists(ACTIONS, max_size=6))
+def test_no_actions_hide_an_empty_block_that_has_no_condition(actions):
+    conditions = [f"{{{{ if {action} }}}}{{{{ end }}}}" for action in actions]
+    printed = [f"{{{{ print ({action}) }}}}" for action in actions]
+
+    assert may_render_empty(["{}", *conditions, *printed], [])
+
+
+def test_the_condition_of_an_included_template_does_not_contradict_that_of_its_caller():
+    assert may_render_empty(["{}"], ["if .enabled", "if not .enabled"])

@@ -123,6 +123,13 @@ SAFE = {
         "      {{- end }}\n"
         "      {{- toYaml .Values.other | nindent 6 }}\n"
     ),
+    "else of not": "      resources: {{ if not .Values.p }}{limits: {cpu: 1}}{{ else }}{{ toJson .Values.p }}{{ end }}\n",
+    "fail": '      resources:\n        limits:\n{{ if .Values.a }}\n          cpu: 1\n{{ else }}\n{{ fail "no" }}\n{{ end }}\n',
+    "dot below a condition": (
+        "      {{- with .Values.p }}\n"
+        '      resources: {{ if kindIs "string" . }}{{ tpl . $ }}{{ else }}{{ toJson . }}{{ end }}\n'
+        "      {{- end }}\n"
+    ),
     "none": "      nodeSelector: {{ toYaml .Values.nodeSelector }}\n",
 }  # fmt: skip
 
@@ -143,6 +150,38 @@ def test_safe_forms_and_containers_give_no_finding(name, order):
     text = HEAD + (SAFE[name] + CONTAINERS if order == "before" else CONTAINERS + SAFE[name])
 
     assert list(diagnose_template(SourceText(text), "t.yaml")) == []
+
+
+@pytest.mark.parametrize(
+    ("condition", "action", "is_safe"),
+    [
+        ('if and .Values.a (include "supported" .)', 'include "r" .', False),
+        ("if $w", 'include "r" (dict "worker" $w "root" $)', False),
+        ("if $w", 'include "r" $w', False),
+        ("if $text", "$text", False),
+        ('if dig "enabled" false $w', 'dig "resources" dict $w | toYaml', False),
+        ("with $w := .Values.a", 'dig "resources" dict $w | toYaml', False),
+        ("if (.Values.a).enabled", "toYaml (.Values.a).resources", False),
+        ('if index .Values "a" "enabled"', 'index .Values "a" "resources" | toYaml', False),
+        ("if .Values.p", "ternary .Values.p dict .Values.a | toYaml", False),
+        ("if .Values.p | default .Values.a", "toYaml .Values.p", False),
+        ("if not (empty (.Values.a).resources)", "toYaml .Values.a.resources", True),
+        ('if index .Values "a" "resources"', 'index .Values "a" "resources" | toYaml', True),
+        ("if $root.Values.p", "toYaml $.Values.p", True),
+        ("if .Values.p | empty | not", "toYaml .Values.p", True),
+        ("if gt (len (keys .Values.p)) 0", "toYaml .Values.p", True),
+        ("if .Values.p | len | ne 0", "toYaml .Values.p", True),
+        ("if or .Values.a .Values.p", ".Values.p|default .Values.a|toYaml", True),
+        ("if .Values.p", 'include "render" (dict "value" .Values.p "context" $)', True),
+        ("with .Values.p", "tpl (toYaml .) $", True),
+        ("with .Values.p", 'include "r" .', True),
+        ('with include "r" .', ".", True),
+    ],
+)
+def test_a_condition_guards_only_the_value_that_it_tests(condition, action, is_safe):
+    block = f"{{{{- {condition} }}}}\n      resources: {{{{ {action} | nindent 8 }}}}\n{{{{- end }}}}\n"
+
+    assert len(list(diagnose_template(SourceText(HEAD + block + CONTAINERS), "t"))) == (0 if is_safe else 1)
 
 
 def test_a_condition_in_the_line_of_the_key_does_not_hide_it():
