@@ -71,7 +71,6 @@ def scan(
       1  affected or possibly affected
       2  unreadable or missing input
     """
-    from lab.cluster.client import ClusterReader
     from lab.scan import formats
     from lab.scan.inputs import Scan
 
@@ -103,6 +102,8 @@ def scan(
     if helm:
         _add_charts(scanner, helm, values or ())
     if live:
+        from lab.cluster.client import ClusterReader
+
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
     warn_about_unused_patterns(exclusions)

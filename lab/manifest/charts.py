@@ -25,6 +25,7 @@ class Charts:
 
     def __init__(self) -> None:
         self.find = functools.cache(find_chart)
+        self.is_template = functools.cache(self._is_template)
         self.list_helm_flags = functools.cache(list_helm_flags)
         self._templates: dict[str, ChartTemplates] = {}
 
@@ -42,16 +43,16 @@ class Charts:
         """Return whether a file is a usual part of a chart, or a template that the chart renders with ``tpl``."""
         if is_part(file, chart):
             return True
-        name = Path(os.path.relpath(file, chart)).as_posix()
+        name = _name_in_chart(file, chart)
         files = self.open(chart).chart
         return not name.startswith("../") and files.may_read(name) and "{{" in (files.read(name) or "")
 
-    def is_template(self, file: str) -> bool:
+    def _is_template(self, file: str) -> bool:
         """Return whether a chart may render a file."""
         chart = self.find(os.path.dirname(file))
         if chart is None:
             return False
-        if "templates" in Path(os.path.relpath(file, chart)).parts:
+        if "templates" in _name_in_chart(file, chart).split("/"):
             return True
         return os.path.basename(file) not in _DEFAULTS and self.is_part(file, chart)
 
@@ -89,10 +90,14 @@ def list_helm_flags(chart: str) -> list[str] | None:
 
 def is_part(file: str, chart: str) -> bool:
     """Return whether a file is a template, a subchart, the default values or the documentation of a chart."""
-    name = Path(os.path.relpath(file, chart)).as_posix()
+    name = _name_in_chart(file, chart)
     if name.startswith("../"):
         return False
     return name in _DEFAULTS or _PART.search(name) is not None
+
+
+def _name_in_chart(file: str, chart: str) -> str:
+    return os.path.relpath(file, chart).replace(os.sep, "/")
 
 
 def list_other_values(chart: str) -> list[str]:

@@ -10,7 +10,6 @@ from functools import partial
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any
 
-from lab.cluster.client import ClusterReader, KubectlError
 from lab.core.model import ParseError, UsageError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
@@ -45,6 +44,7 @@ from lab.scan.gitlab.context import Place, RunnerContext
 from lab.scan.terraform import find_runner_version, split_heredocs
 
 if TYPE_CHECKING:
+    from lab.cluster.client import ClusterReader
     from lab.manifest.templates.coverage import ChartTemplates, Template
     from lab.manifest.values_files import ValuesFile
     from lab.scan.named_charts import NamedChart
@@ -178,7 +178,9 @@ class Scan:
             return
         templates = self._walker.charts.open(self._walker.charts.find(os.path.dirname(file)) or ".")
         template = templates.find(file)
-        if template and {line.location for line in templates.expand(template)} - {template.location}:
+        if template is None or not templates.may_have_resources(template):
+            return
+        if {line.location for line in templates.expand(template)} - {template.location}:
             self._add_suspects(templates, template)
 
     def _add_packed_templates(self, chart: str) -> None:
@@ -223,6 +225,8 @@ class Scan:
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
+        from lab.cluster.client import KubectlError
+
         # The cluster's version and policy do not apply to manifests.
         self._resolve()
         self.report.live = True

@@ -5,12 +5,13 @@ from __future__ import annotations
 import fnmatch
 import io
 import os
+import posixpath
 import re
 import zlib
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
-from pathlib import Path, PurePosixPath
+from pathlib import Path
 from typing import NamedTuple
 
 from lab.core.texts import UnreadableText, decode_text, format_file_name, read_text
@@ -106,7 +107,7 @@ class Chart:
         """Return the templates whose output Helm installs."""
         if self._metadata.get("type") == "library":
             return []
-        names = [name for name in self.templates if not PurePosixPath(name).name.startswith(("_", "."))]
+        names = [name for name in self.templates if not posixpath.basename(name).startswith(("_", "."))]
         return [name for name in names if not name.endswith("NOTES.txt")]
 
     @cached_property
@@ -154,6 +155,9 @@ class Chart:
         if any(line.startswith("!") for line in lines):
             return names
         patterns = [line for line in lines if line and not line.startswith("#")]
+        parts = {part for name in names for part in name.split("/")}
+        # Most patterns match no part of any path.
+        patterns = [pattern for pattern in patterns if fnmatch.filter(parts, pattern.strip("/").split("/")[0])]
         return [name for name in names if not any(_is_ignored(name, pattern) for pattern in patterns)]
 
     @cached_property

@@ -75,6 +75,10 @@ class ChartTemplates:
         """Return the lines of a template and of what it includes."""
         return self._expander.expand(template.chart, template.name)
 
+    def may_have_resources(self, template: Template) -> bool:
+        """Return whether the expanded template may have the key ``resources``."""
+        return self._expander.may_have_word(template.chart, template.name, "resources")
+
     def expand_read_files(self, template: Template) -> list[list[Line]]:
         """Return the lines of each file that the chart of a template may read under a computed name."""
         return [self._expander.expand(template.chart, name) for name in template.chart.list_read_files()]

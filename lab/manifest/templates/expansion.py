@@ -51,6 +51,7 @@ class Expander:
         self._chart = chart
         self._has_structure: dict[_Body, bool] = {}
         self._expanded: dict[Location, list[Line]] = {}
+        self._included: dict[tuple[Chart, _Body], list[_Body]] = {}
         self._remaining = 0
 
     def expand(self, chart: Chart, name: str) -> list[Line]:
@@ -62,6 +63,26 @@ class Expander:
             body = _Body(_remove_definitions(text), location)
             self._expanded[location] = list(self._expand(chart, body, 0, ()))
         return self._expanded[location]
+
+    def may_have_word(self, chart: Chart, name: str, word: str) -> bool:
+        """Return whether a template or anything that it includes has a word. This is much faster than expanding it."""
+        pending = [_Body(chart.templates[name], chart.location.join(name))]
+        seen = set()
+        while pending:
+            body = pending.pop()
+            if word in body.text:
+                return True
+            if body not in seen:
+                seen.add(body)
+                pending += self._list_included(chart, body)
+        return False
+
+    def _list_included(self, chart: Chart, body: _Body) -> list[_Body]:
+        if (chart, body) not in self._included:
+            lines = filter(_may_include, body.text.split("\n"))
+            bodies = [self._find_included(chart, action) for line in lines for action in ACTION.findall(line)]
+            self._included[chart, body] = [included for included in bodies if included]
+        return self._included[chart, body]
 
     @cached_property
     def _definitions(self) -> dict[str, _Body]:
@@ -126,11 +147,7 @@ class Expander:
     def _find_structure(self, chart: Chart, body: _Body) -> bool:
         if _STRUCTURE.search(body.text):
             return True
-        for action in ACTION.findall(body.text):
-            included = self._find_included(chart, action)
-            if included and self._may_describe_pod(chart, included):
-                return True
-        return False
+        return any(self._may_describe_pod(chart, included) for included in self._list_included(chart, body))
 
 
 def _may_include(line: str) -> bool:
