@@ -143,11 +143,11 @@ class _Runner:
     def _finish(self, tool: str, process: subprocess.Popen[bytes]) -> ToolResult:
         stdout = _PipeReader(process, process.stdout)
         stderr = _PipeReader(process, process.stderr)
-        has_timed_out = False
-        try:
-            process.wait(TIMEOUT_S)
-        except subprocess.TimeoutExpired:
-            has_timed_out = True
+        # `process.wait(timeout)` polls, and would notice the end of each command up to 50 ms late.
+        waiter = threading.Thread(target=process.wait, daemon=True)
+        waiter.start()
+        waiter.join(TIMEOUT_S)
+        has_timed_out = waiter.is_alive()
         with self._lock:
             _kill(process)
             self._running.remove(process)
