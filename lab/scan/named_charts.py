@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -17,11 +18,14 @@ from lab.manifest.templates.chart import Chart, Location, parse_mapping
 from lab.manifest.templates.coverage import ChartTemplates
 from lab.manifest.templates.documents import split_documents
 from lab.manifest.templates.expansion import Line
+from lab.manifest.templates.switches import Switches
 from lab.manifest.unevaluated import Unevaluated
 from lab.manifest.values_files import ValuesFile
 from lab.manifest.workloads import Object
 from lab.scan.diagnosis import ScanDiagnosis
 from lab.scan.templates import Suspect, diagnose_expanded
+
+_CHAINED_CONDITION = re.compile(r"\{\{-?\s*else\s+(?:if|with)\b")
 
 
 class NamedChart:
@@ -65,9 +69,10 @@ class NamedChart:
         included = set()
         for template in self._included:
             lines = self.templates.expand(template)
+            switches = Switches(lambda: [self.templates.chart.values], template.path)
             for suspect in diagnose_expanded(lines):
                 included.add(suspect.diagnosis.location)
-                if _is_conditional(suspect, lines):
+                if not _was_rendered(suspect, lines, switches):
                     yield suspect.diagnosis
         for template in {template.chart: template for template in self._included}.values():
             for lines in self.templates.expand_read_files(template):
@@ -76,11 +81,17 @@ class NamedChart:
                         yield diagnosis
 
 
-def _is_conditional(suspect: Suspect, lines: Sequence[Line]) -> bool:
-    """Return whether the output of a document does not prove that all of its block was rendered."""
-    document = next(document for document in split_documents(lines) if document.has_line(suspect.position))
+def _was_rendered(suspect: Suspect, lines: Sequence[Line], switches: Switches) -> bool:
+    """Return whether all of a block is in the output of its document, for certain."""
     is_repeated = any(scope.startswith("range") for scope in suspect.scopes)
-    return suspect.has_branches or is_repeated or suspect.scopes != document.scopes
+    if suspect.has_branches or is_repeated:
+        return False
+    document = next(document for document in split_documents(lines) if document.has_line(suspect.position))
+    if suspect.scopes == document.scopes:
+        return True
+    # The scope of an `else if` does not have the conditions before it.
+    is_chained = any(_CHAINED_CONDITION.search(line.text) for line in lines[: suspect.position + 1])
+    return not is_chained and switches.evaluate(suspect.scopes) is True
 
 
 def _open_templates(chart: str) -> ChartTemplates:

@@ -14,7 +14,7 @@ from typing import NamedTuple
 from lab.manifest.read import SourceText
 from lab.manifest.templates.actions import ACTION, OPENING, get_keyword, is_silent, update_scopes
 from lab.manifest.templates.blocks import may_render_empty
-from lab.manifest.templates.conditions import find_values
+from lab.manifest.templates.conditions import find_reassigned, find_values
 from lab.manifest.templates.expansion import INDENT, Line
 from lab.scan.advice import TEMPLATE_NON_FIXES
 from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis
@@ -74,7 +74,8 @@ def _find_blocks(lines: list[str], margins: list[int]) -> Iterator[tuple[int, li
         scopes: list[str] = []
         for earlier in (*lines[:number], actions):
             update_scopes(scopes, earlier)
-        if may_render_empty(block, scopes):
+        reassigned = find_reassigned([*lines[:number], actions, *block])
+        if may_render_empty(block, scopes, reassigned):
             yield number, block, tuple(scopes)
 
 

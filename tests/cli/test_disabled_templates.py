@@ -223,6 +223,7 @@ def test_neither_an_ignored_file_nor_a_validation_is_a_template(calls):
 
 LOOP = "{{- range .Values.pods }}\n{{- if .on }}\n---\n%s{{- end }}\n{{- end }}\n"
 FROM_FILES = '{{- range .Values.files }}\n---\n{{ tpl ($.Files.Get (printf "pods/%s.yaml" .)) $ }}\n{{- end }}\n'
+FROM_VALUES = "  resources: {{ toJson .Values.r }}\n"
 VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], files: [a], r: {limits: {cpu: 1}}}'
 
 
@@ -232,7 +233,10 @@ VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], fi
     [
         (HEALTHY + "{{- if .Values.more }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
         (LOOP % (HEALTHY + "  resources: {{ toJson .r }}\n"), ("app/templates/web.yaml", 12)),
-        (HEALTHY + "{{- if true }}{{ else if true }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
+        (
+            HEALTHY + "{{- if .Values.r }}{{ else if .Values.files }}\n  resources: {}\n{{- end }}\n",
+            ("app/templates/web.yaml", 10),
+        ),
         (HEALTHY + "  resources: {{ if .Values.more }}{}{{ end }}\n", ("app/templates/web.yaml", 9)),
         (FROM_FILES, ("app/pods/b.yaml", 5)),
     ],
@@ -254,8 +258,10 @@ def test_a_block_that_the_default_values_render_is_no_further_finding(condition)
 
 
 @needs_helm
-def test_a_block_that_the_default_values_fill_is_evaluated():
-    template = only_if(".Values.files", HEALTHY + "  resources: {{ toJson .Values.r }}\n")
+@pytest.mark.parametrize(
+    "template", [only_if(".Values.files", HEALTHY + FROM_VALUES), HEALTHY + only_if(".Values.files", FROM_VALUES)]
+)
+def test_a_block_that_the_default_values_fill_is_evaluated(template):
     write(chart("app", web=template) | {"app/values.yaml": VALUES})
 
     assert run("scan --helm app --strict")[0] == 0

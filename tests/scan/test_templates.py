@@ -184,6 +184,18 @@ def test_a_condition_guards_only_the_value_that_it_tests(condition, action, is_s
     assert len(list(diagnose_template(SourceText(HEAD + block + CONTAINERS), "t"))) == (0 if is_safe else 1)
 
 
+@pytest.mark.parametrize(
+    "block",
+    [
+        '{{ if $r }}{{ $r = omit $r "limits" }}\n      resources: {{ toJson $r }}\n{{ end }}\n',
+        "{{ if $w.r }}{{ $w := .Values.other }}\n      resources: {{ toJson $w.r }}\n{{ end }}\n",
+        "      resources: {{ if $r }}{{ $r = dict }}{{ toJson $r }}{{ end }}\n",
+    ],
+)
+def test_a_condition_does_not_guard_a_variable_that_changes_below_it(block):
+    assert len(list(diagnose_template(SourceText(HEAD + block + CONTAINERS), "t"))) == 1
+
+
 def test_a_condition_in_the_line_of_the_key_does_not_hide_it():
     text = HEAD + "      {{ if .Values.a }}resources: {{ toJson .Values.p }}{{ end }}\n" + CONTAINERS
 

@@ -7,13 +7,13 @@ is not empty. A key without any text is null, which is not an empty block.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import NamedTuple
 
 from lab.manifest.templates.actions import ACTION, ELSE, OPENING, get_keyword, is_silent
-from lab.manifest.templates.conditions import Facts, enter, is_guarded
+from lab.manifest.templates.conditions import Facts, enter, find_variables, is_guarded
 
 _COMMENT = re.compile(r"(?:^|\s)#.*")
 _NO_QUANTITY = re.compile(r"(?:[{},]|[\"']?(?:requests|limits)[\"']?:(?:null|~)?)*")
@@ -42,22 +42,25 @@ class _Branch:
 _Part = _Output | _Printing | _Branch
 
 
-def may_render_empty(block: Sequence[str], scopes: Sequence[str]) -> bool:
-    """Return whether the lines of a key's value may print an empty block, inside the conditions around the key."""
+def may_render_empty(block: Sequence[str], scopes: Sequence[str], reassigned: Collection[str] = ()) -> bool:
+    """Return whether the lines of a key's value may print an empty block, inside the conditions around the key.
+
+    No condition proves anything about a ``reassigned`` variable.
+    """
     cases = {Facts()}
     for scope in scopes:
         # Conditions can seem to contradict each other, because an include gives the dot another meaning.
         cases = {case for facts in cases for case in enter(scope, facts)} or enter(scope, Facts())
-    parts = _parse(block)
+    parts = _parse(block, reassigned)
     return any(_Output.EMPTY in _evaluate(parts, facts) for facts in cases)
 
 
-def _parse(block: Sequence[str]) -> list[_Part]:
+def _parse(block: Sequence[str], reassigned: Collection[str]) -> list[_Part]:
     """Return the parts of a block. It ends with the condition that has its key."""
     parts: list[_Part] = []
     current = parts
     opened: list[tuple[_Branch, list[_Part]]] = []
-    for token in _list_tokens(block):
+    for token in _list_tokens(block, reassigned):
         if not isinstance(token, str):
             current.append(token)
             continue
@@ -84,7 +87,7 @@ def _parse(block: Sequence[str]) -> list[_Part]:
     return parts
 
 
-def _list_tokens(block: Sequence[str]) -> Iterator[str | _Output | _Printing]:
+def _list_tokens(block: Sequence[str], reassigned: Collection[str]) -> Iterator[str | _Output | _Printing]:
     """Yield the silent actions as text, and what is printed outside of comments."""
     for line in block:
         is_comment = False
@@ -93,7 +96,7 @@ def _list_tokens(block: Sequence[str]) -> Iterator[str | _Output | _Printing]:
             if is_action and is_silent(text):
                 yield text
             elif is_action and not is_comment:
-                yield _Printing(text)
+                yield _Printing(text) if find_variables(text).isdisjoint(reassigned) else _Output.EMPTY
             elif not is_comment:
                 yield _classify(_COMMENT.sub("", text))
                 is_comment = _COMMENT.search(text) is not None

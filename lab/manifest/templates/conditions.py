@@ -6,14 +6,16 @@ A fact is the text of an expression that is true, such as ``.Values.a``, or such
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 
-from lab.manifest.templates.actions import ELSE, Expression, get_keyword, parse_expression
+from lab.manifest.templates.actions import ACTION, ELSE, Expression, get_keyword, parse_expression, update_scopes
 
 Facts = frozenset[str]
 
 _STRING = re.compile(r'"[^"]*"')
 _VALUE = re.compile(r"(?:\$\w*)?(?:\.\w+)+|\$\w+|(?<=\s)\.(?=\s|$)")
 _ASSIGNMENT = re.compile(r"(\$\w*(?:\s*,\s*\$\w*)?)\s*:?=")
+_VARIABLE = re.compile(r"\$\w+")
 _ROOT = re.compile(r"\$\w*(?=\.Values\b)")
 _NIL_SAFE = re.compile(r"\(([$\w.]+)\)(?=\.\w)")
 _NOT = "not "
@@ -28,6 +30,23 @@ _COMBINERS = ("default", "coalesce", "or", "merge", "mergeOverwrite", "mustMerge
 def find_values(action: str) -> set[str]:
     """Return the values and variables that an action uses."""
     return set(_VALUE.findall(f" {_STRING.sub('', action)} "))
+
+
+def find_variables(action: str) -> set[str]:
+    """Return the variables that an action uses, without their fields."""
+    return set(_VARIABLE.findall(action))
+
+
+def find_reassigned(lines: Iterable[str]) -> set[str]:
+    """Return the variables that get another value below a condition that has tested them."""
+    reassigned: set[str] = set()
+    scopes: list[str] = []
+    for match in ACTION.finditer("\n".join(lines)):
+        if assignment := _ASSIGNMENT.match(match[1]):
+            tested = find_variables(" ".join(scopes))
+            reassigned |= find_variables(assignment[1]) & tested
+        update_scopes(scopes, match[0])
+    return reassigned
 
 
 def enter(scope: str, facts: Facts) -> set[Facts]:
