@@ -26,21 +26,18 @@ AREAS = {
     "stamps": (
         {
             **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "earlier", "stored")},
-            "lab.results.reading": ["*"],
+            **{f"lab.results.{name}": ["*"] for name in ("reading", "choice", "reference")},
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
             "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
-            "lab.runner.schedule": ["compare_newest", "find_reusable_attempt", "select_pending"],
+            "lab.runner.schedule": ["compare_chosen", "find_reusable_attempt", "select_pending"],
             "lab.report.selection": [
                 "select",
                 "group_attempts",
-                "_explain_refusal",
                 "_split_by_release",
-                "get_facts",
-                "get_slot",
             ],
         },
-        ["tests/results", "tests/core/test_model.py"],
+        ["tests/results", "tests/core/test_model.py", "tests/cli/test_reference.py"],
     ),
     "cpu-windows": (
         {

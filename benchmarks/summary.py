@@ -43,7 +43,7 @@ def multiply_cells(folder: Path) -> None:
                 stage=attempt.stage,
                 stamp=attempt.stamp,
                 environment=attempt.environment,
-                run_id=attempt.run_id,
+                run_id="copy",
                 quick=False,
                 claim_digests=claims.select_digests(attempt.stage, cell),
                 extra=attempt.extra,

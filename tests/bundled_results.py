@@ -2,6 +2,7 @@
 
 import shutil
 
+from lab.results.reference import is_in_folder
 from lab.results.store import Store
 from tests.conftest import ROOT
 
@@ -10,7 +11,7 @@ LAST_RUN = "20261228T230341Z-71ae"
 
 
 def list_attempts():
-    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.is_shipped]
+    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if is_in_folder(attempt.path)]
     newest = max(attempt.run_id for attempt in attempts)
     assert newest == LAST_RUN, 'results/ was measured again: update LAST_RUN (CONTRIBUTING.md, "Make a release")'
     return attempts

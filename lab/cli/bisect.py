@@ -155,6 +155,7 @@ class _Judge:
 
     def decide(self, cell: Cell) -> Outcome:
         """Return the verdict on a release, measuring it unless a stored attempt can be reused."""
+        from lab.report.versions import REFERENCE
         from lab.runner.plan import new_run_id
         from lab.runner.run import read_results, run_plan
         from lab.runner.schedule import drop_measured
@@ -171,7 +172,8 @@ class _Judge:
         verdict = next(verdict for verdict in reading.verdicts if verdict.claim == self._claim.id)
         self._require_comparable(reading)
         self._judged[cell] = reading
-        console.say(f"{cell.label}: {verdict.outcome.value}")
+        name = f"{cell.label} {REFERENCE}" if reading.is_reference else cell.label
+        console.say(f"{name}: {verdict.outcome.value}")
         if verdict.warning:
             console.warn(verdict.warning)
         return verdict.outcome

@@ -9,13 +9,12 @@ from pathlib import Path
 from lab.claims import history, language
 from lab.claims.history import ClaimFile
 from lab.core.formatting import count
-from lab.core.model import Cell, UsageError
+from lab.core.model import Cell, ResultsError, UsageError
 from lab.experiment import Experiment, find_folder
 from lab.report.finding import Finding, build_findings
 from lab.report.selection import Selection, select
 from lab.results import migration
 from lab.results.identity.stored import INPUT_ERRORS, describe_input_error
-from lab.results.importing import import_results
 from lab.results.reading import Reading, read_all
 from lab.results.store import Attempt, Store
 from lab.runner import claim_check
@@ -66,20 +65,22 @@ class Reader:
                 self._warn(mistakes)
             self._warn([*self._errors, *self._claims.errors])
 
-    def add_results(self, folder: Path, store: Store) -> None:
-        """Import the attempts of another results folder."""
-        attempts = Store(folder).attempts()
+    @property
+    def claims(self) -> ClaimFile:
+        """The valid claims of the experiment."""
+        return self._claims
+
+    def check_offered(self, folder: Path, attempts: Sequence[Attempt]) -> None:
+        """Raise UsageError unless the claims can decide which attempts of another results folder are valid."""
         cells = [attempt.cell for attempt in attempts]
         if errors := _drop_undecidable(self._claims, cells).errors:
             self._warn(errors)
             raise UsageError(f"--add {folder}: correct CLAIM.md first; it decides which of the attempts are valid")
         self._report_stray_files(attempts)
-        if not import_results(folder, store, self._claims):
-            raise UsageError(f"--add {folder}: no results found")
 
     def read_attempts(self, store: Store, *, migrate: bool) -> tuple[ClaimFile, list[Reading]]:
         """Judge all stored attempts. Only ``migrate`` writes anything."""
-        attempts = store.attempts()
+        attempts = store.attempts(on_damaged_reference=self._report_damaged_reference)
         self._report_stray_files(attempts)
         for folder in store.list_remnants():
             self._warn([f"ignoring {folder}: it has none of the files of an attempt"])
@@ -144,6 +145,9 @@ class Reader:
         except INPUT_ERRORS as error:
             self._errors.append(describe_input_error(error))
         return self._errors
+
+    def _report_damaged_reference(self, error: ResultsError) -> None:
+        self._warn([f"ignoring an attempt of the reference: {error}"])
 
     def _report_stray_files(self, attempts: Sequence[Attempt]) -> None:
         for attempt in attempts:

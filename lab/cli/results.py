@@ -50,14 +50,15 @@ def summary(
     """Write results/summary.md from the stored results and print the conclusion."""
     from lab.cli.reader import open_results
     from lab.report import ci
-    from lab.report.runs import sort_newest_first
     from lab.report.summary_files import read_notes, write_reports
 
     if check and (add or html or plots or junit):
         raise UsageError("--check writes nothing: omit --add, --html, --plots and --junit")
     reader, store = open_results(folder, results)
-    for other in add or ():
-        reader.add_results(other, store)
+    if add:
+        from lab.cli.adding import add_results
+
+        add_results(add, reader, store)
     findings, selection = reader.read_findings(store, migrate=not check)
     if check:
         return _check_summary(store, findings, selection)
@@ -72,16 +73,16 @@ def summary(
     if plots:
         from lab.report import pictures
 
-        newest = sort_newest_first(findings)[0]
-        for name, data in pictures.render_files(newest).items():
+        for name, data in pictures.render_files(findings[0]).items():
             write_atomically(plots / name, data)
     if junit:
         write_atomically(junit, ci.render_junit(findings))
     write_reports(reader.experiment, store, findings, selection)
     if as_json:
         console.show_json(serialize_verdicts(selection.attempts))
+        _mention_set_aside(selection)
     else:
-        _show_conclusion(findings, store)
+        _show_conclusion(findings, selection, store)
         if written := [str(path) for path in (html, plots, junit) if path]:
             console.show(f"Written: {', '.join(written)}")
     return EXIT_OK
@@ -98,15 +99,22 @@ def _check_summary(store: Store, findings: Sequence[Finding], selection: Selecti
     return EXIT_OK if answer.is_current else EXIT_FALSIFIED
 
 
-def _show_conclusion(findings: Sequence[Finding], store: Store) -> None:
-    from lab.report.finding import format_conclusion
-    from lab.report.runs import sort_newest_first
+def _mention_set_aside(selection: Selection) -> None:
+    if set_aside := selection.describe_set_aside():
+        console.say(set_aside)
 
-    findings = sort_newest_first(findings)
+
+def _show_conclusion(findings: Sequence[Finding], selection: Selection, store: Store) -> None:
+    from lab.report.finding import format_conclusion
+
     lines = [format_conclusion(findings[0]) if findings else "No results yet."]
+    if findings and findings[0].group.is_reference:
+        lines.insert(0, f"{findings[0].describe_run()}:")
     for other in findings[1:]:
         origin = other.describe_release() if other.group.is_superseded else f"{other.describe_run()}:"
         lines.append(f"{origin} {other.count()}.")
+    if set_aside := selection.describe_set_aside():
+        lines.append(set_aside)
     console.show("\n".join(lines) + f" More: {store.root / 'summary.md'}")
 
 
@@ -125,6 +133,7 @@ def serialize_verdicts(attempts: Sequence[Reading]) -> list[dict[str, Any]]:
                     "warning": verdict.warning,
                     "claim_digest": verdict.claim_digest,
                     "run": attempt.run_id,
+                    "reference": attempt.is_reference,
                 }
             )
     return objects
@@ -160,13 +169,14 @@ def diff(
 
     @functools.cache
     def read(root: Path) -> Sequence[Finding]:
-        findings, _ = reader.read_findings(Store(root))
+        findings, selection = reader.read_findings(Store(root))
+        _mention_set_aside(selection)
         return findings
 
     published = _locate_published(store, experiment)
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
     try:
-        sides = [comparison.load_side(name, store.root, read) for name in names]
+        sides = comparison.load_sides(names, store.root, read)
         differences = comparison.compare(*sides)
     except UsageError as error:
         reasons = [text for text in (str(error), _mention_quick(store)) if text]
@@ -207,6 +217,7 @@ def export(
     frame = table.build_frame(selection, by_name)
     write_atomically(target, frame.to_csv(index=False))
     console.show(f"Wrote {len(frame)} values to {target}.")
+    _mention_set_aside(selection)
 
 
 def judge(
@@ -214,16 +225,18 @@ def judge(
     results: ResultsOption = None,
     dry_run: Annotated[bool, typer.Option("--dry-run", help="Write nothing, not even the summary.")] = False,
 ) -> int:
-    """Judge all stored results against the current claims. Exit code 4 if a stored file was changed."""
+    """Judge all stored results against the current claims. Exit code 4 if a file of your results was changed."""
     from lab.cli.reader import open_results
     from lab.report.summary_files import write_reports
+    from lab.report.versions import REFERENCE
 
     reader, store = open_results(folder, results)
     file, readings = reader.read_attempts(store, migrate=not dry_run)
     rows = []
-    for reading in readings:
+    for reading in sorted(readings, key=lambda reading: reading.is_reference):
+        name = f"{reading.place} {REFERENCE}" if reading.is_reference else reading.place
         for verdict in reading.verdicts:
-            rows.append([verdict.outcome.value, reading.place, f"{verdict.claim}: {verdict.reason}"])
+            rows.append([verdict.outcome.value, name, f"{verdict.claim}: {verdict.reason}"])
     if rows:
         console.show_table(["verdict", "attempt", "claim"], rows)
     if dry_run:
@@ -231,5 +244,5 @@ def judge(
     else:
         findings, selection = reader.select(file, readings)
         write_reports(reader.experiment, store, findings, selection)
-        _show_conclusion(findings, store)
+        _show_conclusion(findings, selection, store)
     return EXIT_OK

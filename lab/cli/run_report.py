@@ -26,7 +26,7 @@ from lab.observe.warnings import list_pod_warnings
 from lab.report.ci import render_junit
 from lab.report.finding import Finding, build_findings
 from lab.report.opening import format_opening
-from lab.report.selection import group_attempts
+from lab.report.selection import Selection, group_attempts
 from lab.report.summary import list_notes
 from lab.report.summary_files import format_upgrades, write_reports
 from lab.report.terminal import build_effects_table, build_stage_tables, build_verdicts_table
@@ -90,6 +90,8 @@ class RunReport:
     def _show_finding(self, finding: Finding) -> None:
         """Print the answer, its table and what did not hold. For the article they fit on one screen."""
         total = f"{finding.count()}."
+        if finding.group.is_reference:
+            self._say(f"{finding.describe_run()}:")
         if self.flags.as_json:
             self._say(total)
             return
@@ -120,17 +122,18 @@ class RunReport:
         unmeasured = _list_unmeasured(readings, self.plan)
         for cell, stages in group_pairs(unmeasured).items():
             self._say(f"Not measured on {cell.label}: {', '.join(stages)}.")
-        if len(reused) == len(readings):
-            self._say("Nothing was measured: all these results are from earlier runs.")
-        elif reused:
-            self._say(f"--missing reused {count(len(reused), 'result')} of earlier runs.")
+        if reused:
+            self._say(_describe_reuse(reused, len(readings)))
         store = self.lab.store
         if self.plan.options.quick:
             self._say(f"A quick run does not count. Raw output: {store.root / '_smoke'}")
             return
         for reason in _list_uncountable_reasons(readings):
             self._say(f"Not counted: {reason}.")
-        superseded = [finding for finding in update_summary(self.lab) if finding.group.is_superseded]
+        findings, selection = update_summary(self.lab)
+        if set_aside := selection.describe_set_aside():
+            self._say(set_aside)
+        superseded = [finding for finding in findings if finding.group.is_superseded]
         if superseded and self._is_brief():
             self._say("The summary has separate tables for results that cannot be compared, and says why.")
         else:
@@ -192,12 +195,25 @@ class RunReport:
         return self.lab.claims.text == read_text(BUNDLED / "CLAIM.md")
 
 
-def update_summary(lab: Lab) -> list[Finding]:
-    """Read all stored results, print the warnings about them and write the reports. Return their findings."""
+def _describe_reuse(reused: Sequence[Attempt], total: int) -> str:
+    reference = sum(attempt.is_reference for attempt in reused)
+    sources = []
+    if reference < len(reused):
+        sources.append(f"{count(len(reused) - reference, 'result')} of earlier runs")
+    if reference:
+        sources.append(f"{count(reference, 'result')} of the reference that comes with the lab")
+    sentence = f"--missing reused {' and '.join(sources)}."
+    if len(reused) == total:
+        sentence = f"Nothing was measured: {sentence}"
+    return f"{sentence} Omit it to measure them yourself." if reference else sentence
+
+
+def update_summary(lab: Lab) -> tuple[list[Finding], Selection]:
+    """Read all stored results, print the warnings about them and write the reports."""
     reader = Reader(lab.experiment, is_validated=True)
     findings, selection = reader.read_findings(lab.store, migrate=True)
     write_reports(lab.experiment, lab.store, findings, selection)
-    return findings
+    return findings, selection
 
 
 def write_junit(findings: Sequence[Finding], plan: Plan, file: Path | None) -> None:

@@ -15,6 +15,7 @@ from lab.report.selection import format_facts
 from lab.results.reading import Reading
 
 COMPLETED = "stage completed"
+REFERENCE_NOTE = "This is a reference result that comes with the lab. You did not measure it."
 _NOT_XML = re.compile("[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Characters that node output can contain but XML cannot represent, even escaped."""
 _ELEMENTS = {Outcome.FALSIFIED: "failure", Outcome.UNKNOWN: "error"}
@@ -79,6 +80,8 @@ def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
     for verdict in attempt.verdicts:
         element = _ELEMENTS.get(verdict.outcome, "system-out")
         text = f"{titles[verdict.claim]}\n{verdict.outcome.value}: {verdict.reason}"
+        if attempt.is_reference:
+            text += f"\n{REFERENCE_NOTE}"
         cases[attempt.stage, verdict.claim] = _Result(element, text)
     return cases
 

@@ -17,8 +17,9 @@ from typing import NamedTuple
 from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, Cell, UsageError
 from lab.report.finding import Finding, format_value
-from lab.report.selection import get_sort_key
 from lab.report.sides import CellResults, EffectValue, Key, Point, Side, build_side, load_published, parse_point
+from lab.report.versions import REFERENCE
+from lab.results.choice import get_sort_key
 from lab.results.identity import supplies
 from lab.results.identity.compare import compare as compare_identities
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
@@ -40,6 +41,8 @@ class Quantity:
     b: tuple[Point, ...]
     versions: tuple[str, ...]
     change: str
+    reference: tuple[bool, bool] = (False, False)
+    """For each side, whether the value came with the lab."""
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
@@ -53,6 +56,7 @@ class Quantity:
             "a": self.a,
             "b": self.b,
             "change": self.change,
+            "reference": self.reference,
         }
 
 
@@ -73,6 +77,7 @@ class EffectPair:
             "a": self.a.text,
             "b": self.b.text,
             "good": [self.a.good, self.b.good],
+            "reference": [self.a.is_reference, self.b.is_reference],
         }
 
 
@@ -84,6 +89,7 @@ class _Values(NamedTuple):
     rule: Rule
     a: tuple[Point, ...]
     b: tuple[Point, ...]
+    reference: tuple[bool, bool]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -119,6 +125,15 @@ class Diff:
         worse = transitions.count((True, False)) or "nothing"
         return f"{better} better, {worse} worse"
 
+    def list_origins(self) -> list[str]:
+        """Return sentences that say who measured each side, when and where."""
+        if self.a.origins == self.b.origins:
+            return [f"{origin}." for origin in self.a.origins]
+        sentences = []
+        for side in (self.a, self.b):
+            sentences += [f"{side.name}: {origin}." for origin in side.origins]
+        return sentences
+
     def inputs(self) -> list[str]:
         """List the inputs that both sides record with different values."""
         inputs = []
@@ -135,29 +150,52 @@ class Diff:
             "a": self.a.name,
             "b": self.b.name,
             "result": self.summarize(),
+            "origins": self.list_origins(),
             "inputs_that_differ": self.inputs(),
             "effects": [effect.as_json() for effect in self.effects],
             "values": [row.as_json() for row in self.rows],
         }
 
 
-def load_side(name: str, results: Path, read: Callable[[Path], Sequence[Finding]]) -> Side:
-    """Load a results folder, ``[FOLDER:]VERSION``, a cell or a TOML file. ``read`` loads the findings of a folder."""
+def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Finding]]) -> list[Side]:
+    """Load results folders, ``[FOLDER:]VERSION``, cells or TOML files. ``read`` loads the findings of a folder.
+
+    Each side is from the first environment that has it, unless the user has measured both in another one.
+    """
+    options = [_list_options(name, results, read) for name in names]
+    for pair in product(*options):
+        is_own = not any(side.is_reference or side.is_published for side, _ in pair)
+        is_alike = all(facts == pair[0][1] for _, facts in pair)
+        if is_own and is_alike:
+            return [side for side, _ in pair]
+    return [side for (side, _), *_ in options]
+
+
+def _list_options(
+    name: str, results: Path, read: Callable[[Path], Sequence[Finding]]
+) -> list[tuple[Side, Mapping[str, str]]]:
+    """Return what a name can stand for, with its environment, in the order of the summary."""
     if name.endswith(".toml"):
-        return load_published(Path(name))
+        return [(load_published(Path(name)), {})]
     if Path(name).is_dir():
         folder = name
         selector = ""
     else:
         folder, _, selector = name.rpartition(":")
     findings = read(Path(folder) if folder else results)
+    options = []
     for first in findings:
-        # Different releases of the lab may have measured the cells of one environment.
+        if first.group.is_superseded:
+            continue
         related = [finding for finding in findings if finding.group.facts == first.group.facts]
-        known = sorted(set(_list_cells(related)), key=get_sort_key)
-        if cells := _select_cells(selector, known):
+        of_owner = [finding for finding in related if finding.group.origin == first.group.origin]
+        known = sorted(set(_list_cells(of_owner)), key=get_sort_key)
+        cells = _select_cells(selector, known) if selector else list(dict.fromkeys([*known, *_list_cells(related)]))
+        if cells:
             title = cells[0].label if len(cells) == 1 else name
-            return build_side(title, related, cells)
+            options.append((build_side(title, related, cells), first.group.facts))
+    if options:
+        return options
     labels = dict.fromkeys(cell.label for cell in _list_cells(findings))
     available = ", ".join(labels) or "none"
     raise UsageError(
@@ -174,9 +212,7 @@ def _list_cells(findings: Sequence[Finding]) -> list[Cell]:
 
 
 def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
-    """Return the exact match, or the newest patch of a minor version such as ``1.36``. Empty matches all."""
-    if not selector:
-        return list(cells)
+    """Return the exact match, or the newest patch of a minor version such as ``1.36``."""
     label = "v" + selector.removeprefix("v")
     if exact := [cell for cell in cells if selector == cell.name or label == cell.label]:
         return exact
@@ -230,6 +266,7 @@ def _compare_quantities(a: Side, b: Side, pairs: Sequence[Pair], labels: Sequenc
             b=values.b,
             versions=tuple(versions),
             change=classify_change(values.a, values.b, values.rule, values.unit),
+            reference=values.reference,
         )
         rows.append(row)
     positions = _number_keys([*a.cells, *b.cells])
@@ -241,7 +278,8 @@ def _pair_values(key: Key, left: CellResults, right: CellResults) -> _Values:
     new = tuple(right.points.get(key, ()))
     unit = left.units.get(key) or right.units.get(key, "")
     rule = left.rules.get(key) or right.rules.get(key) or _guess_rule(old + new)
-    return _Values(key, unit, rule, old, new)
+    stage, _, _ = key
+    return _Values(key, unit, rule, old, new, (stage in left.reference_stages, stage in right.reference_stages))
 
 
 def _number_keys(cells: Sequence[CellResults]) -> dict[Key, int]:
@@ -385,10 +423,12 @@ def render(diff: Diff, labels: Mapping[str, str]) -> str:
     """Render the diff as Markdown. ``labels`` maps pod names to display names."""
     effects = []
     for effect in diff.effects:
-        if effect.a != effect.b:
-            texts = [protect(side.format()) for side in (effect.a, effect.b)]
-            effects.append([effect.label, effect.version, *texts])
-    blocks = [f"## {escape(diff.summarize())}", _format_table(diff, ["What happens"], effects)]
+        if effect.a.format() != effect.b.format():
+            old = _mark(effect.a.format(), diff.a, effect.a.is_reference)
+            new = _mark(effect.b.format(), diff.b, effect.b.is_reference)
+            effects.append([effect.label, effect.version, old, new])
+    blocks = [f"## {escape(diff.summarize())}", *map(escape, diff.list_origins())]
+    blocks.append(_format_table(diff, ["What happens"], effects))
     if inputs := diff.inputs():
         names = escape(", ".join(inputs))
         blocks.append(f"These inputs differ and may affect the results: {names}.")
@@ -414,11 +454,16 @@ def _collect_changed_rows(diff: Diff, labels: Mapping[str, str]) -> dict[str, li
             _get_owner(pod, labels),
             quantity,
             ", ".join(row.versions),
-            protect(_format_points(row.a, row.unit)),
-            protect(_format_points(row.b, row.unit)),
+            _mark(_format_points(row.a, row.unit), diff.a, row.reference[0]),
+            _mark(_format_points(row.b, row.unit), diff.b, row.reference[1]),
         ]
         by_stage.setdefault(stage, []).append(texts)
     return by_stage
+
+
+def _mark(text: str, side: Side, is_reference: bool) -> str:
+    """Mark a value of the reference, unless the header of its column does."""
+    return protect(f"{text} {REFERENCE}" if is_reference and not side.is_reference else text)
 
 
 def _get_owner(pod: str, labels: Mapping[str, str]) -> str:
@@ -449,10 +494,11 @@ def _describe_quantities(pod: str, quantities: Sequence[str]) -> str:
 def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]]) -> str:
     """Format a table that ends with the version and both sides. Omit the version column if it is empty."""
     index = len(headers)
+    names = [f"{side.name} {REFERENCE}" if side.is_reference else side.name for side in (diff.a, diff.b)]
     if any(row[index] for row in rows):
-        return table([*headers, "Version", diff.a.name, diff.b.name], rows)
+        return table([*headers, "Version", *names], rows)
     without_version = [row[:index] + row[index + 1 :] for row in rows]
-    return table([*headers, diff.a.name, diff.b.name], without_version)
+    return table([*headers, *names], without_version)
 
 
 def _format_points(points: Sequence[Point], unit: str) -> str:

@@ -20,20 +20,35 @@ def build_frame(selection: Selection, stages: Mapping[str, Stage]) -> pd.DataFra
     """Return the values of all selected attempts. Missing values are empty, never zero.
 
     If there are several tables for a stage, the columns ``environment`` and ``inputs`` tell their rows apart.
+    If any value came with the lab, the last column is ``reference``.
     """
     columns: dict[str, list[object]] = {name: [] for name in COLUMNS}
+    has_several_tables = _has_several_tables(selection)
+    has_reference = any(group.is_reference for group in selection.groups)
     for group in selection.groups:
         for table in group.comparisons.values():
             values = list_values(table.attempts, stages)
             for name in COLUMNS:
                 columns[name].extend(_escape(value) for value in values[name])
-            if len(selection.groups) > 1:
+            if has_several_tables:
                 environment = format_facts({**group.facts, **table.supplied})
                 inputs = table.format_inputs(table.attempts[0])
                 columns.setdefault("environment", []).extend([environment] * len(values))
                 columns.setdefault("inputs", []).extend([inputs] * len(values))
+            if has_reference:
+                columns.setdefault("reference", []).extend([str(group.is_reference).lower()] * len(values))
     # Without the dtype, a column of integers and None would become floats.
     return pd.DataFrame(columns, dtype=object)
+
+
+def _has_several_tables(selection: Selection) -> bool:
+    """Return whether the results differ in their environment, or those of one stage in the lab's release."""
+    environments = {format_facts(group.facts) for group in selection.groups}
+    tables: set[tuple[str, object]] = set()
+    for group in selection.groups:
+        tables.update((stage, table.key) for stage, table in group.comparisons.items())
+    stages = {stage for stage, _ in tables}
+    return len(environments) > 1 or len(tables) > len(stages)
 
 
 def _escape(value: object) -> object:

@@ -16,9 +16,11 @@ from lab.core.markdown import protect, strip_markup
 from lab.core.model import Cell, Outcome, Verdict
 from lab.experiment import Experiment
 from lab.report import article
-from lab.report.selection import Group
-from lab.report.versions import describe_gates_in_sentence, join_names, name_exactly
+from lab.report.selection import Comparison, Group
+from lab.report.versions import REFERENCE, describe_gates_in_sentence, join_names, name_exactly
+from lab.results.choice import get_sort_key
 from lab.results.identity.revisions import Change
+from lab.results.reading import Reading
 from lab.stages import by_name
 from lab.stages.common.contract import Stage
 
@@ -103,9 +105,43 @@ class Finding:
         return [*self.plain_cells, *self.gated_cells]
 
     @property
+    def reference_cells(self) -> list[Cell]:
+        """The cells with default gates that only the reference has, and whose columns may stand beside these."""
+        cells = {attempt.cell for attempt in self._list_comparable_reference() if not attempt.cell.changes}
+        return sorted(cells, key=get_sort_key)
+
+    def _list_comparable_reference(self) -> list[Reading]:
+        if self.group.is_reference or self.group.is_superseded:
+            return []
+        neighbours = [group for group in self.others if group.facts == self.group.facts]
+        measured = set(self.group.cells)
+        tables: list[Comparison] = []
+        for group in neighbours:
+            if group.is_reference:
+                tables += group.comparisons.values()
+            else:
+                measured.update(group.cells)
+        attempts: list[Reading] = []
+        for table in tables:
+            own = self.group.comparisons.get(table.stage)
+            if own and own.key == table.key:
+                attempts += table.attempts
+        return [attempt for attempt in attempts if attempt.cell not in measured]
+
+    def name_column(self, cell: Cell) -> str:
+        """Name one of the group's cells or of the ``reference_cells``."""
+        name = name_exactly(cell)
+        return name if cell in self.group.cells else f"{name} {REFERENCE}"
+
+    @property
     def has_only_held_claims(self) -> bool:
         """Whether no verdict is MISSED, FALSIFIED or UNKNOWN."""
         return all(verdict.outcome is Outcome.HELD for attempt in self.group.attempts for verdict in attempt.verdicts)
+
+    @property
+    def supplements_own_results(self) -> bool:
+        """Whether this is the reference, and the user has results too."""
+        return self.group.is_reference and not all(group.is_reference for group in self.others)
 
     def verdicts(self) -> dict[str, dict[str, Verdict]]:
         """Return the verdicts by claim and cell, in the order of CLAIM.md. Removed claims come last."""
@@ -150,14 +186,14 @@ class Finding:
         return [cell for cell in self.leading_cells if cell.name in measured and cell not in failed]
 
     def _list_failed_cells(self, claim: Claim) -> list[Cell]:
-        """Return where any current results do not support a claim's headline."""
+        """Return where any current results of the same owner do not support a claim's headline."""
         supporting = {Outcome.HELD}
         if article.has_effect_if_missed(claim):
             supporting.add(Outcome.MISSED)
         attempts = list(self.group.attempts)
         for group in self.others:
             for table in group.comparisons.values():
-                if not table.changes:
+                if not table.changes and group.is_reference == self.group.is_reference:
                     attempts.extend(table.attempts)
         cells = []
         for attempt in attempts:
@@ -188,6 +224,8 @@ class Finding:
     def describe_release(self) -> str:
         """Return why superseded results are apart, and the command that measures them again."""
         labels = ", ".join(cell.label for cell in self.group.cells)
+        if self.group.is_reference:
+            labels += f" {REFERENCE}"
         if self.group.is_of_other_release:
             sentences = [f"Another release of the lab measured {labels}, so these results have separate tables."]
         else:
@@ -247,8 +285,8 @@ class Finding:
         """Return the row of a claim's effect, or None if it has none or none of these cells has its stage."""
         if claim.effect is None or claim.stage not in self.group.comparisons:
             return None
-        comparison = self.group.comparisons[claim.stage]
-        views = {attempt.cell.name: attempt.view for attempt in comparison.attempts}
+        attempts = [*self.group.attempts, *self._list_comparable_reference()]
+        views = {attempt.cell.name: attempt.view for attempt in attempts if attempt.stage == claim.stage}
         if not any(cell.name in views for cell in cells):
             return None
         texts = [evaluate_effect(claim.effect, cell, views.get(cell.name)) for cell in cells]
@@ -284,7 +322,7 @@ class Finding:
         unknown = outcomes[Outcome.UNKNOWN] or "none"
         parts += [f"{falsified} falsified", f"{unknown} unknown"]
         unmeasured = sum(claim.stage not in self.group.comparisons for claim in self.claims)
-        if unmeasured and not self.group.is_superseded:
+        if unmeasured and not (self.group.is_superseded or self.supplements_own_results):
             parts.append(f"{unmeasured} more not measured")
         return f"{count(total, 'claim')}: {', '.join(parts)}"
 
@@ -314,7 +352,8 @@ class Finding:
         last = _format_day(max(days))
         when = f"on {first}" if first == last else f"from {first} to {last}"
         provider = self.group.facts.get("provider", "unknown")
-        return f"Measured {when} on {provider} nodes ({_describe_node(self.group.facts)})"
+        subject = "Reference results that come with the lab, measured" if self.group.is_reference else "Measured"
+        return f"{subject} {when} on {provider} nodes ({_describe_node(self.group.facts)})"
 
 
 def _format_run_command(cells: Sequence[Cell], stages: Iterable[str]) -> str:

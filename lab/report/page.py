@@ -54,7 +54,7 @@ class RawLines:
         lines = self._files[attempt.path].get(name, [])
         if not 1 <= int(number) <= len(lines):
             return ""
-        location = f"{attempt.place}/raw/{name}, line {number}"
+        location = f"{attempt.location}/raw/{name}, line {number}"
         anchor = re.sub(r"[^A-Za-z0-9.-]+", "-", location)
         line = lines[int(number) - 1].strip()
         if len(line) > MAX_LINE_CHARS:
@@ -65,7 +65,6 @@ class RawLines:
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
     """Render the HTML report. ``notes`` is the content of ``notes.md``."""
-    findings = runs.sort_newest_first(findings)
     raw = RawLines()
     template = _load_templates().get_template("page.html.j2")
     body = template.render(

@@ -59,6 +59,8 @@ _TONE_COLOURS = {"good": "C0", "bad": "C1", "": "C7"}
 WIDE = 860
 NARROW = 360
 """Chart widths in pixels for desktops and for phones, where a scaled-down chart would be illegible."""
+REFERENCE_NOTE = "Reference results that come with the lab"
+NOTE_INCHES = 0.25
 
 
 def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, title: str = "") -> Figure:
@@ -66,6 +68,8 @@ def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, tit
     figure = Figure(layout="constrained")
     FigureCanvasAgg(figure)
     axes = figure.add_subplot()
+    if finding.group.is_reference:
+        figure.supxlabel(REFERENCE_NOTE, fontsize="small", color="#555555")
     if title:
         figure.suptitle(title, fontweight="bold")
     if comparison is None:
@@ -84,7 +88,7 @@ def draw(finding: Finding, comparison: Comparison | None, width: int = WIDE, tit
         captions = grid.list_captions() + explain_gates(finding.group.cells)
         axes.set_xlabel("\n".join(captions))
         size = _draw_grid(axes, grid)
-    figure.set_size_inches(*size)
+    figure.set_size_inches(size[0], size[1] + NOTE_INCHES * finding.group.is_reference)
     return figure
 
 

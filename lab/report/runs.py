@@ -6,27 +6,21 @@ from collections.abc import Sequence
 from datetime import UTC, datetime
 
 from lab.report.finding import Finding
-from lab.report.selection import Facts, Selection, get_facts
+from lab.report.selection import Selection
 from lab.report.versions import name_cells
 from lab.results.reading import Reading
 
 
-def sort_newest_first(findings: Sequence[Finding]) -> list[Finding]:
-    """Sort findings by the newest attempt of their environment. Those of one environment keep their order."""
-    starts: dict[Facts, list[float]] = {}
-    for finding in findings:
-        for attempt in finding.group.attempts:
-            starts.setdefault(get_facts(attempt), []).append(attempt.started_unix)
-
-    def get_newest_start(finding: Finding) -> float:
-        facts = get_facts(finding.group.attempts[0])
-        return max(starts[facts])
-
-    return sorted(findings, key=get_newest_start, reverse=True)
+def describe_origin(finding: Finding, selection: Selection) -> list[str]:
+    """Return the sentences that say where the first results of a report are from."""
+    sentences = [finding.describe_run(), *_describe_newest_run(finding, selection)]
+    if set_aside := selection.describe_set_aside():
+        sentences.append(set_aside)
+    return sentences
 
 
-def describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
-    """Return sentences about the newest run, unless the results of ``finding`` are all from that run."""
+def _describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
+    """Return sentences about the user's newest run, unless the results of ``finding`` are all from that run."""
     attempts = finding.group.attempts
     newest_valid = max(attempts, key=lambda attempt: attempt.started_unix)
     own = [attempt for attempt in attempts if attempt.run_id == newest_valid.run_id]
@@ -36,9 +30,10 @@ def describe_newest_run(finding: Finding, selection: Selection) -> list[str]:
     if newest is not None and not newest.countable and newest.run_id != newest_valid.run_id:
         reasons = "; ".join(newest.uncountable_reasons)
         sentences.append(f"**The newest run ({_format_start([newest])}) does not count:** {reasons}")
-        sentences.append("All results here are from earlier runs")
+        if not finding.group.is_reference:
+            sentences.append("All results here are from earlier runs")
         subject = "The newest valid run"
-    if len(own) < len(attempts):
+    if len(own) < len(attempts) and not finding.group.is_reference:
         sentences.append(f"{subject} ({_format_start(own)}) measured {_describe_coverage(own, finding)}")
         sentences.append("The rest is from earlier runs on the same kind of node")
     return sentences

@@ -1,27 +1,35 @@
-"""Select the stored attempts that may share a table.
+"""Arrange the attempts that :func:`lab.results.choice.choose` has chosen in tables, in the order of the reports.
 
-In each environment the newest attempt of a cell and stage is used, and one that the lab ships only if there is no
-other. :mod:`lab.results.identity` decides which of them are comparable.
-:class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies.
+:class:`Comparison` enforces that a table holds attempts of one stage, stamp and set of supplies. The user's attempts
+and the reference form separate groups, so no headline, count or range of values draws on both.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import chain, zip_longest
+from itertools import zip_longest
 
+from lab.core.formatting import count, group_pairs
 from lab.core.model import Cell, ResultsError
-from lab.core.version import Version
 from lab.experiment import Experiment
+from lab.results.choice import (
+    Facts,
+    choose,
+    format_attempt,
+    get_facts,
+    get_position,
+    get_sort_key,
+    rank,
+    require_same_inputs,
+)
 from lab.results.identity import supplies
-from lab.results.identity.compare import Identity, compare
+from lab.results.identity.compare import Identity
 from lab.results.identity.revisions import Change, mark_changes
 from lab.results.identity.stored import identify, list_changes
 from lab.results.reading import Reading
-from lab.results.store import Attempt
+from lab.results.store import QUICK_RUN, Attempt
 
-Facts = tuple[tuple[str, str], ...]
 NODE_SOFTWARE = ("kernel", "containerd", "runc", "image", "cpu_model")
 """These may differ within a table, as they do between k3s releases and between droplets. Reports then say so."""
 UNDER_TEST = ("kubelet", "kubelet_sha256", "artifact_origin", "k3s")
@@ -70,6 +78,11 @@ class Comparison:
                 return identity.experiment_error
         return ""
 
+    @property
+    def key(self) -> tuple[str, Facts]:
+        """What tables of one stage and environment have in common if their columns may stand side by side."""
+        return _get_table_key(self.identities[self.attempts[0].cell.name])
+
     def format_inputs(self, attempt: Attempt) -> str:
         """Return a short digest of an attempt's stamp, which tells it from the attempts of other tables."""
         return mark_changes(attempt.stamp, self.missed_changes).digest[:12]
@@ -77,7 +90,7 @@ class Comparison:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Group:
-    """Results of one environment, which ``facts`` defines.
+    """Results of one environment, which ``facts`` defines: either the user's or the reference.
 
     ``main_tables`` is set for those that are apart only because of the lab: its release, or what it supplied. It holds
     the tables from which they are apart, by stage.
@@ -86,6 +99,16 @@ class Group:
     facts: Mapping[str, str]
     comparisons: Mapping[str, Comparison]
     main_tables: Mapping[str, Comparison] = field(default_factory=dict)
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether these results came with the lab."""
+        return any(attempt.is_reference for attempt in self.attempts)
+
+    @property
+    def origin(self) -> tuple[Facts, bool]:
+        """The environment and the owner, which a group shares with those that it supersedes."""
+        return tuple(self.facts.items()), self.is_reference
 
     @property
     def is_superseded(self) -> bool:
@@ -126,16 +149,18 @@ class Group:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Selection:
-    """The selected attempts, grouped by environment: current ones first, then most versions, then newest.
+    """The selected attempts, grouped by environment: the user's before the reference, and the newest first.
 
     ``replaced`` holds superseded attempts; ``left_out`` holds the names of invalid attempts by reason.
-    ``newest`` is the attempt that started last, valid or not, except for quick runs.
+    ``set_aside`` holds attempts of the reference, with the inputs in which they differ.
+    ``newest`` is the user's attempt that started last, valid or not, except for quick runs.
     """
 
     groups: tuple[Group, ...]
     replaced: tuple[Reading, ...]
     left_out: Mapping[str, Sequence[str]]
     newest: Reading | None
+    set_aside: Sequence[tuple[Reading, Sequence[str]]] = ()
 
     @property
     def attempts(self) -> list[Reading]:
@@ -149,53 +174,51 @@ class Selection:
             names += invalid
         return names
 
+    def describe_set_aside(self) -> str:
+        """Return a sentence about the attempts of the reference that have other inputs, or an empty string."""
+        if not self.set_aside:
+            return ""
+        stages = set()
+        inputs: set[str] = set()
+        for attempt, names in self.set_aside:
+            stages.add(attempt.stage)
+            inputs.update(names)
+        attempts = f"{count(len(self.set_aside), 'attempt')} of the reference ({', '.join(sorted(stages))})"
+        return f"Set aside for other inputs than yours ({', '.join(sorted(inputs))}): {attempts}."
+
 
 def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:
-    """Select the newest valid attempts. Raise ResultsError if those of one table have different inputs."""
-    newest: dict[tuple[Facts, str, str], Reading] = {}
-    replaced: list[Reading] = []
+    """Select the attempts to show. Raise ResultsError if the user's own of one table have different inputs."""
+    choice = choose(attempts, experiment)
     left_out: dict[str, list[str]] = {}
-    for attempt in sorted(attempts, key=lambda attempt: (_get_position(attempt), attempt.precedence)):
-        if attempt.quick or not attempt.countable:
-            reason = "; ".join(attempt.uncountable_reasons) or "a quick run"
-            left_out.setdefault(reason, []).append(format_attempt(attempt))
-            continue
-        key = get_slot(attempt)
-        if key in newest:
-            replaced.append(newest[key])
-        newest[key] = attempt
-    full_attempts = [attempt for attempt in attempts if not attempt.quick]
+    for attempt in _sort_for_display(choice.invalid):
+        reason = "; ".join(attempt.uncountable_reasons) or QUICK_RUN
+        left_out.setdefault(reason, []).append(format_attempt(attempt))
+    own = [attempt for attempt in attempts if not (attempt.quick or attempt.is_reference)]
     return Selection(
-        groups=group_attempts(newest.values(), experiment),
-        replaced=tuple(replaced),
+        groups=group_attempts(choice.chosen, experiment),
+        replaced=_sort_for_display(choice.replaced),
         left_out=left_out,
-        newest=max(full_attempts, key=lambda attempt: attempt.started_unix, default=None),
+        newest=min(own, key=rank, default=None),
+        set_aside=choice.set_aside,
     )
 
 
-def group_attempts(attempts: Iterable[Reading], experiment: Experiment) -> tuple[Group, ...]:
+def group_attempts(attempts: Sequence[Reading], experiment: Experiment) -> tuple[Group, ...]:
     """Group attempts, at most one per environment, cell and stage. Raise ResultsError if their inputs differ."""
-    environments: dict[Facts, dict[str, list[Reading]]] = {}
-    for attempt in sorted(attempts, key=_get_position):
-        by_stage = environments.setdefault(get_facts(attempt), {})
-        by_stage.setdefault(attempt.stage, []).append(attempt)
-    problems = []
-    by_environment = []
-    for facts, by_stage in environments.items():
-        tables = []
-        for members in by_stage.values():
-            identities = {attempt.cell.name: identify(attempt, experiment) for attempt in members}
-            problems += _explain_refusal(members, identities)
-            tables.append(_split_by_release(members, identities, experiment))
-        by_environment.append(_form_groups(facts, tables))
-    if problems:
-        raise ResultsError("\n".join(problems))
-    by_environment.sort(key=_rank, reverse=True)
-    return tuple(chain.from_iterable(by_environment))
+    require_same_inputs([attempt for attempt in attempts if not attempt.is_reference], experiment)
+    ranked = sorted(attempts, key=rank)
+    by_origin = group_pairs(((get_facts(attempt), attempt.is_reference), attempt) for attempt in ranked)
+    groups = []
+    for (facts, _), members in by_origin.items():
+        by_stage = group_pairs((attempt.stage, attempt) for attempt in _sort_for_display(members))
+        tables = [_split_by_release(of_stage, experiment) for of_stage in by_stage.values()]
+        groups += _form_groups(facts, tables)
+    return tuple(groups)
 
 
-def _get_position(attempt: Attempt) -> tuple[object, ...]:
-    return get_sort_key(attempt.cell), attempt.stage
+def _sort_for_display(attempts: Iterable[Reading]) -> tuple[Reading, ...]:
+    return tuple(sorted(attempts, key=lambda attempt: (get_position(attempt), attempt.started_unix, attempt.number)))
 
 
 def _list_attempts(groups: Iterable[Group]) -> list[Reading]:
@@ -205,25 +228,9 @@ def _list_attempts(groups: Iterable[Group]) -> list[Reading]:
     return attempts
 
 
-def _explain_refusal(attempts: Sequence[Reading], identities: Mapping[str, Identity]) -> list[str]:
-    newest = max(attempts, key=lambda attempt: attempt.started)
-    problems = []
-    for attempt in attempts:
-        difference = compare(identities[attempt.cell.name], identities[newest.cell.name])
-        if difference.inputs:
-            names = ", ".join(difference.inputs)
-            problems.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {names}")
-    if not problems:
-        return []
-    message = f"stage {newest.stage}: results of different inputs cannot share a table"
-    advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
-    return [message, *problems, advice]
-
-
-def _split_by_release(
-    attempts: Sequence[Reading], identities: Mapping[str, Identity], experiment: Experiment
-) -> list[Comparison]:
+def _split_by_release(attempts: Sequence[Reading], experiment: Experiment) -> list[Comparison]:
     """Return the tables of one stage: the newest first, but those that missed a change last."""
+    identities = {attempt.cell.name: identify(attempt, experiment) for attempt in attempts}
     by_key: dict[tuple[str, Facts], list[Reading]] = {}
     for attempt in attempts:
         key = _get_table_key(identities[attempt.cell.name])
@@ -236,8 +243,7 @@ def _split_by_release(
         changes = tuple(dict.fromkeys(edited))
         own = {attempt.cell.name: identities[attempt.cell.name] for attempt in members}
         tables.append(Comparison(attempts=tuple(members), changes=changes, identities=own))
-    tables.sort(key=lambda table: _get_newest_start(table.attempts), reverse=True)
-    return sorted(tables, key=lambda table: bool(table.missed_changes))
+    return sorted(tables, key=lambda table: (bool(table.missed_changes), min(map(rank, table.attempts))))
 
 
 def _get_table_key(identity: Identity) -> tuple[str, Facts]:
@@ -254,30 +260,6 @@ def _form_groups(facts: Facts, stages: Sequence[Sequence[Comparison]]) -> list[G
     return groups
 
 
-def _rank(groups: Sequence[Group]) -> tuple[bool, int, str]:
-    is_current = False
-    for group in groups:
-        if any(not table.changes for table in group.comparisons.values()):
-            is_current = True
-    attempts = _list_attempts(groups)
-    versions = {attempt.cell.version for attempt in attempts}
-    return is_current, len(versions), _get_newest_start(attempts)
-
-
-def _get_newest_start(attempts: Iterable[Attempt]) -> str:
-    return max(attempt.started for attempt in attempts)
-
-
-def get_facts(attempt: Attempt) -> Facts:
-    """Return the environment facts that must match. A missing fact matches only a missing fact."""
-    return tuple(sorted(attempt.environment.must_agree.items()))
-
-
-def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
-    """Return the environment, cell and stage, in which an attempt replaces those of lower precedence."""
-    return get_facts(attempt), attempt.cell.name, attempt.stage
-
-
 def format_facts(facts: Mapping[str, str]) -> str:
     """Return a text that identifies an environment, such as ``engine=kvm provider=local``."""
     return " ".join(f"{name}={value}" for name, value in sorted(facts.items()))
@@ -287,14 +269,3 @@ def get_software(attempt: Attempt) -> dict[str, str]:
     """Return the recorded versions of the node's software."""
     shown = attempt.environment.shown
     return {name: version for name, version in shown.items() if name in NODE_SOFTWARE}
-
-
-def get_sort_key(cell: Cell) -> tuple[object, ...]:
-    """Return a key that sorts cells by version, then by feature gates."""
-    return Version.parse(cell.version), cell.changes, cell.distro
-
-
-def format_attempt(attempt: Attempt) -> str:
-    """Return a name such as ``upstream-v1.36.5 kernel attempt 2``."""
-    origin = f" of release {attempt.release}" if attempt.is_shipped else ""
-    return f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}{origin}"

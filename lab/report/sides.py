@@ -29,6 +29,7 @@ class EffectValue(NamedTuple):
 
     text: str
     good: bool | None
+    is_reference: bool = False
 
     def format(self) -> str:
         """Return the text after its sign."""
@@ -48,6 +49,8 @@ class CellResults:
     """The node's software and CPU model, by stage and name."""
     identities: Mapping[str, Identity] = field(default_factory=dict)
     """By stage."""
+    reference_stages: frozenset[str] = frozenset()
+    """The stages whose values came with the lab."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -58,6 +61,13 @@ class Side:
     cells: Sequence[CellResults]
     inputs: Mapping[str, str]
     is_published: bool = False
+    origins: Sequence[str] = ()
+    """Sentences that say who measured the values, when and where."""
+
+    @property
+    def is_reference(self) -> bool:
+        """Whether all values came with the lab."""
+        return not self.is_published and all(cell.reference_stages == cell.identities.keys() for cell in self.cells)
 
 
 def build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -> Side:
@@ -74,9 +84,12 @@ def build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) ->
             effects=_collect_effects(cell, findings),
             software=_collect_software(cell, attempts),
             identities=_collect_identities(cell, comparisons),
+            reference_stages=_collect_reference_stages(cell, comparisons),
         )
         measured.append(results)
-    return Side(name=name, cells=measured, inputs=inputs)
+    used = [finding for finding in findings if set(cells) & set(finding.group.cells)]
+    origins = dict.fromkeys(finding.describe_run() for finding in used)
+    return Side(name=name, cells=measured, inputs=inputs, origins=list(origins))
 
 
 def _list_comparisons(findings: Sequence[Finding]) -> list[Comparison]:
@@ -130,9 +143,11 @@ def _collect_points(cell: Cell, values: pd.DataFrame) -> CellResults:
 def _collect_effects(cell: Cell, findings: Sequence[Finding]) -> dict[str, EffectValue]:
     effects = {}
     for finding in findings:
+        if cell not in finding.group.cells:
+            continue
         for row in finding.effects([cell]):
             text, good = row.texts[0]
-            effects[row.label] = EffectValue(text, good)
+            effects[row.label] = EffectValue(text, good, finding.group.is_reference)
     return effects
 
 
@@ -151,6 +166,13 @@ def _collect_identities(cell: Cell, comparisons: Sequence[Comparison]) -> dict[s
         if cell.name in comparison.identities:
             identities[comparison.stage] = comparison.identities[cell.name]
     return identities
+
+
+def _collect_reference_stages(cell: Cell, comparisons: Sequence[Comparison]) -> frozenset[str]:
+    stages: set[str] = set()
+    for comparison in comparisons:
+        stages.update(attempt.stage for attempt in comparison.attempts if attempt.cell == cell and attempt.is_reference)
+    return frozenset(stages)
 
 
 def load_published(path: Path) -> Side:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import html
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from lab.core.markdown import bullets, escape, escape_controls, paragraph, protect, table
@@ -14,9 +14,10 @@ from lab.report.finding import PLACEHOLDER, SIGNS, Finding
 from lab.report.grids import Column, Grid, fits_page, split
 from lab.report.pivot import build_grids
 from lab.report.pods import build_pod_grids
-from lab.report.runs import describe_newest_run, sort_newest_first
-from lab.report.selection import Comparison, Selection, format_attempt, get_slot, get_software
-from lab.report.versions import explain_gates, name_cells, name_exactly
+from lab.report.runs import describe_origin
+from lab.report.selection import Comparison, Selection, get_software
+from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exactly
+from lab.results.choice import format_attempt, get_slot
 from lab.results.reading import Reading
 from lab.stages.common import admission
 from lab.stages.common.contract import Entry
@@ -38,18 +39,19 @@ MAX_EFFECT_COLUMNS = 4
 MAX_OPEN_CLAIMS = 10
 """More claims than these are collapsed, if a table of effects gives the overview."""
 OTHER_RESULTS = "Other results"
-NOT_COMPARABLE = "These results are from other kinds of nodes, so they share no table with those above."
+NOT_COMPARABLE = "Results from other kinds of nodes share no table with those above."
+NOT_OWN = "You did not measure the reference results. They leave out what you measured on the same kind of node."
 
 
 def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -> str:
     """Render the summary. ``notes`` is the content of ``notes.md``."""
     if not findings:
         return "# No results yet\n\nStart with `lab run --versions v1.36.5,v1.37.1`.\n"
-    first, *others = sort_newest_first(findings)
+    first, *others = findings
     # What an earlier release measured in the same environment is part of the answer.
-    superseded = [other for other in others if other.group.facts == first.group.facts]
+    superseded = [other for other in others if other.group.origin == first.group.origin]
     elsewhere = others[len(superseded) :]
-    origin = _render_sentences([first.describe_run(), *describe_newest_run(first, selection)])
+    origin = _render_sentences(describe_origin(first, selection))
     if elsewhere:
         origin += f" [{OTHER_RESULTS}](#other-results) follow at the end."
     title = first.heading or first.title()
@@ -66,7 +68,7 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
         blocks += ["## What to do", advice]
     blocks += _render_evidence(first, "##", with_charts=True)
     if elsewhere:
-        blocks += [f"## {OTHER_RESULTS}", NOT_COMPARABLE]
+        blocks += [f"## {OTHER_RESULTS}", introduce_other_results(first, elsewhere)]
     for other in elsewhere:
         blocks += _render_other(other, "###")
     if hidden := list_excluded(selection):
@@ -74,6 +76,16 @@ def render(findings: Sequence[Finding], selection: Selection, notes: str = "") -
     if rest := remove_advice(notes):
         blocks.append(_collapse("Notes", [rest]))
     return escape_controls(_join_blocks(blocks)) + "\n"
+
+
+def introduce_other_results(first: Finding, others: Sequence[Finding]) -> str:
+    """Say why some results are apart from the first ones."""
+    sentences = []
+    if any(other.group.facts != first.group.facts for other in others):
+        sentences.append(NOT_COMPARABLE)
+    if any(other.supplements_own_results for other in others):
+        sentences.append(NOT_OWN)
+    return " ".join(sentences)
 
 
 def list_charted_stages(finding: Finding) -> list[str]:
@@ -129,10 +141,13 @@ def _render_overview(finding: Finding) -> list[str]:
 
 
 def split_effect_cells(finding: Finding) -> tuple[list[Cell], list[Cell]]:
-    """Return the cells of the first table, and those with feature gate overrides if it has no room for them."""
+    """Return the cells of the first table, and those with feature gate overrides if it has no room for them.
+
+    The reference's columns follow the user's.
+    """
     if len(finding.group.cells) > MAX_EFFECT_COLUMNS and finding.plain_cells:
-        return finding.plain_cells, finding.gated_cells
-    return finding.ordered_cells, []
+        return finding.plain_cells + finding.reference_cells, finding.gated_cells
+    return finding.ordered_cells + finding.reference_cells, []
 
 
 def describe_further_effects(finding: Finding) -> str:
@@ -309,7 +324,7 @@ def _build_effects_grid(finding: Finding, cells: Sequence[Cell]) -> Grid:
         if label in texts:
             label += f" (row {len(texts) + 1})"
         texts[label] = [SIGNS[good] + text for text, good in row.texts]
-    return _build_overview_grid(cells, "What happens", texts)
+    return _build_overview_grid(cells, "What happens", texts, finding.name_column)
 
 
 def build_claims_grid(finding: Finding) -> Grid:
@@ -321,17 +336,19 @@ def build_claims_grid(finding: Finding) -> Grid:
         title = titles.get(claim, "no longer in CLAIM.md")
         name = f"{title} (`{claim}`)"
         texts[name] = [labels.get(cell.name, PLACEHOLDER) for cell in finding.ordered_cells]
-    return _build_overview_grid(finding.ordered_cells, "Claim", texts)
+    return _build_overview_grid(finding.ordered_cells, "Claim", texts, name_exactly)
 
 
-def _build_overview_grid(cells: Sequence[Cell], index: str, texts: Mapping[str, Sequence[str]]) -> Grid:
+def _build_overview_grid(
+    cells: Sequence[Cell], index: str, texts: Mapping[str, Sequence[str]], name_column: Callable[[Cell], str]
+) -> Grid:
     columns = []
     for position, cell in enumerate(cells):
         entries: dict[tuple[str, ...], Entry] = {}
         for name, row in texts.items():
             key = (name,)
             entries[key] = Entry(key, row[position])
-        columns.append(Column("", name_exactly(cell), entries))
+        columns.append(Column("", name_column(cell), entries))
     return Grid(index=(index,), keys=[(name,) for name in texts], columns=columns)
 
 
@@ -388,12 +405,23 @@ def _format_fact(value: str) -> str:
 def list_excluded(selection: Selection) -> list[str]:
     """List excluded attempts and the verdicts that a newer attempt changed, to expose retrying until a claim holds."""
     lines = [f"{reason}: {', '.join(names)}" for reason, names in selection.left_out.items()]
-    newest = {get_slot(attempt): attempt for attempt in selection.attempts}
+    chosen = {get_slot(attempt): attempt for attempt in selection.attempts}
     for attempt in selection.replaced:
-        changes = _list_changed_verdicts(attempt, newest[get_slot(attempt)])
-        description = "; ".join([format_attempt(attempt), *changes])
-        lines.append(f"replaced by a newer attempt: {description}")
+        name = format_attempt(attempt)
+        if attempt.is_reference:
+            name += f" {REFERENCE}"
+        successor = chosen.get(get_slot(attempt), attempt)
+        description = "; ".join([name, *_list_changed_verdicts(attempt, successor)])
+        lines.append(f"{_explain_replacement(attempt, successor)}: {description}")
     return lines
+
+
+def _explain_replacement(old: Reading, new: Reading) -> str:
+    if old is not new and old.measurement == new.measurement:
+        return "a copy of another attempt"
+    if old.is_reference and not new.is_reference:
+        return "replaced by your attempt"
+    return "replaced by a newer attempt"
 
 
 def _list_changed_verdicts(old: Reading, new: Reading) -> list[str]:

@@ -10,8 +10,8 @@ from lab.experiment import Experiment
 from lab.report import summary_check
 from lab.report.chart_files import update_charts
 from lab.report.finding import Finding
-from lab.report.runs import sort_newest_first
 from lab.report.selection import Selection
+from lab.report.versions import REFERENCE
 from lab.results.reading import Reading
 from lab.results.store import Store
 from lab.stages.steps import upgrade
@@ -19,7 +19,6 @@ from lab.stages.steps import upgrade
 
 def write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> None:
     """Write all reports to the results folder."""
-    findings = sort_newest_first(findings)
     if findings:
         update_charts(store.root, findings[0])
     if upgrades := format_upgrades(selection.attempts, experiment):
@@ -35,7 +34,8 @@ def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
         if attempt.stage != "steps":
             continue
         if table := upgrade.format_upgrade_table(attempt.observation, experiment.labels):
-            text += f"{table}From {attempt.cell.label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
+            label = f"{attempt.cell.label} {REFERENCE}" if attempt.is_reference else attempt.cell.label
+            text += f"{table}From {label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
     return text
 
 

@@ -19,7 +19,7 @@ _CELL_SEPARATOR = re.compile(r"(?<!\\)\|")
 _CLAIM_ID = re.compile(r"\(`([^`]+)`\)$")
 _FIRST_STAGE = re.compile(r"## Stage: .* \((?P<stage>[\w-]+)\)")
 _FIRST_ATTEMPT = re.compile(r"- (?P<cell>v\d[^:]*): attempt (?P<number>\d+) of \d+, run (?P<run>[^,]+),")
-_ATTEMPT_NAME = re.compile(r"\b\w+-v\d\S* [\w-]+ attempt \d+(?: of release \d+(?:\.\d+)+)?")
+_ATTEMPT_NAME = re.compile(r"\b\w+-v\d\S* [\w-]+ attempt \d+(?:-\w+| of release \d+(?:\.\d+)+)?")
 _CHANGED = re.compile(r"changed since \S+ was measured")
 
 

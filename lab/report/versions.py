@@ -8,6 +8,8 @@ from lab.core.formatting import group_pairs
 from lab.core.model import Cell, Gate
 from lab.rules.qos import FIX_GATE
 
+REFERENCE = "(reference)"
+"""Follows a version or a value that came with the lab, where it stands beside those of the user."""
 COMPONENTS = {
     "apiserver": "API server",
     "kubelet": "kubelet",

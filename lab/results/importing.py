@@ -1,46 +1,84 @@
-"""Import the attempts that another machine has stored."""
+"""Import the attempts that another machine has stored. Planning changes nothing, so a caller can still refuse."""
 
 from __future__ import annotations
 
-from pathlib import Path
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
 
 from lab.claims import history
 from lab.results.migration import PriorClaims, find_prior_claims, store_prior_claims
-from lab.results.shipped import came_with_the_lab
-from lab.results.store import Attempt, Store
+from lab.results.store import QUICK_RUN, Attempt, Store
 
 
-def import_results(folder: Path, store: Store, claims: history.ClaimFile, run_id: str = "") -> int:
-    """Import attempts from another machine, skipping duplicates; return the number of attempts in the folder.
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Offer:
+    """An attempt of another folder, with the validity that it has here. It ``is_new`` unless the store has it."""
+
+    attempt: Attempt
+    prior: PriorClaims
+    is_new: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Tally:
+    """What becomes of some offers. Each is counted once; ``uncountable`` has their numbers by reason."""
+
+    added: int
+    duplicates: int
+    uncountable: Counter[str]
+
+
+def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: history.ClaimFile) -> list[Offer]:
+    """Decide which attempts are new beside the ``known`` ones, and which are valid.
 
     An attempt is valid only if the local claims are committed and all of them predate it. One that was invalid
-    when it was first imported is imported again once it is valid.
+    when it was first imported is new again once it is valid.
     """
-    count = 0
-    for quick in (False, True):
-        known = store.attempts(quick=quick)
-        for attempt in Store(folder).attempts(quick=quick):
-            count += 1
-            prior = find_prior_claims(attempt, claims)
-            reasons = _list_uncountable_reasons(attempt, claims, prior)
-            copies = [other for other in known if _is_copy(other, attempt)]
-            is_valid = not (quick or reasons or attempt.environment.invalid_reasons)
-            has_valid_copy = any(copy.countable for copy in copies)
-            if not copies or (is_valid and not has_valid_copy):
-                is_shipped = came_with_the_lab(attempt)
-                adopted = store.adopt(attempt, reasons, run_id or attempt.run_id, is_copy_of_shipped=is_shipped)
-                store_prior_claims(adopted, prior)
-    return count
+    seen = {attempt.measurement for attempt in known}
+    valid = {attempt.measurement for attempt in known if attempt.countable}
+    offers = []
+    for original in attempts:
+        prior = find_prior_claims(original, claims)
+        attempt = _validate(original, claims, prior)
+        is_new = attempt.measurement not in (valid if attempt.countable else seen)
+        offers.append(Offer(attempt=attempt, prior=prior, is_new=is_new))
+        seen.add(attempt.measurement)
+        if attempt.countable:
+            valid.add(attempt.measurement)
+    return offers
 
 
-def _list_uncountable_reasons(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> list[str]:
+def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> None:
+    """Store the new attempts, as part of ``run_id`` if that is given."""
+    for offer in offers:
+        if offer.is_new:
+            adopted = store.adopt(offer.attempt, run_id or offer.attempt.run_id)
+            store_prior_claims(adopted, offer.prior)
+
+
+def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
+    """Count the offers. A copy of a ``known`` attempt that counts is a duplicate, whatever the claims are now."""
+    valid = {attempt.measurement for attempt in known if attempt.countable}
+    added = 0
+    duplicates = 0
+    uncountable: Counter[str] = Counter()
+    for offer in offers:
+        attempt = offer.attempt
+        if not attempt.countable and attempt.measurement not in valid:
+            uncountable["; ".join(attempt.uncountable_reasons) or QUICK_RUN] += 1
+        elif offer.is_new:
+            added += 1
+        else:
+            duplicates += 1
+    return Tally(added=added, duplicates=duplicates, uncountable=uncountable)
+
+
+def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
     later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
     reasons = []
     for claim in claims.claims:
         if claim.digest in later:
             reasons.append(f"claim {claim.id} is not known to predate the measurement in this form")
-    return [*reasons, *claims.uncountable_reasons]
-
-
-def _is_copy(attempt: Attempt, other: Attempt) -> bool:
-    return attempt.cell == other.cell and attempt.stage == other.stage and attempt.started == other.started
+    reasons += [*claims.uncountable_reasons, *attempt.environment.invalid_reasons]
+    return replace(attempt, countable=not (attempt.quick or reasons), uncountable_reasons=tuple(reasons))

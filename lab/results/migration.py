@@ -15,6 +15,7 @@ from pathlib import Path
 from lab.claims import history
 from lab.core.files import write_atomically
 from lab.core.model import ResultsError
+from lab.results import reference
 from lab.results.store import SUMS, Attempt, format_json, hash_file
 
 CLAIMS_FILE = "claims.json"
@@ -84,8 +85,8 @@ def migrate(attempts: Iterable[Attempt], file: history.ClaimFile, *, store_assum
 
 
 def store_prior_claims(attempt: Attempt, prior: PriorClaims) -> None:
-    """Write the attempt's entry in the sidecar, unless it needs none or nothing is known."""
-    if attempt.claim_digests is not None or prior is _UNDETERMINED:
+    """Write the attempt's entry in the sidecar, unless it needs none, nothing is known, or it is not ours to write."""
+    if attempt.claim_digests is not None or prior is _UNDETERMINED or reference.is_in_folder(attempt.path):
         return
     path = attempt.path.with_name(CLAIMS_FILE)
     entries = _read_sidecar(path)

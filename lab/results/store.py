@@ -2,13 +2,13 @@
 
 ::
 
-    results/<cell>/<stage>/<NNNN>/   raw/*  stamp.json  SHA256SUMS
-    results/<cell>/<stage>/<NNNN>-<release>/   the same, if a release of the lab ships it
+    results/<cell>/<stage>/<NNNN>-<token>/   raw/*  stamp.json  SHA256SUMS
     results/<cell>/<stage>/claims.json   for formats 1 and 2, see :mod:`lab.results.migration`
     results/_runs/<run>/*.json       the duration of each phase, per cell
     results/_smoke/...               the same for quick runs, which no summary includes
+    results/_reference/...           the same for what comes with the lab, see :mod:`lab.results.reference`
 
-A run never writes the second form, so `git pull` cannot bring a path that a user's attempt has.
+The token is random, so no two people write the same path. Up to 0.8.0, the name was only the number.
 
 Only raw output is stored; values and verdicts are computed on every read. An attempt consists of the files listed in
 ``SHA256SUMS``. Format 1 also has ``observation.json`` and ``verdict.json``; format 3 adds the claim digests.
@@ -22,7 +22,7 @@ import re
 import secrets
 import shutil
 import tempfile
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -32,10 +32,13 @@ from typing import Any, Self
 from lab import __version__
 from lab.core.files import name_failure, write_atomically
 from lab.core.model import JSON, Cell, Environment, ResultsError, Stamp, mask_secrets
+from lab.results import reference
 
 FORMAT = 3
 """The format version of new attempts. Older formats remain readable."""
 SUMS = "SHA256SUMS"
+QUICK_RUN = "a quick run"
+"""Why the attempts of such a run do not count."""
 PROBE_BYTES = 1 << 16
 _OUTPUT_SUFFIXES = (".json", ".jsonl", ".log", ".txt")
 RAW_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9._,=+@-]*")
@@ -60,8 +63,8 @@ class Attempt:
     extra: JSON
     release: str = ""
     """The version of the lab that measured it."""
-    is_copy_of_shipped: bool = False
-    """Whether it was imported from the attempts that came with another installation."""
+    is_reference: bool = False
+    """Whether it came with the lab, and is therefore not the user's."""
     claim_digests: frozenset[str] | None = None
     """The claims that existed when it started; None in formats 1 and 2."""
     files: tuple[str, ...] = ()
@@ -71,19 +74,18 @@ class Attempt:
 
     @property
     def place(self) -> str:
-        """The display name: ``cell/stage/number``, followed by the release if that ships it."""
-        suffix = f"-{self.release}" if self.is_shipped else ""
-        return f"{self.cell.name}/{self.stage}/{self.number:04d}{suffix}"
+        """The display name: ``cell/stage/folder``."""
+        return f"{self.cell.name}/{self.stage}/{self.path.name}"
 
     @property
-    def is_shipped(self) -> bool:
-        """Whether it came with a release of the lab."""
-        return self.path.name == f"{self.number:04d}-{self.release}"
+    def location(self) -> str:
+        """The path of its folder, relative to the results."""
+        return f"{reference.FOLDER}/{self.place}" if reference.is_in_folder(self.path) else self.place
 
     @property
-    def precedence(self) -> tuple[bool, str]:
-        """A key that is highest for the attempt to use. An upgrade does not replace what the user has measured."""
-        return not (self.is_shipped or self.is_copy_of_shipped), self.started
+    def measurement(self) -> tuple[Cell, str, str]:
+        """What an attempt has in common with its copies, and with no other attempt."""
+        return self.cell, self.stage, self.started
 
     @property
     def started_unix(self) -> float:
@@ -117,11 +119,11 @@ class Store:
         started: str = "",
         scratch: Path | None = None,
         release: str = __version__,
-        is_copy_of_shipped: bool = False,
+        is_reference: bool = False,
     ) -> AttemptWriter:
         """Start an attempt. With ``scratch``, its raw output stays below that folder until it is sealed."""
         folder = self._get_folder(quick) / cell.name / stage
-        reasons = [*uncountable, *environment.invalid_reasons]
+        reasons = list(dict.fromkeys([*uncountable, *environment.invalid_reasons]))
         record: JSON = {
             "format": FORMAT,
             "lab": release,
@@ -138,31 +140,50 @@ class Store:
             "uncountable_reasons": reasons,
             "claim_digests": None if claim_digests is None else sorted(claim_digests),
         }
-        if is_copy_of_shipped:
-            record["copy_of_shipped"] = True
+        if is_reference:
+            record[reference.IMPORTED] = True
         return AttemptWriter(folder, record, scratch)
 
-    def attempts(self, *, quick: bool = False, cell: Cell | None = None, stage: str | None = None) -> list[Attempt]:
-        """Load the sealed attempts, sorted by cell, stage and number. Raise ResultsError if one is corrupt."""
+    def attempts(
+        self,
+        *,
+        quick: bool = False,
+        cell: Cell | None = None,
+        stage: str | None = None,
+        on_damaged_reference: Callable[[ResultsError], None] = lambda error: None,
+    ) -> list[Attempt]:
+        """Load the sealed attempts by cell, stage and number, those in the reference's folder last.
+
+        Raise ResultsError if one is corrupt, unless it lies in that folder. A run does not depend on the reference.
+        """
         folders = [folder for folder in self._list_numbered(quick) if not _is_remnant(folder)]
         if stage is not None:
             folders = [folder for folder in folders if folder.parent.name == stage]
         if cell is not None:
             folders = [folder for folder in folders if folder.parent.parent.name == cell.name]
-        return [_load(folder) for folder in folders]
+        attempts = []
+        for folder in folders:
+            try:
+                attempts.append(_load(folder))
+            except ResultsError as error:
+                if not reference.is_in_folder(folder):
+                    raise
+                on_damaged_reference(error)
+        return attempts
 
     def list_remnants(self) -> list[Path]:
         """Return the folders that have the name of an attempt, but none of its files."""
         return [folder for folder in self._list_numbered(quick=False) if _is_remnant(folder)]
 
     def _list_numbered(self, quick: bool) -> list[Path]:
-        paths = self._get_folder(quick).glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*")
-        return sorted(path for path in paths if path.is_dir())
+        root = self._get_folder(quick)
+        paths = []
+        for folder in (root, root / reference.FOLDER):
+            paths += sorted(folder.glob("[!_.]*/[!.]*/[0-9][0-9][0-9][0-9]*"))
+        return [path for path in paths if path.is_dir()]
 
-    def adopt(
-        self, attempt: Attempt, uncountable: Sequence[str], run_id: str, *, is_copy_of_shipped: bool = False
-    ) -> Attempt:
-        """Store an attempt of another results folder under the next free number here."""
+    def adopt(self, attempt: Attempt, run_id: str) -> Attempt:
+        """Store an attempt of another results folder under a new name here."""
         writer = self.begin(
             cell=attempt.cell,
             stage=attempt.stage,
@@ -171,11 +192,11 @@ class Store:
             run_id=run_id,
             quick=attempt.quick,
             claim_digests=attempt.claim_digests,
-            uncountable=uncountable,
+            uncountable=attempt.uncountable_reasons,
             extra=attempt.extra,
             started=attempt.started,
             release=attempt.release,
-            is_copy_of_shipped=is_copy_of_shipped,
+            is_reference=attempt.is_reference,
         )
         with writer:
             for name, text in attempt.raw().items():
@@ -231,6 +252,7 @@ class AttemptWriter:
         self._folder = folder
         self._record = record
         self._raw_files: list[str] = []
+        self._token = token
         self._partial = folder / f".{token}.partial"
         if scratch:
             self.path = scratch / f"{record['run']}.{folder.name}.{token}"
@@ -259,21 +281,18 @@ class AttemptWriter:
         return f"raw/{name}" in self._raw_files
 
     def seal(self) -> Attempt:
-        """Complete the attempt and store it under the next free number."""
+        """Complete the attempt and store it under the next number and its token."""
         with name_failure(self._folder):
             if self.path != self._partial:
                 # The scratch folder can be on another file system, and only a rename is atomic.
                 (self._partial / "raw").mkdir(parents=True)
                 for name in self._raw_files:
                     shutil.copyfile(self.path / name, self._partial / name)
-            sealed = None
-            while sealed is None:
-                sealed = self._take_next_number()
+            sealed = self._move_into_place()
         shutil.rmtree(self.path, ignore_errors=True)
         return _load(sealed)
 
-    def _take_next_number(self) -> Path | None:
-        """Move the attempt to its final folder; None if a concurrent run took that number first."""
+    def _move_into_place(self) -> Path:
         starts = [path.name.partition("-")[0] for path in self._folder.iterdir()]
         taken = [int(start) for start in starts if start.isdecimal()]
         number = max(taken, default=0) + 1
@@ -282,13 +301,7 @@ class AttemptWriter:
         names = sorted(["stamp.json", *self._raw_files])
         sums = [f"{hash_file(self._partial / name)}  {name}\n" for name in names]
         (self._partial / SUMS).write_text("".join(sums))
-        target = self._folder / f"{number:04d}"
-        try:
-            return self._partial.rename(target)
-        except OSError:
-            if target.exists():
-                return None
-            raise
+        return self._partial.rename(self._folder / f"{number:04d}-{self._token}")
 
 
 def now() -> str:
@@ -361,7 +374,7 @@ def _load(path: Path) -> Attempt:
             extra=record["extra"],
             quick=record["smoke"],
             release=record.get("lab", ""),
-            is_copy_of_shipped=record.get("copy_of_shipped", False),
+            is_reference=reference.is_reference(path, record),
             claim_digests=None if digests is None else frozenset(digests),
             files=files,
             stray_files=stray_files,

@@ -14,7 +14,8 @@ from typing import Any
 from filelock import FileLock
 
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
-from lab.results.importing import import_results
+from lab.results.importing import plan_import, store_offers
+from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import select_pending
@@ -69,7 +70,10 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
     results, left_behind = task.result()
     with tempfile.TemporaryDirectory() as folder:
         _unpack(results, Path(folder))
-        import_results(Path(folder), lab.store, lab.claims, plan.run_id)
+        quick = plan.options.quick
+        received = Store(Path(folder)).attempts(quick=quick)
+        offers = plan_import(received, lab.store.attempts(quick=quick), lab.claims)
+        store_offers(offers, lab.store, plan.run_id)
     lab.log(f"{cell.label}: results received")
     if left_behind:
         lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")

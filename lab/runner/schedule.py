@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 
 from lab.core.model import Cell
 from lab.nodes.preflight import CONTROL_PLANE_MIB
+from lab.results.choice import choose
 from lab.results.identity import revisions
 from lab.results.identity.compare import Difference, compare
 from lab.results.identity.stored import identify
@@ -22,28 +23,28 @@ LOWEST_LIMIT = 3
 """The droplet limit that is assumed if the token may not read the account."""
 
 
-def compare_newest(
-    attempts: Iterable[Attempt], cell: Cell, stage: Stage, plan: Plan, lab: Lab
-) -> list[tuple[Attempt, Difference]]:
-    """Compare a planned attempt with the newest valid attempt of every cell in the same environment."""
-    valid = [attempt for attempt in attempts if attempt.countable and attempt.cell.distro == cell.distro]
-    if not valid:
+def compare_chosen(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> list[tuple[Attempt, Difference]]:
+    """Compare a planned attempt with the one that the summary shows for every cell in the same environment."""
+    chosen = choose(lab.store.attempts(stage=stage.name), lab.experiment).chosen
+    same_distro = [attempt for attempt in chosen if attempt.cell.distro == cell.distro]
+    if not same_distro:
         return []
     planned = lab.identify_plan(stage, cell, plan.options)
-    newest = {}
-    for attempt in sorted(valid, key=lambda attempt: (attempt.precedence, attempt.number)):
+    by_cell: dict[Cell, tuple[Attempt, Difference]] = {}
+    for attempt in same_distro:
         difference = compare(identify(attempt, lab.experiment), planned)
         if not difference.environment:
-            newest[attempt.cell.name] = attempt, difference
-    return list(newest.values())
+            by_cell.setdefault(attempt.cell, (attempt, difference))
+    return list(by_cell.values())
 
 
 def find_reusable_attempt(cell: Cell, stage: Stage, plan: Plan, lab: Lab) -> Attempt | None:
-    """With ``--missing``, return the newest valid attempt on such a node, if it is current and complete."""
+    """With ``--missing``, return the chosen attempt on such a node, if it is current and complete."""
     if not plan.only_missing:
         return None
-    stored = lab.store.attempts(cell=cell, stage=stage.name)
-    for attempt, difference in compare_newest(stored, cell, stage, plan, lab):
+    for attempt, difference in compare_chosen(cell, stage, plan, lab):
+        if attempt.cell.name != cell.name:
+            continue
         if difference.release and not plan.reuses_other_releases:
             continue
         if difference.inputs or difference.supplied:

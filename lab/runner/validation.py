@@ -16,7 +16,7 @@ from lab.nodes.digitalocean.provider import DropletProvider
 from lab.runner import claim_check
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import compare_newest
+from lab.runner.schedule import compare_chosen
 from lab.stages import by_name
 from lab.stages.common import inside
 from lab.stages.common.contract import Setup
@@ -132,20 +132,19 @@ def list_warnings(plan: Plan, lab: Lab) -> list[str]:
 
 
 def explain_conflicts(plan: Plan, lab: Lab) -> list[str]:
-    """Return a warning for every stage whose new attempts the summary would refuse to show next to stored ones."""
+    """Return a warning for every stage whose new attempts the summary would refuse to show next to earlier ones."""
     if not plan.cells or plan.options.quick:
         return []
     warnings = []
     for stage in plan.stages:
         try:
-            stored = [attempt for attempt in lab.store.attempts(stage=stage.name) if attempt.cell not in plan.cells]
+            chosen = compare_chosen(plan.cells[0], stage, plan, lab)
         except ResultsError as error:
             return [f"the summary will refuse the results with exit code 4: {error}"]
-        newest = compare_newest(stored, plan.cells[0], stage, plan, lab)
         cells = []
         inputs: set[str] = set()
-        for attempt, difference in newest:
-            if difference.inputs:
+        for attempt, difference in chosen:
+            if difference.inputs and not attempt.is_reference and attempt.cell not in plan.cells:
                 cells.append(attempt.cell.label)
                 inputs.update(difference.inputs)
         if cells:

@@ -55,7 +55,7 @@ def test_judge_reads_all_attempts_and_verify_writes_nothing(experiment, node, ca
     assert main(["judge"]) == EXIT_OK
     assert summary.exists()
 
-    text = next(experiment.folder.glob("results/upstream-*/class/0001/raw/pods.json"))
+    text = next(experiment.folder.glob("results/upstream-*/class/0001-*/raw/pods.json"))
     text.write_text(text.read_text().replace("Burstable", "Guaranteed"))
     capfd.readouterr()
     assert main(["verify"]) == EXIT_RESULTS
@@ -90,11 +90,11 @@ def test_outside_git_verdicts_stay_and_an_edited_claim_is_unknown(experiment, no
 
 def test_a_stray_file_is_named_once(experiment, node, capfd):
     assert main(RUN) == EXIT_OK
-    (next(experiment.folder.glob("results/upstream-*/class/0001")) / ".DS_Store").touch()
+    (next(experiment.folder.glob("results/upstream-*/class/0001-*")) / ".DS_Store").touch()
     for argv in (["summary", "--check"], ["summary"], ["judge"]):
         capfd.readouterr()
         assert main(argv) == EXIT_OK
-        assert capfd.readouterr().err.count("0001/.DS_Store") == 1
+        assert capfd.readouterr().err.count("/.DS_Store") == 1
 
 
 def test_the_heading_of_the_claims_is_the_title_of_the_summary(experiment, node):

@@ -45,7 +45,7 @@ def test_reused_and_missing_results_are_named(experiment, node, capfd):
     assert main([*RUN, "--versions", "v1.37.2", "--missing"]) == EXIT_NODE
     out = capfd.readouterr().out
     assert "Not measured on v1.37.2: class." in out
-    assert "from earlier runs" in out
+    assert "reused 1 result of earlier runs" in out
 
 
 @pytest.mark.parametrize("flags", [[], ["--quiet"], ["--json"]], ids=str)

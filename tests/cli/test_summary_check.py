@@ -2,6 +2,7 @@
 
 import re
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -59,14 +60,14 @@ def test_the_same_results_pass(folder):
 @pytest.mark.parametrize("reasons", [[], ["CLAIM.md was not committed"]])
 def test_an_added_attempt_fails(folder, reasons):
     store = Store(folder / "results")
-    store.adopt(store.attempts()[0], reasons, "another-run")
+    store.adopt(replace(store.attempts()[0], uncountable_reasons=reasons), "another-run")
     assert check(folder) == EXIT_FALSIFIED
 
 
 def test_a_replaced_attempt_fails(folder, tmp_path):
     store = Store(folder / "results")
     attempt = store.attempts()[0]
-    other = Store(tmp_path / "other").adopt(attempt, [], "another-run")
+    other = Store(tmp_path / "other").adopt(attempt, "another-run")
     shutil.rmtree(attempt.path)
     shutil.move(other.path, attempt.path)
     assert check(folder) == EXIT_FALSIFIED
@@ -127,5 +128,5 @@ def test_the_check_names_what_differs(tmp_path, capfd, release):
     edit(folder / "CLAIM.md", "== 4", "== 5")
     assert "the verdict of four-workers on v1.37.1 differs: it was HELD and is UNKNOWN" in read_answer()
     store = Store(folder / "results")
-    store.adopt(store.attempts()[0], [], "another-run")
+    store.adopt(store.attempts()[0], "another-run")
     assert "attempt 2 of steps on v1.37.1 was added" in read_answer()

@@ -299,7 +299,8 @@ def test_a_pod_is_the_same_in_yaml_in_json_and_in_a_list(drawn, kind, as_json):
         assert yaml.safe_load(Experiment.load(Path(folder)).render("drawn")) == expected
 
 
-STORED = sorted(ROOT.glob("experiments/*/results/*/*/*/stamp.json")) + sorted(ROOT.glob("results/*/*/*/stamp.json"))
+STORED = sorted(ROOT.glob("experiments/*/results/_reference/*/*/*/stamp.json"))
+STORED += sorted(ROOT.glob("results/_reference/*/*/*/stamp.json"))
 
 
 def _has_retired_rows(attempt):
@@ -307,14 +308,14 @@ def _has_retired_rows(attempt):
     return any("api-token" in admission.effects for admission in admissions.values())
 
 
-@pytest.mark.parametrize("folder", sorted({path.parents[4] for path in STORED}), ids=lambda folder: folder.name)
+@pytest.mark.parametrize("folder", sorted({path.parents[5] for path in STORED}), ids=lambda folder: folder.name)
 def test_stored_results_have_the_current_stamps(folder):
     """The bundled ones must share a table with new attempts. Others may be results of earlier releases."""
     experiment = Experiment.load(folder)
-    newest = {path.parents[1]: path for path in STORED if path.parents[4] == folder}
+    newest = {path.parents[1]: path for path in STORED if path.parents[5] == folder}
     for path in newest.values():
         stored = json.loads(path.read_text())
-        run_folder = folder / "results" / "_runs" / stored["run"]
+        run_folder = folder / "results/_reference/_runs" / stored["run"]
         run_file = next(run_folder.glob("*.json"))
         options = json.loads(run_file.read_text())["options"]
         effective = experiment

@@ -85,7 +85,7 @@ def test_a_field_that_resembles_no_other_gets_no_suggestion():
 @pytest.mark.parametrize("version", KNOWN["upstream"])
 def test_the_list_has_every_field_that_a_real_kubelet_reported(version):
     minor = Cell(distro="upstream", version=version).minor
-    path = min(ROOT.glob(f"results/upstream-v1.{minor}.*/class/*/raw/configz.json"))
+    path = min(ROOT.glob(f"results/_reference/upstream-v1.{minor}.*/class/*/raw/configz.json"))
     assert minor <= LAST_LISTED_MINOR
     assert find_unlisted_fields(json.loads(path.read_text())["kubeletconfig"], minor) == []
 

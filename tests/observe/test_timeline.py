@@ -19,8 +19,8 @@ FOLDERS = {
     "timeline": "tests/captures/timeline",
     "steps": "tests/captures/steps",
     "resize": "tests/captures/resize/raw",
-    "oom": "experiments/one-process-too-many/results/upstream-v1.37.1/steps/0001/raw",
-    "pressure": "experiments/pressure/results/upstream-v1.37.1/steps/0001/raw",
+    "oom": "experiments/one-process-too-many/results/_reference/upstream-v1.37.1/steps/0001/raw",
+    "pressure": "experiments/pressure/results/_reference/upstream-v1.37.1/steps/0001/raw",
 }
 
 

@@ -44,7 +44,7 @@ def test_an_imported_attempt_keeps_the_rules_of_its_release(tmp_path):
     before = read_verdicts(folder)
     [attempt] = Store((folder / "results").rename(tmp_path / "other")).attempts()
 
-    Store(folder / "results").adopt(attempt, [], attempt.run_id)
+    Store(folder / "results").adopt(attempt, attempt.run_id)
 
     assert read_verdicts(folder) == before
 

@@ -15,9 +15,9 @@ from lab.results.store import Store
 from tests import bundled_results
 from tests.conftest import ROOT
 
-PREVIOUS = "784077fe"
+EARLIER = ("784077fe", "a5d59e55")
 RUN = "20261227T000000Z-0000"
-"""Between the runs that the two releases ship."""
+"""Between the runs that these two releases ship."""
 ENVIRONMENT = {
     "PATH": os.environ["PATH"],
     "GIT_CONFIG_NOSYSTEM": "1",
@@ -42,15 +42,17 @@ def run_shell(script, folder):
     return result.stdout
 
 
-@pytest.fixture
-def clone(tmp_path):
-    """A clone of the previous release. Its origin has the last commit that measured the bundled experiment."""
-    argv = ["git", "cat-file", "-e", PREVIOUS]
+@pytest.fixture(params=EARLIER)
+def clone(tmp_path, request):
+    """A clone of an earlier release. Its origin has the last commit that changed the reference."""
+    release_before = request.param
+    argv = ["git", "cat-file", "-e", release_before]
     if subprocess.run(argv, cwd=ROOT, env=ENVIRONMENT, capture_output=True).returncode:
         pytest.skip("needs the Git history")
-    release = run_shell("git log -1 --format=%H -- tests/bundled_results.py", ROOT).strip()
+    release = run_shell("git log -1 --format=%H -- results/_reference", ROOT).strip()
     run_shell(f"git clone -q --bare --shared '{ROOT}' origin && git -C origin branch -f release {release}", tmp_path)
-    run_shell(f"git clone -q --shared -n -b release origin clone && git -C clone reset -q --hard {PREVIOUS}", tmp_path)
+    run_shell("git clone -q --shared -n -b release origin clone", tmp_path)
+    run_shell(f"git -C clone reset -q --hard {release_before}", tmp_path)
     return tmp_path / "clone"
 
 
@@ -58,7 +60,10 @@ def store_full_run(clone):
     """Write what a run of two versions writes, from copies of the bundled attempts."""
     store = Store(clone / "results")
     attempts = [attempt for attempt in store.attempts() if attempt.cell.label in ("v1.34.12", "v1.37.1")]
-    copies = [store.adopt(replace(attempt, started="2026-12-27T00:00:00+00:00"), [], RUN) for attempt in attempts]
+    copies = []
+    for attempt in attempts:
+        copy = store.adopt(replace(attempt, started="2026-12-27T00:00:00+00:00", is_reference=False), RUN)
+        copies.append(replace(copy, path=copy.path.rename(copy.path.with_name(f"{copy.number:04d}"))))
     chart = clone / "results/cpu.svg"
     chart.write_text("".join(f"{line} \n" for line in chart.read_text().splitlines()))
     return copies
@@ -77,7 +82,7 @@ def read_with_its_own_release(clone):
 
 
 def select_own(verdicts):
-    own = [verdict for verdict in verdicts if verdict["run"] == RUN]
+    own = [verdict for verdict in verdicts if verdict["run"] == RUN and not verdict.get("reference")]
     return sorted((verdict["cell"], verdict["claim"], verdict["outcome"]) for verdict in own)
 
 
@@ -92,7 +97,8 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     own = store_full_run(clone)
     before = select_own(read_with_its_own_release(clone))
     run_shell(use, clone)
-    (clone / "results/upstream-v1.36.5/cpu/0002/.DS_Store").touch()
+    removed = max(clone.glob("results/upstream-v1.36.5/cpu/0*"))
+    (removed / ".DS_Store").touch()
 
     upgrade(clone)
 
@@ -101,7 +107,7 @@ def test_the_documented_steps_keep_a_run(clone, use, capfd):
     stored = {attempt.place for attempt in Store(clone / "results").attempts()}
     assert stored == {attempt.place for attempt in [*own, *bundled_results.list_attempts()]}
     assert main(["summary", "--check", str(clone)]) == 0
-    assert "cpu/0002: it has none of the files of an attempt" in " ".join(capfd.readouterr().err.split())
+    assert f"cpu/{removed.name}: it has none of the files of an attempt" in " ".join(capfd.readouterr().err.split())
 
 
 def test_what_came_with_an_old_clone_does_not_replace_the_new_results(clone, tmp_path, capfd):

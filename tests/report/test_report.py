@@ -131,12 +131,13 @@ def test_incomparable_attempts_cannot_share_a_table(other):
         Comparison(attempts=attempts, identities=identities)
 
 
-def test_junit_and_export_order_environments_by_their_number_of_versions_and_then_by_age():
+def test_environments_are_ordered_by_age_and_the_reference_comes_last():
     droplet = Environment(must_agree={"provider": "digitalocean"})
     local = [attempt(BEFORE, "class"), attempt(AFTER, "class")]
     newer = attempt(BEFORE, "class", environment=droplet, number=2, started="2026-12-18T10:00:00+00:00")
-    assert [group.facts["provider"] for group in select([newer, *local]).groups] == ["local", "digitalocean"]
-    assert [group.facts["provider"] for group in select([newer, local[0]]).groups] == ["digitalocean", "local"]
+    assert [group.facts["provider"] for group in select([newer, *local]).groups] == ["digitalocean", "local"]
+    shipped = dataclasses.replace(newer, is_reference=True)
+    assert [group.facts["provider"] for group in select([shipped, *local]).groups] == ["local", "digitalocean"]
 
 
 def test_excluded_attempts_are_listed_but_in_no_table():
@@ -366,12 +367,12 @@ def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected)
 
 def test_a_diff_starts_with_a_summary_of_effects():
     findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
-    sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in ("1.34", AFTER)]
+    sides = diff.load_sides(("1.34", AFTER), Path("results"), lambda folder: findings)
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
     assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
-        diff.load_side("1.33", Path("results"), lambda folder: findings)
+        diff.load_sides(["1.33"], Path("results"), lambda folder: findings)
 
 
 def test_published_numbers_refer_to_measured_quantities():
@@ -496,7 +497,7 @@ def test_repetitions_are_distinguished_in_the_table_of_values():
 def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
     sides = [
-        diff.load_side("1.34", tmp_path, lambda _, reading=reading: [build_finding(reading)])
+        diff.load_sides(["1.34"], tmp_path, lambda _, reading=reading: [build_finding(reading)])[0]
         for reading in (alone, shared)
     ]
 
@@ -505,7 +506,7 @@ def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
 
 def test_a_diff_lists_every_changed_setting():
     findings = [build_finding(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
-    sides = [diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER)]
+    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
     rows = diff.compare(*sides).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
@@ -517,7 +518,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     assert "timed out" in summary.render([finding], selection)
     assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
-    assert diff.load_side(BEFORE, Path("results"), lambda _: [finding]).cells[0].points == {}
+    assert diff.load_sides([BEFORE], Path("results"), lambda _: [finding])[0].cells[0].points == {}
 
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
@@ -563,7 +564,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
     assert len(findings[0].group.cells) == 2
     for report in (summary, page):
         assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
-    sides = [diff.load_side(name, Path("results"), lambda _: findings) for name in (BEFORE, AFTER)]
+    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
     expected = ["runc (1.3.6 / 1.4.0)"] if differs else []
     assert diff.compare(*sides).inputs() == expected
 
@@ -615,7 +616,7 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     claim = ONE_CLAIM.replace("is BestEffort", f"is BestEffort\neffect: {{label: value, show: {show}}}", 1)
     readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
     findings = [build_finding(*readings, text=claim)]
-    sides = [diff.load_side(name, Path("results"), lambda folder: findings) for name in (BEFORE, AFTER)]
+    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda folder: findings)
     for markdown in (summary.render(findings, select(readings)), diff.render(diff.compare(*sides), LABELS)):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)

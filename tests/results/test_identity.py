@@ -12,7 +12,8 @@ import pytest
 from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
-from lab.report.selection import format_attempt, select
+from lab.report.selection import select
+from lab.results.choice import format_attempt
 from lab.results.identity.compare import Difference, compare, identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION, SOURCES
 from lab.results.identity.stored import identify, list_changes
@@ -20,7 +21,7 @@ from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
-from lab.runner.schedule import compare_newest, select_pending
+from lab.runner.schedule import compare_chosen, select_pending
 from lab.stages import by_name
 from lab.stages.common.contract import Options
 from lab.stages.steps.upgrade import add_upgrade_steps
@@ -116,7 +117,7 @@ def test_flags_are_inputs_of_the_stages_that_use_them(make_lab, stage, options, 
     lab = make_lab()
     attempt = measure(lab, stage=stage)
 
-    assert compare_newest([attempt], NEW, stage, make_plan(stage, options), lab) == [(attempt, expected)]
+    assert compare_chosen(NEW, stage, make_plan(stage, options), lab) == [(attempt, expected)]
     assert list_changes(attempt, lab.experiment) == ()
 
 

@@ -15,6 +15,7 @@ from lab.claims.reads import list_reads
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
 from lab.results.reading import read
+from lab.results.reference import is_in_folder
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
 from tests import bundled_results
@@ -92,15 +93,15 @@ def test_no_bundled_attempt_is_superseded(bundled):
     assert not superseded, f"remove from results/, as 'Make a release' in CONTRIBUTING.md says: {' '.join(superseded)}"
 
 
-def test_no_run_can_write_the_path_of_a_bundled_attempt():
-    attempts = [attempt for attempt in Store(ROOT / "results").attempts() if attempt.run_id == bundled_results.LAST_RUN]
-    unnamed = [attempt.place for attempt in attempts if not attempt.is_shipped]
-    assert attempts
-    assert not unnamed, f"rename, as 'Make a release' in CONTRIBUTING.md says: {' '.join(unnamed)}"
+def test_every_committed_attempt_is_in_the_reference():
+    stamps = list_tracked("results/*/stamp.json") | list_tracked("experiments/*/stamp.json")
+    outside = [str(path.parent) for path in stamps if not is_in_folder(path.parent)]
+    assert stamps
+    assert not outside, f"move, as 'Make a release' in CONTRIBUTING.md says: {' '.join(outside)}"
 
 
 def test_every_bundled_attempt_has_a_run_record_and_no_record_is_left_over(bundled):
-    recorded = {path.parent.name for path in list_tracked("results/_runs/*")}
+    recorded = {path.parent.name for path in list_tracked("results/_reference/_runs/*")}
     stored = {attempt.run_id for attempt in Store(ROOT / "results").attempts()}
     assert {attempt.run_id for attempt in bundled} <= recorded <= stored
 
@@ -114,7 +115,7 @@ def test_every_bundled_attempt_itself_proves_that_its_claims_are_older(bundled):
         assert all(released[digest].timestamp() < attempt.started_unix for digest in digests), attempt.place
 
 
-STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/*/steps"))]
+STEPS = [folder for folder in EXPERIMENTS if list(folder.glob("results/_reference/*/steps"))]
 
 
 @pytest.mark.parametrize("folder", STEPS, ids=lambda folder: folder.name)

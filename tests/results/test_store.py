@@ -63,7 +63,7 @@ def test_raw_output_stays_in_the_scratch_folder_until_it_is_sealed(store, tmp_pa
     assert list(scratch.iterdir()) == []
 
 
-def test_concurrent_attempts_get_different_numbers(store, monkeypatch):
+def test_concurrent_attempts_get_different_names(store, monkeypatch):
     first = begin(store)
     second = begin(store)
 
@@ -72,8 +72,8 @@ def test_concurrent_attempts_get_different_numbers(store, monkeypatch):
         return second.seal().finished
 
     monkeypatch.setattr("lab.results.store.now", overtake)
-    assert first.seal().number == 2
-    assert [attempt.number for attempt in store.attempts()] == [1, 2]
+    first.seal()
+    assert len({attempt.place for attempt in store.attempts()}) == 2
 
 
 def test_stray_files_are_never_read(store):

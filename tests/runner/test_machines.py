@@ -15,12 +15,16 @@ from filelock import FileLock, Timeout
 
 from lab.claims.history import ClaimFile
 from lab.core.model import EXIT_LEFT_BEHIND, EXIT_NODE, EXIT_OK, Cell, Environment, Gate, NodeError, Stamp
-from lab.results.importing import import_results
+from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
 from lab.runner import machines
 from tests.captures_helper import claims
 
 CELL = Cell(distro="upstream", version="v1.37.1", gates=(Gate.parse("PodLevelResources=false"),))
+
+
+def import_results(folder, store, file, run_id=""):
+    store_offers(plan_import(Store(folder).attempts(), store.attempts(), file), store, run_id)
 
 
 def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_current_claims(tmp_path):
@@ -39,7 +43,7 @@ def test_an_imported_attempt_gets_the_next_number_and_is_validated_against_curre
     remote = measured(tmp_path / "there", ["CLAIM.md is not in a git work tree"])
     file = ClaimFile(path=None, text="", claims=claims(), state="clean")
 
-    assert import_results(tmp_path / "there", local, file, "run") == 1
+    import_results(tmp_path / "there", local, file, "run")
     _, added = local.attempts()
     assert (added.number, added.run_id, added.started, added.countable) == (2, "run", remote.started, True)
     assert added.raw() == {"pods.json": "{}"}

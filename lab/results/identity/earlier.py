@@ -24,7 +24,7 @@ def update_digests(
     """Return the stored inputs, with the current digests from ``manifests`` where a pod's files are unchanged."""
     stage = by_name[attempt.stage]
     if experiment.source_digest and attempt.extra.get(SOURCES) == experiment.source_digest:
-        return {**stored, **manifests}
+        return {**stored, **manifests, **_select_templated(stored, experiment)}
     built_in = {}
     if attempt.claim_digests is None:
         as_rendered_then = stage.hash_inputs(experiment.legacy_twin)
@@ -44,6 +44,19 @@ def update_digests(
         if stored.get(name) == as_rendered_then[name]:
             updated[name] = digest
     return updated
+
+
+def _select_templated(stored: Mapping[str, Any], experiment: Experiment) -> dict[str, Any]:
+    """Return the digests of the cases that templates render, which only their text can show to be unchanged.
+
+    A template can lie outside the experiment's folder, as the shared ones do, or include a file that does.
+    """
+    digests = {}
+    for name, case in experiment.cases.items():
+        key = f"manifest/{name}"
+        if key in stored and not (case.spec or case.objects):
+            digests[key] = stored[key]
+    return digests
 
 
 def has_digests(inputs: Mapping[str, Any], digests: Mapping[str, Any]) -> bool:

@@ -1,7 +1,7 @@
 """What the lab itself supplied to a node: the build of its kernel, and the Services that the experiment needs.
 
 The user chose neither, and both can decide a measurement, so attempts share a table only if they agree in them. Unlike
-a provider or a node size, they are no place to return to: an attempt replaces one of lower precedence.
+a provider or a node size, they are no place to return to: an attempt replaces an older one.
 """
 
 from __future__ import annotations

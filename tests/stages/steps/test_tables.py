@@ -5,8 +5,8 @@ import json
 from lab.stages.steps.stage import STAGE
 from tests.raw_helper import decide, read_raw
 
-PROBE = read_raw("experiments/startup-probe/results/upstream-v1.37.1/steps/0001/raw")
-RESIZE = read_raw("experiments/resize/results/upstream-v1.37.1/steps/0001/raw")
+PROBE = read_raw("experiments/startup-probe/results/_reference/upstream-v1.37.1/steps/0001/raw")
+RESIZE = read_raw("experiments/resize/results/_reference/upstream-v1.37.1/steps/0001/raw")
 
 
 def read_rows(raw, title, claimed=frozenset()):

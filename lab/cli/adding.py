@@ -1,0 +1,64 @@
+"""`lab summary --add`: check the attempts of other folders, store them, and say what became of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from pathlib import Path
+
+from lab.cli.reader import Reader
+from lab.core.formatting import count
+from lab.core.model import ResultsError, UsageError
+from lab.experiment import Experiment
+from lab.results.choice import choose, explain_other_inputs, format_attempt, get_slot
+from lab.results.identity.stored import list_changes
+from lab.results.importing import Offer, count_offers, plan_import, store_offers
+from lab.results.store import Attempt, Store
+from lab.terminal import console
+
+
+def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
+    """Import the attempts of all folders, or none of them."""
+    offered = []
+    for folder in folders:
+        attempts = _list_all(Store(folder))
+        if not attempts:
+            raise UsageError(f"--add {folder}: no results found")
+        reader.check_offered(folder, attempts)
+        offered += attempts
+    known = _list_all(store)
+    offers = plan_import(offered, known, reader.claims)
+    new = [offer.attempt for offer in offers if offer.is_new]
+    if problems := _list_problems(known, new, reader.experiment):
+        advice = "  to keep them apart, add them to another folder with --results; `lab diff` compares two folders"
+        raise ResultsError("\n".join(["--add changed nothing, because of different inputs:", *problems, advice]))
+    store_offers(offers, store)
+    _report(offers, known)
+
+
+def _list_all(store: Store) -> list[Attempt]:
+    return store.attempts() + store.attempts(quick=True)
+
+
+def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> list[str]:
+    """Return why the summary would refuse the results afterwards, or would lose one that fits the user's files."""
+    before = {get_slot(attempt): attempt for attempt in choose(known, experiment).chosen if not attempt.is_reference}
+    after = [attempt for attempt in choose([*known, *new], experiment).chosen if not attempt.is_reference]
+    problems = explain_other_inputs(after, experiment)
+    for attempt in after:
+        old = before.get(get_slot(attempt), attempt)
+        if old is attempt or list_changes(old, experiment):
+            continue
+        if changes := list_changes(attempt, experiment):
+            names = ", ".join(changes)
+            problems.append(f"  {format_attempt(attempt)} differs in {names} from your {format_attempt(old)}")
+    return problems
+
+
+def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:
+    tally = count_offers(offers, known)
+    added = f"{count(tally.added, 'attempt')} added"
+    if reference := sum(offer.is_new and offer.attempt.countable and offer.attempt.is_reference for offer in offers):
+        added += f" ({reference} as reference, because they came with the lab)"
+    console.say(f"--add: {added}, {tally.duplicates} already here, {tally.uncountable.total()} not counted.")
+    for reason, number in tally.uncountable.items():
+        console.warn(f"{count(number, 'attempt')} not counted: {reason}")

@@ -1,0 +1,143 @@
+"""Choose the attempts that count as the current result. Every command that shows or reuses results asks :func:`choose`.
+
+A *slot* is an environment, a cell and a stage. It gets the user's newest valid attempt, and one of the reference only
+if the user has none. For example, after ``lab run --versions v1.37.1 --reps 1`` in a fresh clone:
+
+* The slots of v1.37.1 on that kind of node get the user's attempts.
+* The reference keeps its other slots of the ``class`` stage, which has no repetitions.
+* Its attempts of the ``cpu`` stage on that kind of node have three repetitions, so they are set aside.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Generic, TypeVar
+
+from lab.core.formatting import group_pairs
+from lab.core.model import Cell, ResultsError
+from lab.core.version import Version
+from lab.experiment import Experiment
+from lab.results.identity.compare import Identity, compare
+from lab.results.identity.stored import identify, list_changes
+from lab.results.store import Attempt
+
+Facts = tuple[tuple[str, str], ...]
+Stored = TypeVar("Stored", bound=Attempt)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Choice(Generic[Stored]):
+    """Every attempt is in one of these. ``chosen`` is in the order of :func:`rank`.
+
+    ``set_aside`` has attempts of the reference, with the inputs in which they differ from the user's.
+    """
+
+    chosen: tuple[Stored, ...]
+    replaced: tuple[Stored, ...]
+    set_aside: tuple[tuple[Stored, tuple[str, ...]], ...]
+    invalid: tuple[Stored, ...]
+
+
+def choose(attempts: Iterable[Stored], experiment: Experiment) -> Choice[Stored]:
+    """Choose an attempt for every slot. The user's may have different inputs; see :func:`require_same_inputs`."""
+    by_slot: dict[tuple[Facts, str, str], Stored] = {}
+    replaced = []
+    invalid = []
+    for attempt in sorted(attempts, key=rank):
+        if attempt.quick or not attempt.countable:
+            invalid.append(attempt)
+        elif get_slot(attempt) in by_slot:
+            replaced.append(attempt)
+        else:
+            by_slot[get_slot(attempt)] = attempt
+    chosen: list[Stored] = []
+    set_aside = []
+    for attempt in by_slot.values():
+        if attempt.is_reference and (inputs := _list_other_inputs(attempt, chosen, experiment)):
+            set_aside.append((attempt, inputs))
+        else:
+            chosen.append(attempt)
+    return Choice(chosen=tuple(chosen), replaced=tuple(replaced), set_aside=tuple(set_aside), invalid=tuple(invalid))
+
+
+def rank(attempt: Attempt) -> tuple[bool, float, int]:
+    """Return a key that sorts the user's attempts before the reference, and the newest first."""
+    return attempt.is_reference, -attempt.started_unix, -attempt.number
+
+
+def _list_other_inputs(reference: Attempt, chosen: Sequence[Attempt], experiment: Experiment) -> tuple[str, ...]:
+    """Return the inputs in which an attempt differs from the chosen ones of its stage and environment.
+
+    Once the user has results, the reference must also fit the experiment's files.
+    """
+    inputs: list[str] = []
+    if any(not attempt.is_reference for attempt in chosen):
+        inputs += list_changes(reference, experiment)
+    for attempt in chosen:
+        if _get_table_slot(attempt) == _get_table_slot(reference):
+            inputs += compare(identify(reference, experiment), identify(attempt, experiment)).inputs
+    return tuple(dict.fromkeys(inputs))
+
+
+def require_same_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> None:
+    """Raise ResultsError if attempts of one stage and environment have different inputs."""
+    if problems := explain_other_inputs(chosen, experiment):
+        advice = "  to measure them again, use `lab run --missing` with all versions and the newest run's options"
+        raise ResultsError("\n".join([*problems, advice]))
+
+
+def explain_other_inputs(chosen: Iterable[Attempt], experiment: Experiment) -> list[str]:
+    """Return lines about the attempts whose inputs differ from those of the newest of their stage and environment."""
+    lines = []
+    tables = group_pairs((_get_table_slot(attempt), attempt) for attempt in sorted(chosen, key=get_position))
+    for members in tables.values():
+        identities = {attempt.cell.name: identify(attempt, experiment) for attempt in members}
+        lines += _explain_table(members, identities)
+    return lines
+
+
+def _explain_table(attempts: Sequence[Attempt], identities: Mapping[str, Identity]) -> list[str]:
+    newest = min(attempts, key=rank)
+    lines = []
+    for attempt in attempts:
+        difference = compare(identities[attempt.cell.name], identities[newest.cell.name])
+        if difference.inputs:
+            names = ", ".join(difference.inputs)
+            lines.append(f"  {format_attempt(attempt)} differs from {format_attempt(newest)} in {names}")
+    if not lines:
+        return []
+    return [f"stage {newest.stage}: results of different inputs cannot share a table", *lines]
+
+
+def get_facts(attempt: Attempt) -> Facts:
+    """Return the environment facts that must match. A missing fact matches only a missing fact."""
+    return tuple(sorted(attempt.environment.must_agree.items()))
+
+
+def get_slot(attempt: Attempt) -> tuple[Facts, str, str]:
+    """Return the environment, cell and stage, for which one attempt is chosen."""
+    return get_facts(attempt), attempt.cell.name, attempt.stage
+
+
+def _get_table_slot(attempt: Attempt) -> tuple[Facts, str]:
+    return get_facts(attempt), attempt.stage
+
+
+def get_sort_key(cell: Cell) -> tuple[object, ...]:
+    """Return a key that sorts cells by version, then by feature gates."""
+    return Version.parse(cell.version), cell.changes, cell.distro
+
+
+def get_position(attempt: Attempt) -> tuple[object, ...]:
+    """Return a key that sorts attempts by cell and stage."""
+    return get_sort_key(attempt.cell), attempt.stage
+
+
+def format_attempt(attempt: Attempt) -> str:
+    """Return a name such as ``upstream-v1.36.5 kernel attempt 2-7c1e09ab``. Stored summaries depend on its form."""
+    _, _, suffix = attempt.path.name.partition("-")
+    name = f"{attempt.cell.name} {attempt.stage} attempt {attempt.number}"
+    if not suffix:
+        return name
+    return f"{name} of release {suffix}" if suffix == attempt.release else f"{name}-{suffix}"

@@ -1,0 +1,170 @@
+"""The results that come with the lab never replace, hide or block those of the user."""
+
+import json
+import shutil
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from lab.cli.main import main
+from lab.core.model import EXIT_OK, EXIT_RESULTS, Stamp
+from lab.experiment import TEMPLATES
+from lab.results.store import Store
+from tests import bundled_results
+from tests.cli.test_run_command import RUN
+from tests.git_helper import Repository
+
+BEFORE_THE_RELEASE = "2026-12-01T00:00:00.000+00:00"
+LATER = "2027-01-01T00:00:00.000+00:00"
+
+
+@pytest.fixture
+def clone(tmp_path, monkeypatch):
+    """The bundled experiment with the reference of its class and cpu stages."""
+    folder = tmp_path / "clone"
+    bundled_results.copy_experiment(folder)
+    for stage in folder.glob("results/_reference/*/*"):
+        if stage.name not in ("class", "cpu"):
+            shutil.rmtree(stage)
+    Repository(folder).squash(1_700_000_000)
+    monkeypatch.chdir(folder)
+    monkeypatch.setattr("lab.report.pictures.render_file", lambda *_: b"<svg/>")
+    return folder
+
+
+def measure(version, stage="class", *, results="results", started=LATER, engine=None, inputs=(), refutes=False, **more):
+    """Store a copy of a reference attempt as the user's. If it ``refutes`` the article, no pod is BestEffort."""
+    (shipped,) = [
+        attempt
+        for attempt in bundled_results.list_attempts()
+        if (attempt.cell.label, attempt.stage) == (version, stage)
+    ]
+    facts = shipped.environment.must_agree | ({"engine": engine} if engine else {})
+    writer = Store(Path(results)).begin(
+        cell=shipped.cell,
+        stage=stage,
+        stamp=Stamp(inputs=shipped.stamp.inputs | dict(inputs)),
+        environment=replace(shipped.environment, must_agree=facts),
+        run_id="mine",
+        quick=False,
+        extra={key: value for key, value in shipped.extra.items() if key != "sources"},
+        started=started,
+        **{"claim_digests": shipped.claim_digests} | more,
+    )
+    for name, text in shipped.raw().items():
+        writer.save(name, text.replace('"BestEffort"', '"Burstable"') if refutes else text)
+    return writer.seal()
+
+
+def lab(capfd, *arguments, code=EXIT_OK):
+    capfd.readouterr()
+    assert main(list(arguments)) == code
+    output = capfd.readouterr()
+    return " ".join((output.out + output.err).split())
+
+
+def test_a_fresh_clone_has_a_summary_that_says_whose_it_is(clone, capfd):
+    assert lab(capfd, "summary").startswith("Reference results that come with the lab")
+    assert "Reference results that come with the lab" in (clone / "results/summary.md").read_text()
+    assert "v1.37.1 (reference)" in lab(capfd, "diff", "1.36", "1.37", "-o", "markdown")
+
+
+@pytest.mark.parametrize("engine", ["user-mode", "kvm"])
+@pytest.mark.parametrize("started", [BEFORE_THE_RELEASE, LATER])
+def test_the_users_falsified_claims_come_first(clone, capfd, engine, started):
+    measure("v1.34.12", engine=engine, started=started, refutes=True)
+    measure("v1.37.1", engine=engine, started=started)
+
+    own, _, reference = lab(capfd, "summary").partition("Reference results")
+    assert "none falsified" not in own
+    assert "1.35" not in own
+    assert "none falsified" in reference
+    answer = lab(capfd, "diff", "1.34", "1.37", "--json")
+    classes = [row["a"] for row in json.loads(answer)["values"] if row["pod"] == "emp-burstable"]
+    assert ["Burstable"] in classes
+    assert f"Measured on 1 {'December 2026' if started < LATER else 'January 2027'} on local nodes ({engine}," in answer
+
+
+def test_the_reference_fills_marked_columns_after_the_users(clone, capfd):
+    measure("v1.37.1")
+    lab(capfd, "summary", "--html", "page.html")
+
+    header = next(
+        line for line in (clone / "results/summary.md").read_text().splitlines() if line.startswith("| What happens")
+    )
+    columns = [name.strip() for name in header.split("|")[2:-1]]
+    assert columns == ["v1.37.1", "v1.34.12 (reference)", "v1.35.12 (reference)", "v1.36.5 (reference)"]
+    assert "<th>v1.37.1</th><th>v1.34.12 (reference)</th>" in (clone / "page.html").read_text()
+
+
+def test_a_diff_marks_the_stage_that_the_user_did_not_measure(clone, capfd):
+    measure("v1.36.5")
+    measure("v1.37.1")
+    lines = lab(capfd, "diff", "1.36", "1.37", "-o", "markdown")
+    assert "❌ BestEffort |" in lines
+    assert "❌ 11% (reference) |" in lines
+
+
+def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, capfd):
+    measure("v1.36.5", engine="kvm", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1", engine="kvm", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1")
+    assert "user-mode" not in lab(capfd, "diff", "1.36", "1.37")
+
+
+def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
+    measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
+    assert "(param/pairs): 4 attempts of the reference (cpu)." in lab(capfd, "summary")
+    assert "4 attempts of the reference" in (clone / "results/summary.md").read_text()
+
+    measure("v1.34.12", "cpu")
+    assert "cannot share a table" in lab(capfd, "summary", code=EXIT_RESULTS)
+
+
+def test_a_damaged_reference_is_named_and_left_out(clone, capfd):
+    next(clone.glob("results/_reference/upstream-v1.36.5/class/*/raw/pods.json")).write_text("{}")
+    assert "ignoring an attempt of the reference" in lab(capfd, "summary")
+    assert "v1.36.5/class" not in lab(capfd, "judge", "--dry-run").partition("warning")[0]
+
+
+def test_add_says_what_became_of_every_attempt(clone, capfd):
+    shutil.copytree(measure("v1.35.12").path.parents[1], "other/upstream-v1.35.12")
+    measure("v1.37.1", results="other")
+    measure("v1.36.5", results="other", claim_digests=[])
+
+    output = lab(capfd, "summary", "--add", "other")
+
+    assert "--add: 1 attempt added, 1 already here, 1 not counted." in output
+    assert "1 attempt not counted: claim class-empty-block is not known to predate" in output
+    assert "0 attempts added, 2 already here, 1 not counted." in lab(capfd, "summary", "--add", "other")
+
+
+@pytest.mark.parametrize("version", ["v1.37.1", "v1.36.5"], ids=["in its place", "beside it"])
+def test_a_refused_add_changes_nothing(clone, capfd, version):
+    measure("v1.37.1", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1", "cpu", results="harmless")
+    measure(version, results="other", inputs={"manifest/emp-burstable": "edited"})
+    before = sorted(clone.rglob("*"))
+
+    output = lab(capfd, "summary", "--add", "harmless", "--add", "other", code=EXIT_RESULTS)
+
+    assert "changed nothing" in output
+    assert "manifest/emp-burstable" in output
+    assert sorted(clone.rglob("*")) == before
+
+
+def test_an_edited_shared_template_makes_another_experiments_attempt_outdated(experiment, node, capfd, monkeypatch):
+    shared = Path(shutil.copytree(TEMPLATES, experiment.folder.parent / "shared"))
+    monkeypatch.setattr("lab.experiment.TEMPLATES", shared)
+    (experiment.folder / "manifests/pods.yaml").unlink()
+    (experiment.folder / "manifests/cases.toml").write_text('[cases.emp-burstable]\nrequests = { cpu = "100m" }\n')
+    assert main(RUN) == EXIT_OK
+    assert "changed since" not in lab(capfd, "summary")
+
+    template = shared / "pod.yaml.j2"
+    template.write_text(template.read_text().replace("if requests is not none or limits is not none", "if false"))
+
+    assert "changed since class was measured: critical, emp-burstable" in lab(capfd, "summary")
+    assert main([*RUN, "--missing"]) == EXIT_OK
+    assert node.count_nodes() == 2

@@ -1,0 +1,317 @@
+"""Whatever two people do with their results, every command shows the attempts that a small model predicts.
+
+The fake node reports a serial number as the pod's QoS class, so each output tells which attempt it is from.
+"""
+
+import csv
+import itertools
+import json
+import os
+import re
+import shutil
+import subprocess
+from dataclasses import dataclass, replace
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
+
+from lab import stages
+from lab.cli.main import main
+from lab.core.model import EXIT_OK, EXIT_RESULTS, Interrupted
+from lab.report.ci import REFERENCE_NOTE
+from lab.results.store import Store
+from tests.cli.conftest import CLAIM, POD, TEXTS
+from tests.conftest import ROOT
+
+VERSIONS = ("v1.37.1", "v1.37.2")
+SHIPPED_RUN = "20261226T085727Z-3cb5"
+"""A run that release 0.7.1 shipped beside the user's attempts."""
+SERIAL = re.compile(r"Serial(\d+)")
+ANY_CLASS = CLAIM.replace("== 'Burstable'", "!= 'BestEffort'").replace("!= 'Burstable'", "== 'BestEffort'")
+GIT = {
+    "PATH": os.environ["PATH"],
+    "GIT_CONFIG_NOSYSTEM": "1",
+    **{f"GIT_{role}_NAME": "T" for role in ("AUTHOR", "COMMITTER")},
+    **{f"GIT_{role}_EMAIL": "t@example.org" for role in ("AUTHOR", "COMMITTER")},
+}
+UPGRADE = re.search(r"```sh\n(.*?)```", (ROOT / "docs/how-to/upgrade.md").read_text(), re.DOTALL)[1]
+COMMIT = "git add -A && git commit -q --allow-empty -m Work"
+
+people = st.sampled_from(["ann", "bob"])
+versions = st.sampled_from(VERSIONS)
+engines = st.sampled_from(["none", "none", "kvm"])
+repetitions = st.sampled_from([3, 3, 1])
+
+
+@dataclass(frozen=True)
+class Measured:
+    serial: int
+    engine: str
+    version: str
+    reps: int
+    request: str
+    is_reference: bool = False
+
+    @property
+    def inputs(self):
+        return self.reps, self.request
+
+
+def predict(stored, request):
+    """Return the attempts to show, best first, or None if the user's own have different inputs."""
+    slots = {}
+    for attempt in sorted(stored, key=lambda attempt: (attempt.is_reference, -attempt.serial)):
+        slots.setdefault((attempt.engine, attempt.version), attempt)
+    has_own = any(not attempt.is_reference for attempt in stored)
+    shown = []
+    for attempt in slots.values():
+        fits = all(other.inputs == attempt.inputs for other in shown if other.engine == attempt.engine)
+        if not attempt.is_reference and not fits:
+            return None
+        if fits and not (attempt.is_reference and has_own and attempt.request != request):
+            shown.append(attempt)
+    return shown
+
+
+def shell(script, folder, check=True):
+    result = subprocess.run(["sh", "-ec", script], cwd=folder, env=GIT, capture_output=True, text=True, timeout=120)
+    assert not (check and result.returncode), result.stdout + result.stderr
+    return result.stdout
+
+
+def find_serials(text):
+    return {int(serial) for serial in SERIAL.findall(text)}
+
+
+def read_request(folder):
+    return re.search(r"cpu: (\w+)", (folder / "manifests/pods.yaml").read_text())[1]
+
+
+def read_files(folder):
+    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+class Team(RuleBasedStateMachine):
+    def __init__(self, root, node, capfd):
+        super().__init__()
+        self.root = root
+        self.node = node
+        self.capfd = capfd
+        self.serials = itertools.count(1)
+        self.stored = {"ann": set(), "bob": set()}
+        """Without the reference's folder."""
+        self.releases = []
+        self.installed = {"ann": 0, "bob": 0}
+
+    def lab(self, *arguments):
+        self.capfd.readouterr()
+        code = main([str(argument) for argument in arguments])
+        return code, self.capfd.readouterr().out
+
+    def run(self, folder, version, engine, reps, *flags):
+        serial = next(self.serials)
+        self.node.engine_name = engine
+        self.node.texts["pods.json"] = TEXTS["pods.json"].replace('"Burstable"', f'"Serial{serial}"')
+        code, _ = self.lab("run", folder, "--versions", version, "--stages", "class", "--reps", reps, *flags)
+        return code, Measured(serial, engine, version, reps, read_request(folder))
+
+    def list_all(self, person):
+        return self.stored[person] | self.releases[self.installed[person]]
+
+    def release(self, reps):
+        origin = self.root / "origin"
+        shutil.rmtree(origin / "results", ignore_errors=True)
+        runs = [self.run(origin, version, "none", reps, "--results", self.root / "new") for version in VERSIONS]
+        shutil.move(self.root / "new", origin / "results/_reference")
+        (origin / "results/_reference/summary.md").unlink()
+        self.lab("summary", origin)
+        shell(COMMIT, origin)
+        self.releases.append({replace(attempt, is_reference=True) for _, attempt in runs})
+
+    @initialize()
+    def clone(self):
+        origin = self.root / "origin"
+        (origin / "manifests").mkdir(parents=True)
+        (origin / "manifests/pods.yaml").write_text(POD)
+        (origin / "CLAIM.md").write_text(ANY_CLASS)
+        shell(f"git init -q -b main && {COMMIT}", origin)
+        self.old = self.store_as_old_release(origin)
+        self.release(reps=3)
+        shell("git clone -q origin ann && git clone -q origin bob", self.root)
+
+    def store_as_old_release(self, origin):
+        """Store an attempt that came with the lab and one of the user, both under plain numbers."""
+        _, shipped = self.run(origin, VERSIONS[0], "none", 1, "--results", self.root / "fresh")
+        _, own = self.run(origin, VERSIONS[1], "kvm", 3, "--results", self.root / "fresh")
+        for attempt, run in zip(Store(self.root / "fresh").attempts(), (SHIPPED_RUN, "mine"), strict=True):
+            path = Store(self.root / "old").adopt(attempt, run).path
+            path.rename(path.with_name("0001"))
+        return {replace(shipped, is_reference=True), own}
+
+    @rule(person=people, version=versions, engine=engines, reps=repetitions)
+    def measure(self, person, version, engine, reps):
+        code, attempt = self.run(self.root / person, version, engine, reps)
+        self.stored[person].add(attempt)
+        assert code == (EXIT_OK if self.check(person) else EXIT_RESULTS)
+
+    @rule(person=people)
+    def edit(self, person):
+        other = {"100m": "200m", "200m": "100m"}[read_request(self.root / person)]
+        (self.root / person / "manifests/pods.yaml").write_text(POD.replace("100m", other))
+        self.check(person)
+
+    @rule(person=people, version=versions)
+    def interrupt(self, person, version):
+        self.node.is_interrupted = True
+        code, _ = self.run(self.root / person, version, "none", 3)
+        self.node.is_interrupted = False
+        assert code != EXIT_OK
+        self.check(person)
+
+    @rule(person=people)
+    def copy_old_results(self, person):
+        shutil.copytree(self.root / "old", self.root / person / "results", dirs_exist_ok=True)
+        self.stored[person] |= self.old
+        self.check(person)
+
+    @rule(person=people)
+    def add(self, person):
+        (other,) = self.stored.keys() - {person}
+        folder = self.root / person
+        request = read_request(folder)
+        new = self.list_all(other) - self.list_all(person)
+        after = predict(self.list_all(person) | new, request)
+        files = read_files(folder / "results")
+
+        code, _ = self.lab("summary", folder, "--add", self.root / other / "results")
+
+        if after is None or self.would_displace(person, after, request):
+            assert code == EXIT_RESULTS
+            assert read_files(folder / "results") == files
+        else:
+            assert code == EXIT_OK
+            self.stored[person] |= new
+        self.check(person)
+
+    def would_displace(self, person, after, request):
+        own = sorted((attempt for attempt in self.stored[person] if not attempt.is_reference), key=lambda a: a.serial)
+        before = {(attempt.engine, attempt.version): attempt.request for attempt in own}
+        return any(before.get((new.engine, new.version)) == request != new.request for new in after)
+
+    @rule(person=people)
+    def merge(self, person):
+        (other,) = self.stored.keys() - {person}
+        folder = self.root / person
+        shell(COMMIT, self.root / other)
+        shell(f"{COMMIT} && git pull -q --no-rebase --no-edit -X no-renames ../{other} main", folder, check=False)
+        assert set(shell("git diff --name-only --diff-filter=U", folder).split()) <= {"results/summary.md"}
+        shell(COMMIT, folder)
+        self.stored[person] |= self.stored[other]
+        self.installed[person] = max(self.installed.values())
+        self.check(person)
+
+    @rule(person=people, reps=repetitions)
+    def upgrade(self, person, reps):
+        self.release(reps)
+        shell(UPGRADE, self.root / person)
+        self.installed[person] = len(self.releases) - 1
+        self.check(person)
+
+    def check(self, person):
+        """Compare every command with the model. Return whether there is a summary."""
+        folder = self.root / person
+        stored = self.list_all(person)
+        shown = predict(stored, read_request(folder))
+        reference = read_files(folder / "results/_reference")
+        code, listing = self.lab("judge", folder, "--dry-run")
+        assert (code, find_serials("".join(listing.split()))) == (EXIT_OK, {attempt.serial for attempt in stored})
+        if shown is None:
+            assert self.lab("summary", folder)[0] == EXIT_RESULTS
+            return False
+        marks = {attempt.serial: attempt.is_reference for attempt in shown}
+        self.check_summary(folder, marks, shown[0])
+        self.check_export(folder, marks)
+        self.check_diff(folder, shown)
+        self.check_missing(folder, shown)
+        assert read_files(folder / "results/_reference") == reference
+        return True
+
+    def check_summary(self, folder, marks, first):
+        page = self.root / "page.html"
+        junit = self.root / "junit.xml"
+        code, out = self.lab("summary", folder, "--json", "--html", page, "--junit", junit)
+        assert code == EXIT_OK
+        verdicts = [(*find_serials(verdict["reason"]), verdict["reference"]) for verdict in json.loads(out)]
+        assert sorted(verdicts) == sorted(marks.items())
+        assert verdicts[0][1] == first.is_reference
+        texts = [element.text for element in ElementTree.parse(junit).iter("system-out")]
+        assert {(*find_serials(text), REFERENCE_NOTE in text) for text in texts} == marks.items()
+        for report in (page, folder / "results/summary.md"):
+            text = report.read_text()
+            assert find_serials(text) == marks.keys()
+            own, _, _ = text.partition("Reference results that come with the lab")
+            assert find_serials(own) == {serial for serial, is_reference in marks.items() if not is_reference}
+
+    def check_export(self, folder, marks):
+        assert self.lab("export", self.root / "all.csv", "--experiment", folder)[0] == EXIT_OK
+        rows = csv.DictReader((self.root / "all.csv").read_text().splitlines())
+        marked = [row for row in rows if SERIAL.fullmatch(row["value"])]
+        assert {(*find_serials(row["value"]), row.get("reference") == "true") for row in marked} == marks.items()
+
+    def check_diff(self, folder, shown):
+        for version in {attempt.version for attempt in shown}:
+            candidates = [attempt for attempt in shown if attempt.version == version]
+            code, out = self.lab("diff", version, version, "--experiment", folder, "--json")
+            assert code == EXIT_OK
+            (serial,) = find_serials(out)
+            (attempt,) = [attempt for attempt in candidates if attempt.serial == serial]
+            assert attempt.is_reference == candidates[0].is_reference
+            assert {tuple(row["reference"]) for row in json.loads(out)["values"]} == {(attempt.is_reference,) * 2}
+
+    def check_missing(self, folder, shown):
+        self.node.engine_name = "none"
+        wanted = (3, read_request(folder))
+        reusable = [attempt for attempt in shown if attempt.engine == "none" and attempt.inputs == wanted]
+        flags = [folder, "--stages", "class", "--missing", "--json"]
+        _, out = self.lab("plan", *flags, "--versions", ",".join(VERSIONS))
+        assert set(json.loads(out)["cells"]) == set(VERSIONS) - {attempt.version for attempt in reusable}
+        if reusable:
+            _, out = self.lab("run", *flags, "--versions", ",".join(attempt.version for attempt in reusable))
+            verdicts = {(*find_serials(verdict["reason"]), verdict["reference"]) for verdict in json.loads(out)}
+            assert verdicts == {(attempt.serial, attempt.is_reference) for attempt in reusable}
+
+
+@pytest.fixture
+def team_node(node, monkeypatch):
+    """The fake node with an engine to choose, and a class stage that has repetitions and can be interrupted."""
+    node.engine_name = "none"
+    node.is_interrupted = False
+    describe = node.describe_node
+    node.describe_node = lambda: describe() | {"engine": node.engine_name}
+    (fake,) = [stage for stage in stages.STAGES if stage.name == "class"]
+
+    def collect(context):
+        fake.collect(context)
+        if node.is_interrupted:
+            raise Interrupted("interrupted")
+
+    repeated = replace(fake, collect=collect, params=lambda options: {"repetitions": options.reps})
+    monkeypatch.setattr(stages, "STAGES", tuple(repeated if stage is fake else stage for stage in stages.STAGES))
+    return node
+
+
+def test_no_attempt_is_lost_hidden_or_mixed(team_node, tmp_path, capfd):
+    numbers = itertools.count()
+
+    def create_team():
+        return Team(Path(tmp_path / str(next(numbers))), team_node, capfd)
+
+    # Shrinking would take many minutes.
+    limits = settings(
+        max_examples=int(os.environ.get("LAB_TEST_TEAMS", "6")), stateful_step_count=12, phases=[Phase.generate]
+    )
+    run_state_machine_as_test(create_team, settings=limits)
