@@ -11,13 +11,13 @@ from typing import Any
 from lab.claims import language
 from lab.claims.caveats import write_warning
 from lab.claims.language import Claim
-from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, LabError, Missing, Verdict
+from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, LabError, Missing, Outcome, Verdict
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
 from lab.stages import Observation
 from lab.stages.common.admission import read_edited_pods
-from lab.stages.common.contract import Stage
+from lab.stages.common.contract import Disturbance, Stage
 
 PROBLEM = "problem.txt"
 """The raw file that explains why collection ended early."""
@@ -62,6 +62,8 @@ def judge(
     cause = problem
     if view is not None and not problem:
         cause = stage.explain_missing(observation)
+    disturbance = None if view is None else stage.find_disturbance(observation)
+    other_views = [stage.view(other) for other in disturbance.alternatives] if disturbance else []
     pods = read_edited_pods(raw)
     steps = _read_steps(raw)
     verdicts = []
@@ -72,9 +74,25 @@ def judge(
             verdicts.append(language.judge(claim, cell, None, LATER))
         else:
             verdict = language.judge(claim, cell, view, cause)
+            if disturbance:
+                outcomes = {language.judge(claim, cell, other).outcome for other in other_views}
+                verdict = _allow_for(disturbance, verdict, outcomes)
             warning = write_warning(claim, stage, pods, steps)
             verdicts.append(add_warning(verdict, warning))
     return Judged(observation=observation, view=view, problem=problem, verdicts=tuple(verdicts))
+
+
+def _allow_for(disturbance: Disturbance, verdict: Verdict, outcomes: set[Outcome]) -> Verdict:
+    """Return the verdict only if it is the one of all ``outcomes`` that are possible without the disturbance."""
+    if verdict.outcome is Outcome.UNKNOWN:
+        return verdict
+    is_certain = outcomes == {verdict.outcome}
+    if is_certain and not disturbance.is_severe:
+        return verdict
+    doubt = f"{disturbance.cause}, which can decide this claim: {disturbance.remedy}"
+    if is_certain or disturbance.keeps_verdicts:
+        return add_warning(verdict, doubt)
+    return replace(verdict, outcome=Outcome.UNKNOWN, reason=doubt)
 
 
 def _join_reasons(reasons: Sequence[str]) -> str:

@@ -20,7 +20,8 @@ from lab.manifest.workloads import get_mapping, list_mappings
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages.cpu import stage as cpu
-from lab.stages.cpu.observation import is_complete
+from lab.stages.cpu.observation import group_steal, is_complete
+from lab.stages.cpu.window import compute_steal_difference
 
 SOURCES = "sources"
 """The key in an attempt's ``extra`` of :attr:`lab.experiment.Experiment.source_digest`."""
@@ -116,6 +117,17 @@ def _ran_out_of_tries(attempt: Attempt, experiment: Experiment) -> bool:
         return True
 
 
+def _had_uneven_steal(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the cpu stage would now have repeated valid windows."""
+    if attempt.stage != cpu.STAGE.name:
+        return False
+    try:
+        shares = cpu.STAGE.parse(attempt.raw())
+    except (LabError, *MALFORMED):
+        return False
+    return is_complete(shares) and compute_steal_difference(group_steal(shares)) > cpu.EVEN_STEAL
+
+
 def _list_awaited(attempt: Attempt, state: str) -> list[ContainerStatus]:
     """Return the containers in all snapshots of the pods for which a step waited with ``pod NAME STATE``."""
     conditions: set[str] = set()
@@ -201,6 +213,12 @@ CHANGES = (
         name="Running",
         before="a wait for the phase Running also waited until all containers were ready",
         affects=_waited_beyond_the_phase,
+    ),
+    Change(
+        revision=7,
+        name="steal",
+        before="the cpu stage did not repeat windows in which one pod had more CPU steal time than another",
+        affects=_had_uneven_steal,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

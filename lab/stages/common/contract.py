@@ -128,6 +128,22 @@ class Table:
         return cls(("Diagnostic",), entries, section="diagnostics")
 
 
+@dataclass(frozen=True, kw_only=True)
+class Disturbance(Generic[ObservationT]):
+    """Something outside the node that changed the values by an amount that is known only within bounds.
+
+    ``alternatives`` could have been observed without it. A claim is UNKNOWN unless they all give it the same verdict.
+    """
+
+    cause: str
+    remedy: str
+    alternatives: Sequence[ObservationT]
+    keeps_verdicts: bool = False
+    """Whether the attempt is from a release without this rule. Such a claim then gets a warning instead."""
+    is_severe: bool = False
+    """Whether every verdict gets the warning."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Stage(Generic[ObservationT]):
     """One kind of measurement.
@@ -171,6 +187,7 @@ class Stage(Generic[ObservationT]):
     """Replaces ``tables`` in reports, if the stage has too many values to show all. It gets the names in the claims."""
     explain_missing: Callable[[ObservationT], str] = lambda observation: ""
     """Says in one clause why values are None, if the observation shows that."""
+    find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
     chart: Callable[[Axes, Columns, Labels], None] | None = None
 
     def view(self, observation: ObservationT) -> dict[str, Any]:

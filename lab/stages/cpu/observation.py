@@ -12,7 +12,8 @@ from typing import Any
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
-from lab.stages.cpu.window import WindowUsage, parse_window
+from lab.stages.common.contract import format_range
+from lab.stages.cpu.window import WindowUsage, compute_steal_difference, parse_window
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +42,12 @@ class Shares:
     slots: tuple[tuple[int, str], ...]
     windows: tuple[Window, ...]
     specs: Mapping[str, Mapping[str, Any]]
+
+    @property
+    def max_steal_difference(self) -> float | None:
+        """The limit that the windows were measured with. Revisions before 7 had none."""
+        limits = (window.usage.max_steal_difference for window in self.windows if window.usage)
+        return next(limits, None)
 
 
 def parse(raw: Raw) -> Shares:
@@ -103,10 +110,15 @@ class ValidWindow:
 
 
 def select_valid(shares: Shares) -> list[ValidWindow | None]:
-    """Return the last valid window of every slot, or None. It is the one that ended the tries when it was measured."""
-    last = {(window.pair, window.pod): window for window in shares.windows if not window.problems}
-    valid = {slot: _to_valid(window) for slot, window in last.items()}
-    return [valid.get(slot) for slot in shares.slots]
+    """Return the valid window with the least steal time of every slot, or None.
+
+    Revisions before 7 stopped at a window that was valid by their rules, so their last one counts.
+    """
+    valid = [((window.pair, window.pod), _to_valid(window)) for window in shares.windows if not window.problems]
+    if shares.max_steal_difference is not None:
+        valid.sort(key=lambda entry: entry[1].usage.steal, reverse=True)
+    last = dict(valid)
+    return [last.get(slot) for slot in shares.slots]
 
 
 def _to_valid(window: Window) -> ValidWindow:
@@ -127,13 +139,34 @@ def group_cores(shares: Shares) -> dict[str, list[float]]:
     return cores
 
 
-def is_complete(shares: Shares) -> bool:
-    """Return whether every slot has a valid window, which a comparison requires."""
+def group_steal(shares: Shares) -> dict[str, list[float]]:
+    """Return the steal time in the valid windows of every pod."""
+    windows = [window for window in select_valid(shares) if window]
+    return {name: [window.usage.steal for window in windows if window.pod == name] for name in shares.compare}
+
+
+def describe_pod_steal(shares: Shares) -> str:
+    """Return a clause with the steal time of every pod. All slots must have a valid window."""
+    parts = [f"{format_range(steal, '{:.1%}')} for pod {name}" for name, steal in group_steal(shares).items()]
+    return f"CPU steal time was {' and '.join(parts)}"
+
+
+def _has_all_windows(shares: Shares) -> bool:
     return None not in select_valid(shares) and all(group_cores(shares).values())
 
 
+def is_complete(shares: Shares) -> bool:
+    """Return whether the pods can be compared: every slot has a valid window, and their steal time is similar."""
+    if not _has_all_windows(shares):
+        return False
+    limit = shares.max_steal_difference
+    return limit is None or compute_steal_difference(group_steal(shares)) <= limit
+
+
 def explain_missing(shares: Shares) -> str:
-    """Say why a slot has no valid window, from the last try of one that was run."""
+    """Say why the pods cannot be compared. For a slot without a valid window, quote its last try."""
+    if _has_all_windows(shares) and not is_complete(shares):
+        return f"{describe_pod_steal(shares)}, which is too different for a comparison"
     open_slots = [slot for slot, window in zip(shares.slots, select_valid(shares), strict=True) if window is None]
     failed = [window for window in shares.windows if (window.pair, window.pod) in open_slots]
     if not failed:

@@ -12,6 +12,7 @@ from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
 from lab.stages.common.contract import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
+from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 from lab.stages.cpu.window import WindowUsage
 from lab.stages.qos_class import choose_tone
@@ -100,7 +101,7 @@ def _list_exact_shares(shares: Shares, labels: Labels) -> Table:
 def _summarize_windows(shares: Shares) -> dict[str, str]:
     usages = [window.usage for window in select_valid(shares) if window is not None]
     outside_pods = [usage.outside_pods for usage in usages]
-    steal = [usage.steal for usage in usages]
+    stolen = [usage.steal for usage in usages]
     loads = [usage.controller for usage in usages if usage.controller is not None]
     return {
         "valid windows": f"{len(usages)} of {len(shares.slots)}",
@@ -108,7 +109,7 @@ def _summarize_windows(shares: Shares) -> dict[str, str]:
         "neighbour (cores)": _format_cores(usages, ["neighbour-pod"]),
         "node: system and user slices (cores)": _format_cores(usages, ["system", "user"]),
         "node: all load outside the pods (cores)": format_range(outside_pods, "{:.2f}"),
-        "node: CPU steal time": format_range(steal, "{:.1%}"),
+        "node: CPU steal time": format_range(stolen, "{:.1%}"),
         **summarize_load(loads),
     }
 
@@ -156,15 +157,20 @@ def compute_fair_share(shares: Shares, pod: str) -> float | None:
 
 
 def notes(shares: Shares, labels: Labels) -> list[str]:
+    """Mention invalid windows and steal time."""
+    return [note for note in (_describe_invalid(shares), steal.write_note(shares)) if note]
+
+
+def _describe_invalid(shares: Shares) -> str:
     """Count the invalid windows, and give the reason of the one that was tried most often."""
     invalid = [window for window in shares.windows if window.problems and window.number]
     if not invalid:
-        return []
+        return ""
     example = max(invalid, key=lambda window: window.number or 0)
     fate = "measured again" if is_complete(shares) else "discarded"
     verb = "was" if len(invalid) == 1 else "were"
     subject = "as" if len(invalid) == 1 else "one of them as"
-    return [f"{count(len(invalid), 'invalid window')} {verb} {fate}, {subject} {' and '.join(example.problems)}"]
+    return f"{count(len(invalid), 'invalid window')} {verb} {fate}, {subject} {' and '.join(example.problems)}"
 
 
 def draw(axes: Any, columns: Columns, labels: Labels) -> None:

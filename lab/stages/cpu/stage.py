@@ -1,7 +1,7 @@
 """The cpu stage: measure the CPU time that pods receive next to a busy neighbour, one pod at a time.
 
 A pair is one repetition: one measurement window for every pod, in alternating or seeded random order. An invalid
-window is measured again after all others.
+window is measured again after all others, and so is one whose steal time sets its pod apart.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import enum
 import json
 import math
+import statistics
 import time
 from collections import deque
 from dataclasses import dataclass
@@ -29,11 +30,25 @@ from lab.stages.common.contract import Options, Setup, Stage
 from lab.stages.cpu.observation import explain_missing, list_slots, parse
 from lab.stages.cpu.report import draw, notes, tables
 from lab.stages.cpu.spoiling import SpoilWatch
+from lab.stages.cpu.steal import find_disturbance
 from lab.stages.cpu.values import RECORD
-from lab.stages.cpu.window import GIVEN_UP, MAX_OTHER_CORES, MAX_OUTSIDE_PODS, MAX_STEAL, WindowUsage, parse_window
+from lab.stages.cpu.window import (
+    GIVEN_UP,
+    MAX_OTHER_CORES,
+    MAX_OUTSIDE_PODS,
+    MAX_STEAL,
+    MAX_STEAL_DIFFERENCE,
+    STEAL_DIFFERENCE,
+    WindowUsage,
+    parse_window,
+)
 
 TRIES = 3
 """The most tries of a window that is invalid for other reasons than other work on this machine."""
+LOWEST_STEAL_LIMIT = 0.2
+"""The steal time that a window may have on any number of CPUs."""
+EVEN_STEAL = 0.05
+"""While the pods' steal time differs by more, the stage uses its remaining tries."""
 
 
 class Validity(enum.Enum):
@@ -42,17 +57,30 @@ class Validity(enum.Enum):
     VALID = enum.auto()
     SPOILED = enum.auto()
     """Other work on this machine disturbed it, which costs time but no try."""
+    CROWDED = enum.auto()
+    """A local node had too much steal time, which the other work does not account for. That also costs no try."""
     INVALID = enum.auto()
+
+
+@dataclass(frozen=True, slots=True)
+class WindowResult:
+    """The validity of a window, the reasons against it, and the steal time of a valid one."""
+
+    validity: Validity
+    reasons: tuple[str, ...] = ()
+    steal: float = math.inf
 
 
 @dataclass(slots=True)
 class Slot:
-    """A pod in a repetition, the windows that it has had, and how many of them were INVALID."""
+    """A pod in a repetition, the windows that it has had, and how many of them have cost a try."""
 
     pair: int
     pod: str
     windows: int = 0
     failures: int = 0
+    steal: float = math.inf
+    """The least steal time in its valid windows."""
 
     @property
     def label(self) -> str:
@@ -135,35 +163,56 @@ def _run_windows(ctx: StageContext) -> None:
 def _measure_slots(ctx: StageContext, slots: list[Slot], neighbour: RunningPod) -> None:
     """Measure until every slot has a valid window, or one cannot get any: a comparison needs them all."""
     pending = deque(slots)
-    is_announced = False
+    announced: set[Validity] = set()
     while pending:
         done = 1 - len(pending) / len(slots)
         slot = pending.popleft()
         _wait_until_quiet(ctx, done)
         started_s = time.monotonic()
-        validity = _measure_slot(ctx, slot, neighbour, done)
-        if validity is Validity.SPOILED:
+        result = _measure_slot(ctx, slot, neighbour, done)
+        validity = result.validity
+        slot.steal = min(slot.steal, result.steal)
+        if validity in (Validity.SPOILED, Validity.CROWDED):
             ctx.wait_budget.charge(started_s)
             if not ctx.wait_budget.remaining_s:
                 waited = quiet.format_budget(ctx.wait_budget.total_s)
                 ctx.progress(f"giving up: this machine is still too busy, and the run has lost its {waited} of waiting")
                 return
-            if not is_announced:
-                _announce_spoiled(ctx)
-                is_announced = True
+        if validity is not Validity.VALID and validity not in announced:
+            _announce(ctx, slot, result)
+            announced.add(validity)
         if validity is Validity.INVALID:
             slot.failures += 1
             if slot.failures == ctx.params["tries"]:
                 return
         if validity is not Validity.VALID:
             pending.append(slot)
+        if not pending and (uneven := _find_uneven(slots, ctx.params["tries"])):
+            if not any(other.failures for other in slots):
+                ctx.progress(f"pod {uneven.pod} had more CPU steal time than another pod; repeating such windows")
+            uneven.failures += 1
+            pending.append(uneven)
         # The kubelet sets the weight of the Burstable slice when a pod starts, so this one must be gone by then.
         if pending:
             ctx.wait_deleted([slot.pod])
 
 
-def _announce_spoiled(ctx: StageContext) -> None:
-    """Short bursts spoil windows without ever making the stage wait."""
+def _find_uneven(slots: list[Slot], tries: int) -> Slot | None:
+    """Return the slot to measure again so that the pods' steal time becomes similar. All must have a valid window."""
+    pods = {slot.pod for slot in slots}
+    medians = {pod: statistics.median(slot.steal for slot in slots if slot.pod == pod) for pod in pods}
+    limit = min(medians.values()) + EVEN_STEAL
+    uneven = [slot for slot in slots if medians[slot.pod] > limit and slot.steal > limit]
+    candidates = [slot for slot in uneven if slot.failures + 1 < tries]
+    return min(candidates, key=lambda slot: (slot.failures, -slot.steal), default=None)
+
+
+def _announce(ctx: StageContext, slot: Slot, result: WindowResult) -> None:
+    """Report the first window of its kind. Short bursts spoil windows without ever making the stage wait."""
+    if result.validity is not Validity.SPOILED:
+        reasons = " and ".join(result.reasons)
+        ctx.progress(f"repetition {slot.pair} of pod {slot.pod} is invalid, as {reasons}; repeating such windows")
+        return
     busiest = load.describe_busiest(load.find_busiest())
     left = quiet.format_budget(ctx.wait_budget.remaining_s)
     ctx.progress(f"other work has spoiled a window, and {busiest}; repeating such windows for up to {left}")
@@ -179,7 +228,7 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
     )
 
 
-def _measure_slot(ctx: StageContext, slot: Slot, neighbour: RunningPod, done: float) -> Validity:
+def _measure_slot(ctx: StageContext, slot: Slot, neighbour: RunningPod, done: float) -> WindowResult:
     """Start the pod, run a window and request the pod's deletion."""
     slot.windows += 1
     is_first = slot.windows == 1
@@ -188,11 +237,11 @@ def _measure_slot(ctx: StageContext, slot: Slot, neighbour: RunningPod, done: fl
     target = ctx.add_pod(slot.pod, busy=1)
     listing = f"pods-{slot.pair}-{slot.pod}.json" if is_first else f"retry-pods-{slot.label}.json"
     ctx.save(listing, ctx.kubectl.get_text("pods", "-A"))
-    validity = _run_window(ctx, slot.label, target, neighbour)
-    if validity is not Validity.VALID:
+    result = _run_window(ctx, slot.label, target, neighbour)
+    if result.validity is not Validity.VALID:
         displacement.check(ctx.cluster, ctx.experiment, ctx.list_pods().values())
     ctx.kill_pods([slot.pod])
-    return validity
+    return result
 
 
 def _start_neighbour(ctx: StageContext) -> RunningPod:
@@ -201,7 +250,7 @@ def _start_neighbour(ctx: StageContext) -> RunningPod:
     return running[name]
 
 
-def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod) -> Validity:
+def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: RunningPod) -> WindowResult:
     """Run and save a window."""
     settings = {
         "target": target.uid,
@@ -218,11 +267,13 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
         text, problem = ctx.measure("cpu_window.py", f"window-{label}.jsonl", *argv, timeout_s=limit)
     spoil_watch.join()
     is_local = ctx.cluster.node.controller_address is not None
-    record: JSON = {"snapshots": snapshots, "max_other_cores": MAX_OTHER_CORES}
-    if is_local:
-        # Under KVM, the other work that is allowed shows as steal time.
-        record["max_steal"] = MAX_STEAL + MAX_OTHER_CORES / int(ctx.cluster.node.facts["vcpus"])
-    else:
+    record: JSON = {
+        "snapshots": snapshots,
+        "max_other_cores": MAX_OTHER_CORES,
+        "max_steal": _compute_max_steal(int(ctx.cluster.node.facts["vcpus"])),
+        STEAL_DIFFERENCE: MAX_STEAL_DIFFERENCE,
+    }
+    if not is_local:
         record["max_outside_pods"] = MAX_OUTSIDE_PODS
     if spoil_watch.other_cores is not None:
         record[GIVEN_UP] = spoil_watch.other_cores
@@ -231,23 +282,28 @@ def _run_window(ctx: StageContext, label: str, target: RunningPod, neighbour: Ru
     if GIVEN_UP in record:
         # The signal may have interrupted the script while it was stopping the neighbour.
         ctx.script("pod_signal.py", "STOP", neighbour.uid)
-        return Validity.SPOILED
+        return WindowResult(Validity.SPOILED)
     if problem:
         ctx.progress(problem)
     usage, reasons = parse_window(text, recorded, ctx.params)
-    if not reasons:
-        return Validity.VALID
-    return Validity.SPOILED if is_local and _was_disturbed(usage, record) else Validity.INVALID
+    if usage and not reasons:
+        return WindowResult(Validity.VALID, steal=usage.steal)
+    return WindowResult(_find_local_cause(usage, record) if is_local else Validity.INVALID, reasons)
 
 
-def _was_disturbed(usage: WindowUsage | None, record: JSON) -> bool:
-    """Return whether this machine explains an invalid window. A node under KVM sees other work as steal time."""
-    if usage is not None and usage.steal > record["max_steal"]:
-        return True
+def _compute_max_steal(cpus: int) -> float:
+    """Return the limit of a window. A virtual machine sees the other work that is allowed as steal time."""
+    return max(LOWEST_STEAL_LIMIT, MAX_STEAL + MAX_OTHER_CORES / cpus)
+
+
+def _find_local_cause(usage: WindowUsage | None, record: JSON) -> Validity:
+    """Return whether and how this machine explains an invalid window."""
     snapshots = record["snapshots"]
     whole = compute_load(snapshots, snapshots[0]["wall"], snapshots[-1]["wall"])
     loads = [whole, usage.controller] if usage else [whole]
-    return any(part and is_too_busy(part, MAX_OTHER_CORES) for part in loads)
+    if any(part and is_too_busy(part, MAX_OTHER_CORES) for part in loads):
+        return Validity.SPOILED
+    return Validity.CROWDED if usage and usage.steal > record["max_steal"] else Validity.INVALID
 
 
 def params(options: Options) -> dict[str, Any]:
@@ -290,5 +346,6 @@ STAGE = Stage(
     tables=tables,
     notes=notes,
     explain_missing=explain_missing,
+    find_disturbance=find_disturbance,
     chart=draw,
 )

@@ -10,7 +10,7 @@ from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group
 
 
 def _select_pod_cores(shares: Shares) -> dict[str, list[float] | None]:
-    """Return the cores of every pod in its windows. All are missing if a slot has no valid window."""
+    """Return the cores of every pod in its windows. All are missing if the pods cannot be compared."""
     if not is_complete(shares):
         return dict.fromkeys(shares.compare)
     return dict(group_cores(shares))

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import itertools
 import json
+import statistics
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import ParseError
@@ -22,7 +23,9 @@ MIN_BUSY = 0.95
 MIN_RUNNING = 0.95
 """The minimum fraction of samples in which all busy processes are runnable."""
 MAX_STEAL = 0.1
-"""The maximum steal time. KVM counts every wait of a vCPU, also one for the lab's own control plane."""
+"""The maximum steal time of a window that records no limit. KVM also counts waits for the lab's own control plane."""
+MAX_STEAL_DIFFERENCE = 0.1
+"""Pods whose steal time differs by more are not compared. Each window records it, except those of earlier releases."""
 MAX_OUTSIDE_PODS = 0.5
 """The maximum cores that a remote node uses outside its pods."""
 MAX_OTHER_PODS = 0.02
@@ -34,6 +37,8 @@ LIMITS = ("max_outside_pods", "max_other_cores", "max_steal")
 """The keys in the load of a window that replace the defaults of :func:`find_problems`."""
 GIVEN_UP = "given_up_at_other_cores"
 """The key in the load of a window that the lab ended early."""
+STEAL_DIFFERENCE = "max_steal_difference"
+"""The key in the load of a window of the limit between the pods."""
 USED = ("target-container", "target-pod", "neighbour-pod", "kubepods")
 
 
@@ -59,6 +64,7 @@ class WindowUsage:
     outside_pods: float | None
     running: Mapping[str, float]
     controller: MachineLoad | None
+    max_steal_difference: float | None = None
 
 
 def parse_window(
@@ -85,6 +91,8 @@ def parse_window(
         if not record:
             return None, ("the load of this machine was not recorded",)
         usage = _compute_usage(entries, record["snapshots"])
+        if STEAL_DIFFERENCE in record:
+            usage = replace(usage, max_steal_difference=float(record[STEAL_DIFFERENCE]))
         limits = {name: record[name] for name in LIMITS if name in record}
         return usage, find_problems(usage, params, **limits)
     except (ParseError, ArithmeticError, AttributeError, LookupError, TypeError, ValueError) as error:
@@ -161,6 +169,12 @@ def _split_cpu_time(first: str, last: str) -> tuple[float, float, float]:
     busy = round(1 - times.idle_s / times.total_s, 4)
     steal = round(times.stolen_s / times.total_s, 4)
     return busy, steal, times.working_s
+
+
+def compute_steal_difference(steal_by_pod: Mapping[str, Sequence[float]]) -> float:
+    """Return how far apart the pods' medians of steal time are."""
+    medians = [statistics.median(fractions) for fractions in steal_by_pod.values()]
+    return round(max(medians) - min(medians), 4)
 
 
 def find_problems(

@@ -19,6 +19,7 @@ from lab.rules.downward_api import find_node_sized_variables
 from lab.rules.expected import PodTree
 from lab.rules.qos import select_behaviour
 from lab.stages.common.admission import read_admissions
+from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, explain_missing
 from lab.stages.kernel import read_failures
 from lab.terminal import console
@@ -146,6 +147,8 @@ def _show_cpu(workloads: Sequence[Workload], readings: Sequence[Reading]) -> int
     for run in readings:
         if cause := _explain_missing_cpu(run):
             console.show(printable(f"Not measured on {run.cell.version}: {cause}."), "yellow")
+        elif isinstance(run.observation, Shares) and (note := steal.write_note(run.observation)):
+            console.show(f"On {run.cell.version}, {note}.", "yellow")
     if code != EXIT_OK:
         console.show("Remove the cause, and repeat the command.", "yellow")
     return code

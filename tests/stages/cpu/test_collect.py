@@ -66,7 +66,9 @@ def run(monkeypatch):
         def judge(text, recorded, params):
             first, *_, last = json.loads(recorded)["snapshots"]
             cores = (int(last["stat"].split()[1]) - int(first["stat"].split()[1])) / 100 / WINDOW_S
-            return None, ["invalid"] if text in invalid or cores > MAX_OTHER_CORES else []
+            if text in invalid or cores > MAX_OTHER_CORES:
+                return None, ("invalid",)
+            return SimpleNamespace(steal=0.0), ()
 
         def find_busiest(seconds=1):
             machine.advance(seconds)

@@ -1,0 +1,69 @@
+"""What the pods could have received without CPU steal time. The rule is the same for every kind of node.
+
+A kernel either charges stolen time to the process that was running, or leaves it out. A pod that shows 0.51 cores with
+15 % steal time would therefore get 0.51 or 0.60 cores on an idle machine. `cores > 0.4` holds for both, and
+`cores > 0.55` is UNKNOWN. Steal time that is the same for two pods cancels out in their ratio.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+
+from lab.stages.common.contract import Disturbance, format_range
+from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group_steal, is_complete
+from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
+
+UNEVEN_SHARE = 0.1
+"""A pod may lose this fraction more or less than the node's average. Steal time is not recorded by CPU."""
+LEAST_MARGIN = 0.002
+"""The relative error of rounded ticks and cores."""
+NOTABLE_STEAL = 0.05
+"""From this steal time on, reports mention it next to the cores."""
+
+
+def find_disturbance(shares: Shares) -> Disturbance[Shares] | None:
+    """Return what an idle machine could have shown, if the windows that count have any steal time."""
+    steal = group_steal(shares)
+    if not is_complete(shares) or not any(map(any, steal.values())):
+        return None
+    alternatives = [_restore(shares, raised=(), lowered=())]
+    everyone = set(shares.compare)
+    for pods in [everyone, *({name} for name in shares.compare)]:
+        alternatives.append(_restore(shares, raised=pods, lowered=everyone - pods))
+        alternatives.append(_restore(shares, raised=everyone - pods, lowered=pods))
+    is_legacy = shares.max_steal_difference is None
+    return Disturbance(
+        cause=describe_pod_steal(shares),
+        remedy="measure again when this machine is quieter, or on dedicated CPUs",
+        alternatives=alternatives,
+        keeps_verdicts=is_legacy,
+        is_severe=compute_steal_difference(steal) > MAX_STEAL_DIFFERENCE,
+    )
+
+
+def _restore(shares: Shares, *, raised: Collection[str], lowered: Collection[str]) -> Shares:
+    """Give the stolen time back to the pods, with a margin upwards or downwards for those that are named."""
+    directions = dict.fromkeys(raised, 1) | dict.fromkeys(lowered, -1)
+    windows = [_restore_window(window, directions.get(window.pod, 0)) for window in shares.windows]
+    return replace(shares, windows=tuple(windows))
+
+
+def _restore_window(window: Window, direction: int) -> Window:
+    usage = window.usage
+    if window.problems or usage is None or not usage.steal:
+        return window
+    cores = usage.cores["target-container"]
+    assert cores is not None
+    margin = max(LEAST_MARGIN, UNEVEN_SHARE * usage.steal / (1 - usage.steal))
+    restored = cores / (1 - usage.steal) * (1 + direction * margin)
+    return replace(window, usage=replace(usage, cores={**usage.cores, "target-container": restored}))
+
+
+def write_note(shares: Shares) -> str:
+    """Return a clause about steal time that may have lowered the pods' cores visibly, or an empty string."""
+    fractions = [fraction for own in group_steal(shares).values() for fraction in own]
+    if not is_complete(shares) or max(fractions) < NOTABLE_STEAL:
+        return ""
+    steal = format_range(fractions, "{:.0%}")
+    return f"CPU steal time was {steal}, so the pods may have received that much less than on an idle machine"
