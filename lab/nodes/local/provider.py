@@ -92,6 +92,8 @@ class LocalProvider(folders.FolderProvider):
     def require_ready(self) -> None:
         """See :class:`lab.nodes.contract.Provider`. Also print the warnings."""
         checks = self.run_preflight()
+        # With access to KVM, the packages that a failed check asks for may not be needed.
+        self._warn([check for check in checks if check.name == "engine"])
         require(checks)
         self._warn(checks)
 
@@ -330,9 +332,13 @@ class LocalProvider(folders.FolderProvider):
                 return Check("engine", "KVM")
             return Check("engine", "KVM, if a guest boots with it (tested after the image is built)")
         if reason := _explain_skipped_probe():
-            return Check("engine", f"User-Mode Linux ({reason})")
+            return Check("engine", f"User-Mode Linux ({reason})", is_warning=self._lacks_only_access_to_kvm())
         error = kvm.find_boot_error(disk)
         return Check("engine", f"User-Mode Linux (no guest boots with KVM: {error})", is_warning=True)
+
+    def _lacks_only_access_to_kvm(self) -> bool:
+        is_denied = system.has_kvm() and bool(system.explain_missing_kvm())
+        return is_denied and not os.environ.get("LAB_ACCEL") and not _avoids_installing_qemu(self._artifacts)
 
     def _check_versions(self) -> list[Check]:
         """Compare the image and the kernel with the tested versions, once they are built."""
@@ -372,12 +378,16 @@ def choose_engine(cache: Path, artifacts: Path | None = None) -> str:
     if check_system(is_local=True).fix or system.explain_missing_kvm():
         return USER_MODE
     if debian.find_missing_packages(TOOLS[KVM]):
-        # An exported folder needs no installation. Otherwise, installing QEMU is faster than building a kernel.
-        return USER_MODE if network.find_archive(artifacts) else KVM
+        return USER_MODE if _avoids_installing_qemu(artifacts) else KVM
     disk = image.cached(cache)
     if disk.folder.exists() and kvm.find_boot_error(disk):
         return USER_MODE
     return KVM
+
+
+def _avoids_installing_qemu(artifacts: Path | None) -> bool:
+    """An exported folder needs no installation. Otherwise, installing QEMU is faster than building a kernel."""
+    return bool(debian.find_missing_packages(TOOLS[KVM]) and network.find_archive(artifacts))
 
 
 def _explain_skipped_probe() -> str:

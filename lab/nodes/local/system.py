@@ -15,6 +15,10 @@ from lab.nodes.preflight import CONTROL_PLANE_MIB, Check
 
 USE_EXPORT = "set LAB_ARTIFACTS to a folder that `lab fetch VERSIONS --to FOLDER` wrote on Debian or Ubuntu 24.04"
 KVM_DEVICE = Path("/dev/kvm")
+GRANT_KVM = (
+    "to use KVM, run `sudo usermod -aG kvm $USER` and log in again; in a CI job, add the udev rule "
+    '`KERNEL=="kvm", MODE="0666"` and run `sudo udevadm control --reload && sudo udevadm trigger --settle /dev/kvm`'
+)
 MEMINFO = Path("/proc/meminfo")
 SUBORDINATE_IDS = (Path("/etc/subuid"), Path("/etc/subgid"))
 
@@ -82,12 +86,17 @@ def has_virtualization() -> bool:
     return re.search(r"^flags.* (vmx|svm)\b", cpuinfo, re.MULTILINE) is not None
 
 
+def has_kvm() -> bool:
+    """Report whether this machine has KVM, whoever may use it."""
+    return KVM_DEVICE.exists() and has_virtualization()
+
+
 def explain_missing_kvm() -> str:
     """Return why this user cannot use KVM, or an empty string."""
-    if not KVM_DEVICE.exists() or not has_virtualization():
+    if not has_kvm():
         return "KVM is unavailable"
     if not os.access(KVM_DEVICE, os.R_OK | os.W_OK):
-        return f"no access to {KVM_DEVICE}; to use KVM, run `sudo usermod -aG kvm $USER` and log in again"
+        return f"no access to {KVM_DEVICE}; {GRANT_KVM}"
     return ""
 
 

@@ -54,6 +54,24 @@ def test_outside_the_kvm_group_the_engine_check_passes_with_advice(fedora, monke
     assert (fedora.engine(), engine.fix) == ("user-mode", "")
 
 
+@pytest.mark.parametrize("obstacle", [None, "no device", "no QEMU", "LAB_ACCEL"])
+def test_a_run_warns_if_only_a_permission_keeps_it_from_kvm(fedora, tmp_path, monkeypatch, capsys, obstacle):
+    monkeypatch.setattr(os, "access", lambda *_: False)
+    if obstacle == "no device":
+        monkeypatch.setattr(system, "KVM_DEVICE", tmp_path / "absent")
+    elif obstacle == "no QEMU":
+        (tmp_path / network.VDEPLUG_ARCHIVE).touch()
+    elif obstacle == "LAB_ACCEL":
+        monkeypatch.setenv("LAB_ACCEL", "user-mode")
+
+    for _ in range(2):
+        with pytest.raises(UsageError):
+            fedora.require_ready()
+
+    output = capsys.readouterr().out
+    assert output.count("usermod -aG kvm") == output.count("udev rule") == (0 if obstacle else 1)
+
+
 @pytest.mark.parametrize(("release", "failed"), [("11/bullseye", ["keyring"]), ("12/bookworm", [])])
 def test_the_keyring_must_be_recent(tmp_path, monkeypatch, release, failed):
     (tmp_path / "keyring").write_text(f"Signing Key (9/stretch)\0Debian Archive Automatic Signing Key ({release})")
