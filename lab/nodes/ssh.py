@@ -317,10 +317,10 @@ class SshHost:
             raise WaitTimeout(f"{self.name}: timed out after {command.timeout_s:g} s: {command.format()}")
         raise TransportError(f"{self.name}: connection lost while running: {command.format()}")
 
-    def open_channel(self, target: tuple[str, int] | None = None) -> paramiko.Channel:
+    def open_channel(self, target: tuple[str, int] | None = None, *, is_optional: bool = False) -> paramiko.Channel:
         """Open a session, or a connection from the node to an address and port. Several threads may call this.
 
-        Reconnecting is safe: nothing has been sent yet.
+        Reconnecting is safe: nothing has been sent yet. An optional session reconnects only if the connection is lost.
         """
         client = self._client
         if client is not None:
@@ -328,7 +328,7 @@ class SshHost:
                 return self._request_channel(target)
             except TransportError:
                 # A target that does not respond must not cost the other channels their connection.
-                if target is not None and self._is_connected():
+                if (target is not None or is_optional) and self._is_connected():
                     raise
         with self._connecting:
             if self._client in (client, None):
