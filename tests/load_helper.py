@@ -5,8 +5,8 @@ import json
 from lab.observe.starvation import LOAD_FILE
 
 
-def format_load(records, *, asks_for_contention=False):
-    start = {"kind": "start", "asks_for_contention": asks_for_contention}
+def format_load(records, *, asks_for_contention=False, **header):
+    start = {"kind": "start", "asks_for_contention": asks_for_contention, **header}
     return "".join(json.dumps(record) + "\n" for record in [start, *records])
 
 
@@ -21,6 +21,12 @@ def sample_machine(start_s, end_s, is_busy=lambda time_s: True):
         records.append({"kind": "machine", "t": time_s, "stat": stat, **counters})
         busy_s += is_busy(time_s)
     return records
+
+
+def sample_idle_node(times):
+    """Return samples of a node in which nothing waits."""
+    counters = {"kind": "node", "cpus": 1, "services_usec": 0, "pods": {}}
+    return [{**counters, "t": time_s, "stat": f"cpu 0 0 0 {round(100 * time_s)} 0 0 0 0"} for time_s in times]
 
 
 def starve(raw, around_s, is_busy=lambda time_s: True):

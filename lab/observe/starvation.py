@@ -6,15 +6,18 @@ and a second, which is a probe's default timeout.
 
 For example, a node that runs for 0.2 s and waits for 0.6 s in each second from 100 to 110 is starved in that period.
 It is not starved in the period from 0 to 110, of which it lost too little.
+
+A period that lacks samples for as long may have been starved, so it casts the same doubt, with a cause of its own.
 """
 
 from __future__ import annotations
 
+import bisect
 import enum
 import itertools
 import json
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from lab.core.formatting import count
 from lab.core.model import JSON, ParseError, Raw
@@ -34,6 +37,11 @@ LEAST_OTHER_CORES = 0.1
 """Less other work than this does not explain the waits of a local node."""
 PERIOD_S = 0.1
 """The period of a CPU limit."""
+REACH_S = 5.0
+"""A sample stands for the time up to this far from it. Its counters include what happened since the previous one, and
+the first sample of a node can take three seconds."""
+SAME_CLOCK_S = 2.0
+"""A sample of the node takes up to this long to be read, so a smaller offset between the clocks cannot be seen."""
 
 
 class Cause(enum.Enum):
@@ -47,11 +55,16 @@ class Cause(enum.Enum):
     """A pod, for the CPUs of its node."""
     SERVICES = enum.auto()
     """The kubelet and the container runtime, for the CPUs of their node."""
+    UNSAMPLED = enum.auto()
+    """Nobody knows: samples are missing."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Starvation:
-    """The evidence that a node was starved. ``other_cores`` were used by other work, and ``cpus`` are the node's."""
+    """The evidence that a node was starved, or that ``unsampled_s`` of the period could hide it.
+
+    ``other_cores`` were used by other work, and ``cpus`` are the node's.
+    """
 
     cause: Cause
     seconds: float
@@ -59,18 +72,34 @@ class Starvation:
     ran_s: float
     other_cores: float = 0.0
     cpus: int = 0
+    unsampled_s: float = 0.0
+
+    @property
+    def was_seen(self) -> bool:
+        """Whether samples show the starvation."""
+        return self.cause is not Cause.UNSAMPLED
 
     @property
     def is_crowded(self) -> bool:
         """Whether the node had too few CPUs for its own pods."""
         return self.cause in (Cause.POD, Cause.SERVICES)
 
+    def summarize(self) -> str:
+        """Return a clause that names the starvation."""
+        return "the node was starved" if self.was_seen else "the node may have been starved"
+
+    def describe_node(self) -> str:
+        """Return the node as the object of a preposition."""
+        return "a starved node" if self.was_seen else "a node without load samples"
+
     def describe(self) -> str:
         """Return a clause that names the starvation, with the figures."""
-        return f"the node was starved: {self.describe_figures(node='it')}"
+        return f"{self.summarize()}: {self.describe_figures(node='it')}"
 
     def describe_figures(self, node: str = "the node") -> str:
         """Return a clause that says who waited for how long."""
+        if not self.was_seen:
+            return f"{node} has no load samples for {self.unsampled_s:.0f} of {self.seconds:.0f} s"
         if self.is_crowded:
             subject = "the pod" if self.cause is Cause.POD else "the kubelet and the runtime"
             return f"{subject} waited {self.waited_s:.0f} of {self.seconds:.0f} s for {count(self.cpus, 'busy CPU')}"
@@ -82,6 +111,8 @@ class Starvation:
 
     def advise(self) -> str:
         """Return a clause that says what to do."""
+        if not self.was_seen:
+            return "measure again"
         if self.is_crowded:
             return (
                 "run fewer pods, or give the node more CPUs with --node-cpus; "
@@ -118,13 +149,20 @@ class _Span:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Waits:
-    """Who waited for a CPU during an attempt, and when. Times are Unix times; ``pods`` are by UID."""
+    """Who waited for a CPU during an attempt, and when. Times are on the node's clock; ``pods`` are by UID.
+
+    ``machine_times`` and ``node_times`` are those of the samples, in order. ``node_times`` is None if the node was not
+    meant to have any.
+    """
 
     machine: Sequence[_Span] = ()
     hypervisor: Sequence[_Span] = ()
     services: Sequence[_Span] = ()
     pods: Mapping[str, Sequence[_Span]] = field(default_factory=dict)
     cpus: int = 0
+    machine_times: Sequence[float] = ()
+    node_times: Sequence[float] | None = None
+    asks_for_contention: bool = False
 
     @classmethod
     def from_raw(cls, raw: Raw) -> Waits:
@@ -149,34 +187,75 @@ class Waits:
         for first, last in crowded_pairs:
             for uid in last["pods"]:
                 pods.setdefault(uid, []).extend(_read_pod_span(first, last, uid))
-        return cls(
+        # Release 0.8.0 did not record whether a node was meant to have samples.
+        expects_samples = bool(node) or start.get("expects_samples", False)
+        waits = cls(
             machine=[_read_machine_span(*pair) for pair in itertools.pairwise(machine)],
             # The steal time of a local node repeats what this machine has recorded.
             hypervisor=[] if machine else [_read_steal_span(*pair) for pair in node_pairs],
             services=[span for pair in crowded_pairs for span in _read_services_span(*pair)],
             pods=pods,
             cpus=node[0]["cpus"] if node else 0,
+            machine_times=sorted(sample["t"] for sample in machine),
+            node_times=sorted(sample["t"] for sample in node) if expects_samples else None,
+            asks_for_contention=start["asks_for_contention"],
         )
+        return waits._move_machine_samples(_estimate_lead_s(samples))
+
+    def align(self, lead_s: float) -> Waits:
+        """Apply how far this machine's clock was ahead of the node's, unless the node's own samples have shown it."""
+        return self if self.node_times else self._move_machine_samples(lead_s)
+
+    def _move_machine_samples(self, lead_s: float) -> Waits:
+        if abs(lead_s) <= SAME_CLOCK_S:
+            return self
+        spans = [replace(span, start_s=span.start_s - lead_s, end_s=span.end_s - lead_s) for span in self.machine]
+        return replace(self, machine=spans, machine_times=[time_s - lead_s for time_s in self.machine_times])
 
     def find_outside(self, start_s: float, end_s: float) -> Starvation | None:
         """Return the evidence that work outside the node starved it during a period, if there is any."""
-        machine = self._add_up(Cause.MACHINE, self.machine, start_s, end_s)
-        hypervisor = self._add_up(Cause.HYPERVISOR, self.hypervisor, start_s, end_s)
-        return _select_starved(machine) or _select_starved(hypervisor)
+        return self._find_seen_outside(start_s, end_s) or self._find_unsampled_outside(start_s, end_s)
 
     def find_for_program(self, start_s: float, end_s: float, uid: str) -> Starvation | None:
         """Return the evidence that the programs of a pod lacked CPU time during a period."""
-        pod = self._add_up(Cause.POD, self.pods.get(uid, ()), start_s, end_s)
-        return self.find_outside(start_s, end_s) or _select_starved(pod)
+        return self._find_seen_for_program(start_s, end_s, uid) or self._find_unsampled(start_s, end_s)
 
     def find(self, start_s: float, end_s: float, uid: str = "") -> Starvation | None:
         """Return the evidence that anything in the node was starved during a period, except other pods than this."""
         services = self._add_up(Cause.SERVICES, self.services, start_s, end_s)
-        return self.find_for_program(start_s, end_s, uid) or _select_starved(services)
+        seen = self._find_seen_for_program(start_s, end_s, uid) or _select_starved(services)
+        return seen or self._find_unsampled(start_s, end_s)
 
     def was_machine_ever_busy(self) -> bool:
         """Return whether this machine starved a local node for any ten seconds."""
-        return any(self.find_outside(span.start_s, span.start_s + 10) for span in self.machine)
+        return any(self._find_seen_outside(span.start_s, span.start_s + 10) for span in self.machine)
+
+    def _find_seen_outside(self, start_s: float, end_s: float) -> Starvation | None:
+        machine = self._add_up(Cause.MACHINE, self.machine, start_s, end_s)
+        hypervisor = self._add_up(Cause.HYPERVISOR, self.hypervisor, start_s, end_s)
+        return _select_starved(machine) or _select_starved(hypervisor)
+
+    def _find_seen_for_program(self, start_s: float, end_s: float, uid: str) -> Starvation | None:
+        pod = self._add_up(Cause.POD, self.pods.get(uid, ()), start_s, end_s)
+        return self._find_seen_outside(start_s, end_s) or _select_starved(pod)
+
+    def _find_unsampled_outside(self, start_s: float, end_s: float) -> Starvation | None:
+        return self._find_gaps(self.machine_times or self.node_times, start_s, end_s)
+
+    def _find_unsampled(self, start_s: float, end_s: float) -> Starvation | None:
+        inside = None if self.asks_for_contention else self._find_gaps(self.node_times, start_s, end_s)
+        return inside or self._find_unsampled_outside(start_s, end_s)
+
+    def _find_gaps(self, times: Sequence[float] | None, start_s: float, end_s: float) -> Starvation | None:
+        """The first sample of this machine begins the attempt. A period that looks further back misses nothing."""
+        if times is None:
+            return None
+        seconds = end_s - start_s
+        begin_s = max(start_s, self.machine_times[0]) if self.machine_times else start_s
+        unsampled_s = _compute_unsampled_s(times, begin_s, end_s)
+        if unsampled_s < max(LEAST_WAIT_S, LEAST_SHARE * seconds):
+            return None
+        return Starvation(cause=Cause.UNSAMPLED, seconds=seconds, waited_s=0.0, ran_s=0.0, unsampled_s=unsampled_s)
 
     def _add_up(self, cause: Cause, spans: Iterable[_Span], start_s: float, end_s: float) -> Starvation:
         waited_s = 0.0
@@ -194,6 +273,34 @@ class Waits:
         return Starvation(
             cause=cause, seconds=seconds, waited_s=waited_s, ran_s=ran_s, other_cores=other_cores, cpus=self.cpus
         )
+
+
+def _estimate_lead_s(samples: Sequence[JSON]) -> float:
+    """Return how far this machine's clock is ahead of the node's.
+
+    Each sample of the node follows the sample of this machine with which it was read. The first quartile is that of
+    fresh ones: neither a backlog nor a slow sample of this machine moves it.
+    """
+    leads_s: list[float] = []
+    read_s = None
+    for sample in samples:
+        if sample["kind"] == "machine":
+            read_s = sample["t"]
+        elif read_s is not None:
+            leads_s.append(read_s - sample["t"])
+    return sorted(leads_s)[len(leads_s) // 4] if leads_s else 0.0
+
+
+def _compute_unsampled_s(times: Sequence[float], start_s: float, end_s: float) -> float:
+    """Return how much of a period is beyond the reach of every sample."""
+    first = bisect.bisect_left(times, start_s - REACH_S)
+    last = bisect.bisect_right(times, end_s + REACH_S)
+    unsampled_s = 0.0
+    covered_until_s = start_s
+    for time_s in times[first:last]:
+        unsampled_s += max(0.0, time_s - REACH_S - covered_until_s)
+        covered_until_s = time_s + REACH_S
+    return unsampled_s + max(0.0, end_s - covered_until_s)
 
 
 def _select_starved(figures: Starvation) -> Starvation | None:

@@ -550,6 +550,18 @@ def _get_id(line: EvictionEvent) -> str:
     return strip_runtime(line.detail["containerID"])
 
 
+def find_creation_s(pod: ListedPod, earliest_s: float = 0.0) -> float | None:
+    """Return when a pod was created, which was after ``earliest_s`` on the node's clock.
+
+    The API server of a local node has this machine's clock, so its time counts only as far as the node's allow it.
+    """
+    created_s = parse_time(pod.item["metadata"].get("creationTimestamp"))
+    if created_s is None:
+        return None
+    accepted_s = parse_time(pod.item.get("status", {}).get("startTime")) or created_s
+    return max(min(created_s, accepted_s), earliest_s // 1)
+
+
 def parse_time(text: str | None) -> float | None:
     """Return None also for 1970, which the runtime reports for a container that could not start."""
     if not text:

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from lab.core.model import ParseError
 from lab.observe.starvation import LOAD_FILE, Cause, Waits
-from tests.load_helper import format_load, sample_machine
+from tests.load_helper import format_load, sample_idle_node, sample_machine
 
 
 def read(records, **header):
@@ -111,9 +111,61 @@ def test_damaged_samples_are_read_or_refused(data):
     except ParseError:
         return
     starvation = waits.find(0, 3, "web")
-    assert starvation is None or starvation.explain().startswith("the node was starved")
+    assert starvation is None or starvation.explain().startswith(starvation.summarize())
 
 
 def test_a_node_that_starves_itself_is_not_told_to_wait_for_other_work():
     records = [record | {"own_s": 2.0 * record["t"]} for record in sample_machine(0, 30)]
     assert "too few CPUs for the node" in read(records).find(0, 30).advise()
+
+
+@pytest.mark.parametrize(
+    ("times", "unsampled_s"),
+    [(range(21), 75), (range(80, 101), 75), ([*range(31), *range(70, 101)], 30), ([], 100)],
+    ids=["ended", "began late", "resumed", "never began"],
+)
+def test_a_period_without_samples_may_have_been_starved(times, unsampled_s):
+    waits = read(sample_idle_node(times), expects_samples=True)
+
+    for starvation in (waits.find(0, 100), waits.find_for_program(0, 100, "web"), waits.find_outside(0, 100)):
+        assert starvation.explain() == (
+            f"the node may have been starved: it has no load samples for {unsampled_s} of 100 s; measure again"
+        )
+
+
+def test_a_gap_casts_doubt_only_on_its_own_period():
+    waits = read(sample_idle_node([*range(31), *range(70, 101)]))
+    assert (waits.find(0, 30), waits.find(70, 100)) == (None, None)
+    assert waits.find(45, 50).cause is Cause.UNSAMPLED
+
+
+def test_the_start_and_the_end_of_sampling_are_no_gaps():
+    quiet = sample_machine(0, 8, lambda time_s: False)
+    waits = read(sample_idle_node([3.5, 4.5, 7]) + quiet, expects_samples=True)
+
+    assert [waits.find(*period) for period in [(0, 3), (-8, 3), (0, 9), (7, 9)]] == [None] * 4
+    assert not waits.was_machine_ever_busy()
+
+
+def test_the_samples_of_this_machine_do_not_stand_in_for_those_of_the_node():
+    quiet = sample_machine(0, 100, lambda time_s: False)
+    waits = read(quiet, expects_samples=True)
+
+    assert waits.find(0, 100).cause is Cause.UNSAMPLED
+    assert waits.find_outside(0, 100) is None
+    assert read(quiet, expects_samples=True, asks_for_contention=True).find(0, 100) is None
+
+
+def test_starvation_that_was_seen_comes_before_a_gap():
+    assert read(sample_node(services=1.0)).find(0, 50).cause is Cause.SERVICES
+
+
+@pytest.mark.parametrize("lead_s", [-300, -15, 0, 15, 300])
+def test_the_samples_of_this_machine_are_read_on_the_clock_of_the_node(lead_s):
+    records = []
+    for sample in sample_machine(1000, 1200, lambda time_s: 1100 <= time_s < 1110):
+        records += [sample | {"t": sample["t"] + lead_s}, *sample_idle_node([sample["t"]])]
+    waits = read(records)
+
+    assert waits.find(1100, 1110).cause is Cause.MACHINE
+    assert (waits.find(1000, 1100), waits.find(1110, 1200)) == (None, None)

@@ -40,13 +40,21 @@ class LoadLog:
         self._spare_cpus = spare_cpus
         self._read_plane_cpu_s = read_plane_cpu_s
         self._records: list[JSON] = [{"kind": "start", "asks_for_contention": asks_for_contention}]
+        self._silent_s = 0.0
+        """The time from the newest record to the newest snapshot."""
         self._listener: Callable[[], None] = lambda: None
         self._lock = threading.RLock()
+
+    def expect_samples(self) -> None:
+        """Record that the node is a real one, so that it is a gap in the evidence if no sample ever arrives."""
+        self._records[0]["expects_samples"] = True
 
     def sample(self) -> None:
         """Take a snapshot of this machine, and add the node's new samples. Any thread may call this."""
         with self._lock:
             snapshot = self._take_snapshot()
+            elapsed_s = snapshot["wall"] - self.snapshots[-1]["wall"] if self.snapshots else 0.0
+            known = len(self._records)
             self.snapshots.append(snapshot)
             if "stat" in snapshot:
                 self._add_machine_record(snapshot)
@@ -56,6 +64,7 @@ class LoadLog:
                     record = json.loads(line)
                     if record["kind"] == "node":
                         self._records.append(record)
+            self._silent_s = 0.0 if len(self._records) > known else self._silent_s + elapsed_s
             self._listener()
 
     @contextmanager
@@ -85,11 +94,13 @@ class LoadLog:
     def find_recent_starvation(self) -> Starvation | None:
         """Return the evidence that the node has been starved until now, if there is any."""
         with self._lock:
-            times = [record["t"] for record in self._records[1:]]
             waits = Waits.from_records(self._records)
+            silent_s = self._silent_s
+        times = [*waits.machine_times, *(waits.node_times or ())]
         if not times:
             return None
-        return waits.find(max(min(times), max(times) - RECENT_S), max(times))
+        now_s = max(times) + silent_s
+        return waits.find(max(min(times), now_s - RECENT_S), now_s)
 
     def _take_snapshot(self) -> JSON:
         node = self._node

@@ -19,7 +19,7 @@ from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.observe.pods import Container, ListedPod, parse_pod_list
 from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, parse_time
+from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import LOST, STARTING
@@ -47,7 +47,7 @@ def parse(raw: Raw) -> Watched:
         window = None
         if f"watch-{number}.jsonl" in raw:
             window = _Window(raw, number, plan["neighbour"], waits)
-            watched_s = max(watched_s, window.end_s - window.start_s)
+            watched_s = max(watched_s, window.duration_s)
             if window.load:
                 loads.append(window.load)
         for name in entry["pods"]:
@@ -74,7 +74,6 @@ def parse(raw: Raw) -> Watched:
 
 class _Window:
     def __init__(self, raw: Raw, number: int, neighbour: str | None, waits: Waits) -> None:
-        self._waits = waits
         self._file = f"watch-{number}.jsonl"
         self._reader = TextReader.from_raw(raw)
         pods_file = f"pods-{number}.json"
@@ -92,16 +91,24 @@ class _Window:
         self._exited = {
             record["id"] for record in self._select("cgroup") if record.get("id") and not record.get("populated")
         }
-        self._shutdowns = shutdown.parse(raw, timeline, self.pods, waits, self._exited)
         controller = json.loads(raw[f"controller-{number}.json"])
         self.not_created = controller["not_created"]
         snapshots = controller["snapshots"]
-        self.start_s: float = snapshots[0]["wall"] if snapshots else 0.0
-        self.end_s: float = snapshots[-1]["wall"] if snapshots else 0.0
+        lab_start_s: float = snapshots[0]["wall"] if snapshots else 0.0
+        lab_end_s: float = snapshots[-1]["wall"] if snapshots else 0.0
+        self.duration_s = lab_end_s - lab_start_s
+        # The script prints one record when it starts, and the others when it is stopped.
+        script_start, script_stop, *_ = self._records
+        self._script_start_s: float = script_start["t"]
+        self.end_s: float = script_stop["t"]
+        self.start_s = self.end_s - self.duration_s
+        lead_s = _estimate_lead_s(least_s=lab_end_s - self.end_s, most_s=lab_start_s - self._script_start_s)
+        self._waits = waits.align(lead_s)
+        self._shutdowns = shutdown.parse(raw, timeline, self.pods, self._waits, self._exited, self.end_s)
         self.load: MachineLoad | None = None
         self._invalid: list[str] = []
         if neighbour:
-            self.load = compute_load(snapshots, self.start_s, self.end_s)
+            self.load = compute_load(snapshots, lab_start_s, lab_end_s)
             self._invalid = find_load_problems(self.load)
             if not _has_run_throughout(self.pods.get(neighbour)):
                 self._invalid.append("the neighbour did not run throughout")
@@ -137,7 +144,7 @@ class _Window:
             starvation=self._waits.find(self.start_s, self.end_s),
             slow_start=self._find_slow_start(pod, events),
             spec=pod.spec,
-            created_s=parse_time(pod.item["metadata"].get("creationTimestamp")),
+            created_s=find_creation_s(pod, self._script_start_s),
             end_s=self.end_s,
             is_problem_own=bool(problem) and self._is_problem_own(pod),
             ignored_sub_paths=self._engine.list_ignored_sub_paths(pod.spec),
@@ -337,6 +344,11 @@ class _Window:
         for name, line in log.value_lines.items():
             sources[f"log {name}"] = f"{self._file}:{line}"
         return sources
+
+
+def _estimate_lead_s(*, least_s: float, most_s: float) -> float:
+    """Return how far this machine's clock is ahead of the node's: the smallest offset within the bounds."""
+    return min(max(0.0, least_s), most_s)
 
 
 def _select_termination(status: ContainerStatus, events: Sequence[Event]) -> Event | None:

@@ -22,7 +22,7 @@ from lab.stages.watch.collect import read_pod_events, save_logs
 from lab.stages.watch.history import History
 
 SHUTDOWN_FILE = "shutdown.json"
-"""The grace period of each deleted pod, and when and how long the lab waited. It is the last file of a shutdown."""
+"""The grace period of each deleted pod, and how long the lab waited. It is the last file of a shutdown."""
 LONGEST_WAIT_S = 40.0
 REPORT_S = 8.0
 """After the grace period, a container gets two more seconds, and the kubelet needs some to report its end."""
@@ -41,7 +41,7 @@ def collect(ctx: StageContext) -> None:
     history.add(pods.values())
     cursor = ctx.get_journal_cursor()
     grace_s = {name: pod["spec"].get("terminationGracePeriodSeconds", DEFAULT_GRACE_S) for name, pod in pods.items()}
-    started_s = time.time()
+    started_s = time.monotonic()
     _request_deletion(ctx, pods, grace_s)
     deadline = Deadline.after(min(max(grace_s.values()) + REPORT_S, LONGEST_WAIT_S))
 
@@ -52,7 +52,7 @@ def collect(ctx: StageContext) -> None:
         return have_stopped or not deadline.remaining_s(), ""
 
     poll(ctx, "the pods to stop", probe, interval_s=0.2)
-    record = {"grace_s": grace_s, "wait_s": round(time.time() - started_s, 1), "started_s": round(started_s, 3)}
+    record = {"grace_s": grace_s, "wait_s": round(time.monotonic() - started_s, 1)}
     ctx.save("pods-shutdown.json", json.dumps(ctx.kubectl.get("pods", "-A"), indent=1) + "\n")
     ctx.save("history-shutdown.json", history.format())
     ctx.save("events-shutdown.json", read_pod_events(ctx))
@@ -115,7 +115,7 @@ class Shutdown:
 
 
 def parse(
-    raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits: Waits, exited: Set[str]
+    raw: Raw, timeline: Timeline, watched: Mapping[str, ListedPod], waits: Waits, exited: Set[str], watch_end_s: float
 ) -> dict[str, Shutdown]:
     """Add the shutdown to the timeline of the watch, and return it by pod.
 
@@ -140,7 +140,8 @@ def parse(
         ends = [stop.end_s for stop in stops.values() if stop.end_s is not None]
         have_all_ended = bool(stops) and len(ends) == len(stops)
         duration_s = max(ends) if have_all_ended else None
-        period = _select_period(record, origin, duration_s)
+        start_s = origin or watch_end_s
+        period = (start_s, start_s + (record["wait_s"] if duration_s is None else duration_s))
         shutdowns[name] = Shutdown(
             grace_s=grace_s,
             wait_s=record["wait_s"],
@@ -155,14 +156,6 @@ def parse(
             program_starvation=waits.find_for_program(*period, pod.uid),
         )
     return shutdowns
-
-
-def _select_period(record: JSON, origin: float | None, duration_s: float | None) -> tuple[float, float]:
-    """Return the start and the end of a pod's shutdown, or of the whole wait if it was not seen to end."""
-    if origin is not None and duration_s is not None:
-        return origin, origin + duration_s
-    started_s = record.get("started_s", 0.0)
-    return started_s, started_s + record["wait_s"]
 
 
 def _read_stops(

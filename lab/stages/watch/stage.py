@@ -10,6 +10,7 @@ from lab.core.texts import printable
 from lab.experiment import Experiment
 from lab.kubernetes.pod_network import API_ADDRESS
 from lab.observe.events import Hook, Probe
+from lab.observe.starvation import Starvation
 from lab.observe.timeline import Kind
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
@@ -76,7 +77,7 @@ def list_exit_causes(container: WatchedContainer) -> list[str]:
         elif Kind.SIGNALLED in kinds and probe_kills:
             probes = {f"{event.probe} probe" for event in probe_kills}
             cause = " or ".join(sorted(probes))
-            causes.append(f"{cause} on a starved node" if container.delay else cause)
+            causes.append(f"{cause} on {container.delay.describe_node()}" if container.delay else cause)
         elif Kind.SIGNALLED in kinds and _has_failed_post_start(container):
             causes.append("postStart hook")
         else:
@@ -94,7 +95,8 @@ def list_remarks(pod: WatchedPod) -> list[str]:
             remarks.append(f"{name}: {container.message.strip()}")
         for event in container.events:
             if event.kind in (Kind.PROBE_ERROR, Kind.PROBE_FAILED):
-                place = ", on a starved node" if container.delay or _was_late(pod, container) else ""
+                starvation = container.delay or _find_passing_starvation(pod, container)
+                place = f", on {starvation.describe_node()}" if starvation else ""
                 remarks.append(f"{name}{place}: {event.message}")
         if container.usage.oom_kills and container.reason != OOM_KILLED:
             remarks.append(f"{name}: the kernel counted an OOM kill that the status does not show")
@@ -113,10 +115,10 @@ def list_remarks(pod: WatchedPod) -> list[str]:
     return list(map(printable, remarks))
 
 
-def _was_late(pod: WatchedPod, container: WatchedContainer) -> bool:
-    """Return whether a container has recovered from the failed probes of a starved watch."""
-    was_starved = pod.starvation or pod.slow_start
-    return bool(was_starved and container.ready) and not container.has_failed and not container.has_failing_probe
+def _find_passing_starvation(pod: WatchedPod, container: WatchedContainer) -> Starvation | None:
+    """Return the evidence of a starved watch if a container has recovered from its failed probes."""
+    has_recovered = container.ready and not container.has_failed and not container.has_failing_probe
+    return (pod.starvation or pod.slow_start) if has_recovered else None
 
 
 def _was_killed_while_starting(pod: WatchedPod, container: WatchedContainer) -> bool:

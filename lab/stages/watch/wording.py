@@ -110,7 +110,8 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
         case Cause.JOB_COMPLETES:
             return "the Job completes all the same"
         case Cause.STARVED:
-            return f"cannot tell whether container {name} {_ask(container)}, because the node was starved"
+            assert finding.starvation is not None
+            return f"cannot tell whether container {name} {_ask(container)}, because {finding.starvation.summarize()}"
         case Cause.UNCLEAR_STATE:
             return f"cannot tell: the state of container {name} is {container.describe_state() or 'not reported'}"
         case Cause.UNCLEAR_PROBE:
@@ -158,7 +159,7 @@ def _describe_deadline(outcome: Outcome, finding: Finding) -> str:
     deadline = f"its {field} of {expected.deadline_s}"
     elapsed = f"{finding.elapsed_s:.0f} s"
     if finding.starvation:
-        return f"cannot tell whether it meets {deadline}, because the node was starved"
+        return f"cannot tell whether it meets {deadline}, because {finding.starvation.summarize()}"
     if finding.cause is Cause.NEAR_DEADLINE:
         subject = f"{expected.turns} such pods in turn take" if expected.turns > 1 else "it took"
         return f"cannot tell whether it meets {deadline}: with the start on this node, {subject} about {elapsed}"

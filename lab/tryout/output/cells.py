@@ -7,6 +7,7 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import format_size
+from lab.observe.starvation import Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.quantities import parse_quantity
 from lab.stages.watch import stage
@@ -139,7 +140,7 @@ def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, Measurement]:
     """Return the rows of ``--verbose`` about the whole pod."""
     ready = Measurement()
     if pod.ready_s is not None:
-        place = ", node starved" if pod.ready_s >= NOISE and pod.slow_start else ""
+        place = _mark_starvation(pod.slow_start) if pod.ready_s >= NOISE else ""
         ready = Measurement(f"{pod.ready_s:.0f} s{place}", (True, place), pod.ready_s)
     return {
         f"ready after{mark}": ready,
@@ -148,8 +149,14 @@ def list_pod_details(pod: WatchedPod, mark: str) -> dict[str, Measurement]:
     }
 
 
+def _mark_starvation(starvation: Starvation | None) -> str:
+    if starvation is None:
+        return ""
+    return ", node starved" if starvation.was_seen else ", load unknown"
+
+
 def _measure_shutdown(end: Shutdown) -> Measurement:
-    place = ", node starved" if shutdown.is_in_doubt(end) else ""
+    place = _mark_starvation(end.starvation) if shutdown.is_in_doubt(end) else ""
     if not end.has_ended:
         return Measurement(f"not over after {end.wait_s:.0f} s{place}", (False, place))
     if not end.containers:

@@ -78,8 +78,8 @@ def _list_problems_when_starved(pod: WatchedPod, shutdown: Shutdown, starvation:
     explanation = f"{starvation.describe_figures()}; {starvation.advise()}"
     advice = f"{explanation[0].upper()}{explanation[1:]}."
     if open_stops or not shutdown.has_ended:
-        return [*problems, ("the lab cannot tell whether it stops cleanly, because the node was starved", advice)]
-    return problems or [("it stopped, but the lab cannot tell how fast, because the node was starved", advice)]
+        return [*problems, (f"the lab cannot tell whether it stops cleanly, because {starvation.summarize()}", advice)]
+    return problems or [(f"it stopped, but the lab cannot tell how fast, because {starvation.summarize()}", advice)]
 
 
 def _is_own_end(stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> bool:
