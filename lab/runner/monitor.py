@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import logging
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
@@ -18,6 +19,8 @@ from lab.observe.starvation import LOAD_FILE
 from lab.runner.pauses import PauseDetector, explain_pauses, format_pauses
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Stage
+
+logger = logging.getLogger(__name__)
 
 TICK_S = 0.25
 TICKS_PER_SAMPLE = 4
@@ -47,23 +50,32 @@ def watch(stage: Stage, context: StageContext) -> Iterator[None]:
             every_tick.append(stack.enter_context(_record_pauses(context)))
         if explain_hang := _choose_hang_check(context):
             every_sample.append(stack.enter_context(_detect_hangs(explain_hang)))
-        stack.enter_context(_repeat(every_tick, every_sample))
+        stack.enter_context(_repeat(every_tick, every_sample, context))
         yield
 
 
 @contextmanager
-def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check]) -> Iterator[None]:
+def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check], context: StageContext) -> Iterator[None]:
+    """The first error of a check becomes a problem of the attempt. The thread goes on, or it would look paused."""
     done = threading.Event()
+    errors: list[Exception] = []
+
+    def run_checks(checks: Sequence[Check]) -> None:
+        for check in checks:
+            try:
+                check()
+            except Exception as error:
+                if not errors:
+                    logger.info("a check of the monitor failed", exc_info=True)
+                    errors.append(error)
 
     def run() -> None:
         for tick in itertools.count(1):
             if done.wait(TICK_S):
                 return
-            for check in every_tick:
-                check()
+            run_checks(every_tick)
             if tick % TICKS_PER_SAMPLE == 0:
-                for check in every_sample:
-                    check()
+                run_checks(every_sample)
 
     thread = threading.Thread(target=run, name="monitor", daemon=True)
     # The thread inherits the blocked signals, so they keep interrupting the main thread.
@@ -74,6 +86,10 @@ def _repeat(every_tick: Sequence[Check], every_sample: Sequence[Check]) -> Itera
     finally:
         done.set()
         thread.join()
+        for error in errors:
+            problem = f"the lab's monitor failed ({type(error).__name__}: {error}): measure again"
+            context.problems.append(problem)
+            context.progress(problem)
 
 
 @contextmanager
@@ -81,9 +97,11 @@ def _record_load(stage: Stage, context: StageContext) -> Iterator[Check]:
     """A stage that needs a quiet machine measures the CPU of its pods, so nothing is added to its node."""
     log = context.load
     with ExitStack() as stack:
-        if isinstance(context.host, SshHost) and not stage.quiet:
-            stream = stack.enter_context(closing(Stream(context.host, NODE_SAMPLER)))
-            log.read_node_lines = stream.read_lines
+        if isinstance(context.host, SshHost):
+            log.expect_samples()
+            if not stage.quiet:
+                stream = stack.enter_context(closing(Stream(context.host, NODE_SAMPLER)))
+                log.read_node_lines = stream.read_lines
         log.sample()
         try:
             yield log.sample

@@ -56,10 +56,10 @@ class PauseDetector:
         self._add("the lab was stopped", elapsed_s)
         # On Linux and macOS, the monotonic clock stands still during a suspend.
         self._add("this machine was suspended, or its clock was set forward", wall_s - self._wall_s - elapsed_s)
-        if elapsed_s < THRESHOLD_S and self._cluster.has_stopped_process():
-            self._stopped_s += elapsed_s
         self._monotonic_s = monotonic_s
         self._wall_s = wall_s
+        if elapsed_s < THRESHOLD_S and self._cluster.has_stopped_process():
+            self._stopped_s += elapsed_s
 
     def compare_node_clock(self) -> None:
         """Add a pause if the node's clock fell behind, as it does while a hypervisor pauses a virtual machine."""
