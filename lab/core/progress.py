@@ -20,8 +20,11 @@ class Display:
         """Show the rows while the block runs. For ``fork``, see :class:`lab.core.children.Child`."""
         return nullcontext()
 
-    def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
-        """Report what a row is doing. Without ``seconds_left``, its countdown continues."""
+    def update(self, row: str, status: str, seconds_left: float | None = None, *, is_announced: bool = False) -> None:
+        """Report what a row is doing. Without ``seconds_left``, its countdown continues.
+
+        Where rows are not shown live, a new status becomes a line, unless another line has announced it.
+        """
 
     def report_error(self, text: str) -> None:
         """Show an error after which the run continues, even if progress is switched off."""
@@ -33,10 +36,6 @@ class Display:
 
     def end_with(self, text: str) -> None:
         """Show a line after all other output of the command. Only the main process may call this."""
-
-    def heartbeat(self) -> AbstractContextManager[None]:
-        """Where rows are not shown live, repeat this process's last update whenever it has been silent for long."""
-        return nullcontext()
 
     def pause(self, row: str, status: str) -> None:
         """Report that a row is waiting or has finished."""

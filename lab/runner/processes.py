@@ -94,8 +94,7 @@ def _run_cell(cell: Cell, plan: Plan, lab: Lab, cpus: cores.Cpus | None) -> Cell
         if cpus:
             # The node and its control plane inherit this.
             os.sched_setaffinity(0, cpus)
-        # The heartbeat's thread has to start while signals are still blocked.
-        with lab.display.heartbeat(), interrupt_on_signal():
+        with interrupt_on_signal():
             measure_cell(cell, plan, lab, kept.append)
         status = "done"
         result = CellExit(EXIT_OK)

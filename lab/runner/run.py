@@ -54,7 +54,8 @@ def run_batches(plan: Plan, lab: Lab, on_kept: Callable[[str], None]) -> int:
         for index, batch in enumerate(batches):
             remaining_s = sum(estimate_duration(later, lab) for later in batches[index:])
             stage_names = ", ".join(stage.name for stage in batch.stages)
-            lab.display.update("run", stage_names, remaining_s)
+            # The plan has named the stages of a single batch.
+            lab.display.update("run", stage_names, remaining_s, is_announced=len(batches) == 1)
             exits += run_in_parallel(batch, lab, on_kept)
             if any(result.refusal for result in exits):
                 break

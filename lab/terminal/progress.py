@@ -10,7 +10,6 @@ import json
 import os
 import socket
 import sys
-import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
@@ -30,7 +29,6 @@ if TYPE_CHECKING:
     from rich.table import Table
 
 REDRAW_S = 1.0
-HEARTBEAT_S = 25.0
 MAX_DATAGRAM = 1 << 18
 
 
@@ -98,8 +96,7 @@ class TerminalDisplay(Display):
         self._channel: socket.socket | None = None
         self._build_row = ""
         self._closing_line = ""
-        self._last_line = self._started
-        self._activity = Task()
+        self._statuses: dict[str, str] = {}
 
     def say(self, text: str) -> None:
         """Print a line that stays on the screen, with the elapsed time. During a build, only warnings stay."""
@@ -131,7 +128,6 @@ class TerminalDisplay(Display):
     def _print_line(self, text: str) -> None:
         elapsed = _format_duration(time.monotonic() - self._started)
         line = f"[{elapsed:>6}] {text}"
-        self._last_line = time.monotonic()
         if self._send("line", "", line):
             return
         line = sanitize(line)
@@ -139,38 +135,13 @@ class TerminalDisplay(Display):
             line = wrap_line(line, Console(stderr=True).width)
         write_stderr(f"{line}\n")
 
-    def update(self, row: str, status: str, seconds_left: float | None = None) -> None:
+    def update(self, row: str, status: str, seconds_left: float | None = None, *, is_announced: bool = False) -> None:
         """See :class:`lab.core.progress.Display`."""
         if self._send("update", row, status, seconds_left):
             return
-        self._activity = self._activity.advance(f"{row}: {status}", seconds_left)
-        self.say(self._activity.status)
-
-    @contextmanager
-    def heartbeat(self) -> Iterator[None]:
-        """See :class:`lab.core.progress.Display`."""
-        stop = threading.Event()
-
-        def repeat() -> None:
-            while not stop.wait(HEARTBEAT_S / 10):
-                self._repeat_status()
-
-        if self._channel is None:
-            self._activity = Task()
-            threading.Thread(target=repeat, daemon=True).start()
-        try:
-            yield
-        finally:
-            stop.set()
-
-    def _repeat_status(self) -> None:
-        """Print the current activity again if nothing was printed for a while."""
-        task = self._activity
-        now = time.monotonic()
-        if not task.status or now - self._last_line < HEARTBEAT_S:
-            return
-        left = _format_left(task.due, now)
-        self.say(f"{task.status}, {left}" if left else task.status)
+        if not is_announced and status != self._statuses.get(row):
+            self.say(f"{row}: {status}")
+        self._statuses[row] = status
 
     def pause(self, row: str, status: str) -> None:
         """See :class:`lab.core.progress.Display`."""

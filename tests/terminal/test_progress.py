@@ -2,8 +2,6 @@
 
 import os
 import pty
-import queue
-import re
 import subprocess
 import sys
 from contextlib import suppress
@@ -80,18 +78,26 @@ def test_a_closed_pipe_changes_no_exit_code(start):
     assert process.wait() == 6
 
 
-def test_a_silent_stage_repeats_its_status_in_a_pipe(monkeypatch):
-    lines = queue.Queue()
+def read_lines(capsys):
+    return [line.partition("] ")[2] for line in capsys.readouterr().err.splitlines()]
+
+
+def test_a_pipe_gets_a_status_only_when_it_changes(capsys):
     display = progress.TerminalDisplay()
-    monkeypatch.setattr(progress, "HEARTBEAT_S", 0.01)
-    monkeypatch.setattr(progress, "write_stderr", lines.put)
-    with display.heartbeat():
-        display.update("v1.37.1", "eviction", 3599)
-        first = lines.get(timeout=60)
-        second = lines.get(timeout=60)
-    display.quiet = True
-    assert first.endswith("v1.37.1: eviction\n")
-    assert re.search(r"v1.37.1: eviction, 59:\d\d left$", second)
+
+    display.update("v1.37.1", "round 1", 60)
+    display.update("v1.34.12", "round 1", 60)
+    display.update("v1.37.1", "round 1", 30)
+    display.update("v1.37.1", "round 2", 0)
+    display.update("v1.37.1", "round 1")
+
+    assert read_lines(capsys) == ["v1.37.1: round 1", "v1.34.12: round 1", "v1.37.1: round 2", "v1.37.1: round 1"]
+
+
+def test_a_pipe_gets_no_status_that_another_line_has_announced(capsys):
+    progress.TerminalDisplay().update("run", "class, quota", 60, is_announced=True)
+
+    assert read_lines(capsys) == []
 
 
 def test_log_lines_wrap_between_words_unless_they_are_commands():
