@@ -38,6 +38,8 @@ class Lab:
     logs: Path
     log: Callable[[str], None]
     display: Display = field(default_factory=Display)
+    announces_results: bool = False
+    """Whether the result of each stage is logged. Commands that word their own answer leave this off."""
     turns: Turns = field(default_factory=Turns)
     spare_cpus: Cpus = frozenset()
     """The CPUs that are left if every node has some of its own."""
