@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import typer
@@ -150,7 +151,7 @@ def _execute(flags: Flags, nodes: NodeFlags) -> int:
     write_junit([], requested, flags.junit)
     kept: list[str] = []
     with console.closing_lines(kept, to_stderr=flags.as_json):
-        code = run_plan(pending, lab, kept.append, flags.dask)
+        code = run_plan(pending, replace(lab, announces_results=True), kept.append, flags.dask)
         report = RunReport(plan=requested, lab=lab, flags=flags, nodes=nodes)
         return combine_exit_codes([code, report.show(reused)])
 

@@ -15,6 +15,7 @@ from filelock import FileLock
 
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.importing import import_results
+from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import select_pending
@@ -71,6 +72,8 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
         _unpack(results, Path(folder))
         import_results(Path(folder), lab.store, lab.claims, plan.run_id)
     lab.log(f"{cell.label}: results received")
+    for stage in plan.stages:
+        announce_result(cell, stage, plan, lab)
     if left_behind:
         lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
         return CleanupError.exit_code

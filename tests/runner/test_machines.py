@@ -112,5 +112,5 @@ def test_a_node_that_a_worker_left_behind_is_reported(worker, tmp_path):
     errors = []
     lab = Mock(store=Store(tmp_path / "here"), display=Mock(report_error=errors.append))
 
-    assert machines._receive_results(task, CELL, Mock(run_id="run"), lab) == EXIT_LEFT_BEHIND
+    assert machines._receive_results(task, CELL, Mock(run_id="run", stages=()), lab) == EXIT_LEFT_BEHIND
     assert errors[0].endswith("left behind on the worker: the last lines")
