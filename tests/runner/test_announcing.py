@@ -1,0 +1,69 @@
+"""The result of a stage is logged when the stage ends."""
+
+from dataclasses import replace
+from unittest.mock import Mock
+
+import pytest
+
+from lab.core.model import NodeError
+from lab.results.store import Store
+from lab.runner import machines
+from lab.stages.common.contract import Options
+from lab.terminal.progress import TerminalDisplay
+from tests.runner.test_run import NEW, OLD, lab, notes, plan, raising, replaying, run, usual_signals  # noqa: F401
+
+RESULT = "class: 3 claims held. Its QoS class, when its containers request CPU and memory"
+
+
+@pytest.fixture
+def announcing(lab):  # noqa: F811
+    display = TerminalDisplay()
+    return replace(lab, display=display, log=display.say, announces_results=True)
+
+
+def read_lines(capfd):
+    return [line.partition("] ")[2] for line in capfd.readouterr().err.splitlines()]
+
+
+@pytest.mark.parametrize("quick", [False, True])
+def test_parallel_nodes_give_each_result_once_and_before_their_next_stage(announcing, capfd, quick):
+    both = plan(replaying("class"), replaying("kernel"), cells=(OLD, NEW), parallel=2)
+    both = replace(both, options=Options(quick=quick))
+    run(replace(both, run_id="earlier"), announcing)
+    capfd.readouterr()
+
+    run(both, announcing)
+
+    lines = read_lines(capfd)
+    assert lines.index(f"v1.34.12: {RESULT}: BestEffort") < lines.index("v1.34.12: kernel")
+    assert lines.index(f"v1.37.1: {RESULT}: Burstable") < lines.index("v1.37.1: kernel")
+    assert len(lines) == len(set(lines))
+
+
+def test_a_failed_stage_gives_its_cause_once(announcing, capfd):
+    run(plan(replaying("class", raising(NodeError("no pod came up")))), announcing)
+
+    lines = read_lines(capfd)
+    assert sum("no pod came up" in line for line in lines) == 1
+    assert sum(line.startswith("v1.34.12: class: 3 of 3 claims UNKNOWN") for line in lines) == 1
+
+
+def test_other_commands_get_only_the_activities(announcing, capfd):
+    run(plan(replaying("class")), replace(announcing, announces_results=False))
+
+    assert read_lines(capfd) == [
+        "v1.34.12: starting the node",
+        "v1.34.12: Kubernetes is ready on v1.34.12",
+        "v1.34.12: class",
+    ]
+
+
+def test_results_from_a_worker_are_given_when_they_arrive(announcing, capfd, tmp_path):
+    measured = plan(replaying("class"))
+    run(measured, replace(announcing, store=Store(tmp_path / "worker")))
+    capfd.readouterr()
+    task = Mock(status="finished", result=lambda: (machines._pack(tmp_path / "worker", "."), ""))
+
+    machines._receive_results(task, OLD, measured, announcing)
+
+    assert read_lines(capfd)[-1] == f"v1.34.12: {RESULT}: BestEffort"
