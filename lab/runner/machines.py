@@ -16,6 +16,7 @@ from filelock import FileLock
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.importing import plan_import, store_offers
 from lab.results.store import Store
+from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import select_pending
@@ -75,6 +76,8 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
         offers = plan_import(received, lab.store.attempts(quick=quick), lab.claims)
         store_offers(offers, lab.store, plan.run_id)
     lab.log(f"{cell.label}: results received")
+    for stage in plan.stages:
+        announce_result(cell, stage, plan, lab)
     if left_behind:
         lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
         return CleanupError.exit_code
