@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.pods import ListedPod
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.timeline import PROBE_KILL_S, Event, Kind, parse_time
+from lab.observe.timeline import PROBE_KILL_S, Event, Kind, find_creation_s, parse_time
 from lab.rules.statuses import STARTING, is_timeout
 
 _STARTS = (Kind.STARTED, Kind.RESTARTED)
@@ -57,7 +57,7 @@ def _is_late(pod: ListedPod, status: ContainerStatus) -> bool:
 
 def _find_before(pod: ListedPod, events: Sequence[Event], waits: Waits, moment_s: float) -> Starvation | None:
     """Look at the whole life of the instance for a slow start, and at its last seconds for a probe's timeout."""
-    created_s = parse_time(pod.item["metadata"].get("creationTimestamp")) or moment_s
+    created_s = find_creation_s(pod) or moment_s
     starts = [event.time_s for event in events if event.kind in _STARTS and event.time_s]
     started_s = max((time_s for time_s in starts if time_s < moment_s), default=created_s)
     # The times of events are rounded down to seconds.

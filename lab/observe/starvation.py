@@ -50,7 +50,7 @@ class Cause(enum.Enum):
     MACHINE = enum.auto()
     """A local node, for the CPUs of this machine."""
     HYPERVISOR = enum.auto()
-    """A remote node, for the CPUs of its host."""
+    """A remote node, or this machine if it is virtual, for the CPUs of its host."""
     POD = enum.auto()
     """A pod, for the CPUs of its node."""
     SERVICES = enum.auto()
@@ -138,13 +138,14 @@ def to_gap(starvation: Starvation | None) -> Gap | None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class _Span:
-    """The time between two samples. ``other_s`` is the CPU time of other work."""
+    """The time between two samples. ``other_s`` is the CPU time of other work, without this machine's steal time."""
 
     start_s: float
     end_s: float
     waited_s: float
     ran_s: float = 0.0
     other_s: float = 0.0
+    stolen_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -261,6 +262,7 @@ class Waits:
         waited_s = 0.0
         ran_s = 0.0
         other_s = 0.0
+        stolen_s = 0.0
         for span in spans:
             overlap_s = min(span.end_s, end_s) - max(span.start_s, start_s)
             if overlap_s > 0:
@@ -268,7 +270,10 @@ class Waits:
                 waited_s += share * span.waited_s
                 ran_s += share * span.ran_s
                 other_s += share * span.other_s
+                stolen_s += share * span.stolen_s
         seconds = end_s - start_s
+        if stolen_s > max(0.0, other_s, LEAST_OTHER_CORES * seconds):
+            cause = Cause.HYPERVISOR
         other_cores = max(0.0, other_s / seconds) if seconds > 0 else 0.0
         return Starvation(
             cause=cause, seconds=seconds, waited_s=waited_s, ran_s=ran_s, other_cores=other_cores, cpus=self.cpus
@@ -316,8 +321,10 @@ def _read_machine_span(first: JSON, last: JSON) -> _Span:
     if times.working_s > 0:
         # If this machine is virtual, the node has lost its share of the steal time.
         waited_s += times.stolen_s * min(1.0, ran_s / times.working_s)
-    other_s = times.working_s + times.stolen_s - (last["own_s"] - first["own_s"])
-    return _Span(start_s=first["t"], end_s=last["t"], waited_s=waited_s, ran_s=ran_s, other_s=other_s)
+    other_s = times.working_s - (last["own_s"] - first["own_s"])
+    return _Span(
+        start_s=first["t"], end_s=last["t"], waited_s=waited_s, ran_s=ran_s, other_s=other_s, stolen_s=times.stolen_s
+    )
 
 
 def _read_steal_span(first: JSON, last: JSON) -> _Span:
