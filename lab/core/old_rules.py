@@ -12,3 +12,5 @@ class OldRule(StrEnum):
     """The last lines of a log counted as all of it."""
     STEP_WITHOUT_AFTER = "step-without-after"
     """A step began only after the wait of its ``after``."""
+    WRITTEN_RESTARTS = "written-restarts"
+    """The restarts of a container were its ``restartCount``, which an eviction increments."""

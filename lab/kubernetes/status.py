@@ -75,13 +75,13 @@ class ContainerStatus(_Record, frozen=True, kw_only=True):
     state: ContainerState
     last_state: ContainerState = ContainerState()
     resources: JSON = {}
-    is_stopped_by_deletion: bool = False
-    """Set by :func:`read_status`."""
+    counts_as_written: bool = False
+    """Whether ``restarts`` is the written count. Set by :func:`read_status`."""
 
     @property
     def restarts(self) -> int:
         """How often it was started again. An eviction is no restart."""
-        if self.is_stopped_by_deletion:
+        if self.counts_as_written:
             return self.written_restart_count
         current = self.state.terminated.meaning if self.state.terminated else None
         previous = self.last_state.terminated.meaning if self.last_state.terminated else None
@@ -219,25 +219,28 @@ class Status(_Record, frozen=True):
         return " ".join(words).strip()
 
 
-def read_status(obj: Mapping[str, Any] | None) -> Status:
-    """Decode the status of a pod or node, or raise ParseError. One that does not exist has the phase ``absent``."""
+def read_status(obj: Mapping[str, Any] | None, *, counts_as_written: bool = False) -> Status:
+    """Decode the status of a pod or node, or raise ParseError. One that does not exist has the phase ``absent``.
+
+    With ``counts_as_written``, an eviction counts as a restart, as it does for the kubelet.
+    """
     if obj is None:
         return Status(phase=ABSENT)
     try:
         status = convert(obj.get("status", {}), Status)
     except ValidationError as error:
         raise ParseError(f"not the status of a pod or node ({error})", str(obj["status"])) from error
-    if not status.container_statuses or not is_stopped_by_deletion(obj):
+    if not status.container_statuses or not (counts_as_written or is_stopped_by_deletion(obj)):
         return status
     return structs.replace(
         status,
-        init_container_statuses=_mark_deleted(status.init_container_statuses),
-        container_statuses=_mark_deleted(status.container_statuses),
+        init_container_statuses=_mark_as_written(status.init_container_statuses),
+        container_statuses=_mark_as_written(status.container_statuses),
     )
 
 
-def _mark_deleted(statuses: tuple[ContainerStatus, ...]) -> tuple[ContainerStatus, ...]:
-    return tuple(structs.replace(status, is_stopped_by_deletion=True) for status in statuses)
+def _mark_as_written(statuses: tuple[ContainerStatus, ...]) -> tuple[ContainerStatus, ...]:
+    return tuple(structs.replace(status, counts_as_written=True) for status in statuses)
 
 
 def strip_runtime(container_id: str) -> str:

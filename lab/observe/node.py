@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.model import Raw
+from lab.core.old_rules import OldRule
 from lab.core.version import Version
 from lab.kubernetes.node_facts import NodeFacts, parse_feature_gates, parse_node_facts
 from lab.observe.inside import INSIDE_FILE, Inside, Sourced, observe_inside, parse_inside
@@ -145,7 +146,7 @@ def parse_snapshot(raw: Raw, prefix: str = "") -> NodeSnapshot:
     behaviour = detect_behaviour(raw)
     facts = parse_node_facts(raw["node-facts.txt"])
     node = build_node_rules(facts, parse_feature_gates(raw["gates-kubelet.txt"]))
-    all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json")
+    all_pods = parse_pod_list(raw["pods.json"], f"{prefix}pods.json", counts_as_written=OldRule.WRITTEN_RESTARTS in raw)
     records = parse_records(raw["cgroups.jsonl"], "pod-cgroups")
     records = add_sources(records, f"{prefix}cgroups.jsonl")
     output = _NodeOutput(

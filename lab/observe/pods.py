@@ -111,12 +111,12 @@ class PodLines:
         return f"{self._name}:{node.start_mark.line + 1}"
 
 
-def parse_pod_list(text: str, name: str = "pods.json") -> list[ListedPod]:
+def parse_pod_list(text: str, name: str = "pods.json", *, counts_as_written: bool = False) -> list[ListedPod]:
     """Parse the pod list in the raw output file ``name``. Raise ParseError if it is malformed."""
     lines = PodLines(name, text)
     try:
         items = json.loads(text)["items"]
-        return [_parse_pod(item, position, lines) for position, item in enumerate(items)]
+        return [_parse_pod(item, position, lines, counts_as_written) for position, item in enumerate(items)]
     except (ParseError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise ParseError(f"not a pod list ({type(error).__name__}: {error})", text) from error
 
@@ -132,10 +132,10 @@ def find_critical_pods(text: str) -> set[str]:
     return {f"{pod.namespace}/{pod.name}" for pod in critical}
 
 
-def _parse_pod(item: JSON, position: int, lines: PodLines) -> ListedPod:
+def _parse_pod(item: JSON, position: int, lines: PodLines, counts_as_written: bool) -> ListedPod:
     metadata = item["metadata"]
     spec = item["spec"]
-    status = read_status(item)
+    status = read_status(item, counts_as_written=counts_as_written)
     return ListedPod(
         namespace=metadata["namespace"],
         name=metadata["name"],

@@ -19,6 +19,8 @@ _RELEASES_WITHOUT_GAPS = ("0.1.0", "0.2.0", "0.3.0", "0.4.0")
 """These took all stored text as complete."""
 _REAL_IMAGES = "script/pod_watch.py"
 """An input of exactly the attempts that have logs, and that these releases masked."""
+_LAST_WITH_WRITTEN_RESTARTS = 5
+"""The revision of release 0.7.1."""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
@@ -32,6 +34,8 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
             rules.append(OldRule.BARE_MASKS)
     if attempt.stage == "steps" and find_revision(attempt) == 1:
         rules.append(OldRule.STEP_WITHOUT_AFTER)
+    if attempt.stage == "steps" and find_revision(attempt) <= _LAST_WITH_WRITTEN_RESTARTS:
+        rules.append(OldRule.WRITTEN_RESTARTS)
     return raw | dict.fromkeys(rules, "")
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, fields
+from operator import attrgetter
 from typing import Any
 
 from lab.claims import history
@@ -14,6 +15,37 @@ from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt
 from lab.stages import Observation, by_name
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Caveat:
+    """A warning for the claims on the value ``name``, if the ``aspect`` of their verdicts depends on an old rule."""
+
+    rule: OldRule
+    name: str
+    aspect: Callable[[Verdict], object]
+    warning: str
+
+    def apply(self, verdict: Verdict, by_old_rule: Verdict, by_current_rule: Verdict) -> Verdict:
+        if self.aspect(by_old_rule) == self.aspect(by_current_rule):
+            return verdict
+        return add_warning(verdict, self.warning)
+
+
+_CAVEATS = (
+    _Caveat(
+        rule=OldRule.WHOLE_TAILS,
+        name="log_tail",
+        aspect=attrgetter("outcome"),
+        warning="log_tail is full, and its release did not record if lines were dropped: measure again",
+    ),
+    _Caveat(
+        rule=OldRule.WRITTEN_RESTARTS,
+        name="restarts",
+        aspect=attrgetter("outcome", "reason"),
+        warning="its release counted an eviction as a restart, and this one does not: measure again",
+    ),
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -55,10 +87,11 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
     raw = read_with_rules(attempt, claims.path.parent)
     judged = judge(stage, attempt.cell, raw, claims.claims, later)
     verdicts = judged.verdicts
-    if OldRule.WHOLE_TAILS in raw and "log_tail" in claims.text:
-        without_rule = {name: text for name, text in raw.items() if name != OldRule.WHOLE_TAILS}
-        cautious = judge(stage, attempt.cell, without_rule, claims.claims, later)
-        verdicts = tuple(map(_warn_about_tail, verdicts, cautious.verdicts))
+    for caveat in _CAVEATS:
+        if caveat.rule in raw and caveat.name in claims.text:
+            without_rule = {name: text for name, text in raw.items() if name != caveat.rule}
+            current = judge(stage, attempt.cell, without_rule, claims.claims, later)
+            verdicts = tuple(map(caveat.apply, verdicts, judged.verdicts, current.verdicts))
     return Reading(
         **{field.name: getattr(attempt, field.name) for field in fields(Attempt)},
         observation=judged.observation,
@@ -67,12 +100,6 @@ def read(attempt: Attempt, claims: history.ClaimFile) -> Reading:
         verdicts=verdicts,
         claims_assumed=bool(is_assumed and judged.verdicts),
     )
-
-
-def _warn_about_tail(stored: Verdict, cautious: Verdict) -> Verdict:
-    if stored.outcome is cautious.outcome:
-        return stored
-    return add_warning(stored, "log_tail is full, and its release did not record if lines were dropped: measure again")
 
 
 def read_all(attempts: Iterable[Attempt], claims: history.ClaimFile) -> list[Reading]:

@@ -1,14 +1,18 @@
 """An old attempt is read by the rules of its release, and says where that matters."""
 
 import shutil
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from lab.claims import history
 from lab.cli.main import main
 from lab.core.partial_text import TextReader, find_gap
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
+from lab.results.reading import read
 from lab.results.store import Store
+from tests.conftest import ROOT
 from tests.released.test_released import readings
 
 
@@ -60,3 +64,26 @@ def test_a_full_tail_is_the_whole_log_only_if_no_line_precedes_it(first, is_cut)
 
 def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):
     assert main(["summary", "--check", str(copy("80304d0-after", tmp_path))]) == 0
+
+
+def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
+    folder = Path(shutil.copytree(ROOT / "experiments/ephemeral-storage", tmp_path / "experiment"))
+    attempt = Store(folder / "results").attempts(stage="steps")[0]
+    step, pod = next(iter_evicted(read(attempt, history.read(folder / "CLAIM.md")).view))
+    restarts = f"steps['{step}'].pods['{pod}'].restarts"
+    conditions = f"when: 'True'\npredict: {restarts} == 1\nfalsify: {restarts} != 1"
+    (folder / "CLAIM.md").write_text(f"```yaml\nid: once\nstage: steps\ntitle: T\n{conditions}\n```\n")
+    claims = history.read(folder / "CLAIM.md")
+    old = replace(attempt, claim_digests=frozenset(claim.digest for claim in claims.claims))
+
+    [verdict] = read(old, claims).verdicts
+    [current] = read(replace(old, extra={"revision": 6}), claims).verdicts
+
+    assert (verdict.outcome.value, current.outcome.value) == ("HELD", "FALSIFIED")
+    assert "counted an eviction as a restart" in verdict.warning
+    assert not current.warning
+
+
+def iter_evicted(view):
+    for step, values in view["steps"].items():
+        yield from ((step, name) for name, pod in values["pods"].items() if pod["reason"] == "Evicted")

@@ -41,20 +41,10 @@ def readings(folder: Path) -> dict[str, Reading]:
 def lost(before: Any, now: Any, place: str) -> Iterator[str]:
     """Return the values that were removed or changed. New names are allowed."""
     if isinstance(before, dict) and isinstance(now, dict):
-        if before.get("reason") == "Evicted":
-            before = correct_restarts(before)
         for key, value in before.items():
             yield from lost(value, now.get(key, "absent"), f"{place}/{key}")
     elif before != now:
         yield f"{place}: was {before!r}, is {now!r}"
-
-
-def correct_restarts(pod: dict[str, Any]) -> dict[str, Any]:
-    """Up to 0.7.1, the steps stage counted an eviction as a restart. No evicted pod of these folders had another."""
-    if "restarts" not in pod:
-        return pod
-    containers = {name: container | {"restarts": 0} for name, container in pod["containers"].items()}
-    return pod | {"restarts": 0, "containers": containers}
 
 
 def load_verdicts(folder: Path, place: str) -> dict[str, str]:
