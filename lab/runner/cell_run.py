@@ -49,11 +49,11 @@ class CellRun:
         """Print a line about this cell that stays on the screen."""
         self.lab.log(f"{self.cell.label}: {text}")
 
-    def show_status(self, phase: str, status: str, done: float = 0.0) -> None:
+    def show_status(self, phase: str, status: str, done: float = 0.0, *, is_announced: bool = False) -> None:
         """Show the current activity; ``done`` is the completed fraction of the phase."""
         unfinished_s = sum(seconds for name, seconds in self.expected_s.items() if name not in self._durations_s)
         remaining_s = unfinished_s - done * self.expected_s[phase]
-        self.lab.display.update(self.cell.label, status, remaining_s)
+        self.lab.display.update(self.cell.label, status, remaining_s, is_announced=is_announced)
 
     def end_phase(self, phase: str, lost_s: float = 0.0) -> None:
         """Record the duration of the phase that just ended. The next run need not lose time to other work again."""

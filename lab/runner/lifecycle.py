@@ -67,7 +67,8 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
 @contextmanager
 def _create_and_delete_node(run: CellRun) -> Iterator[Node]:
     """Provide a node for the block. The provider deletes it afterwards, unless :func:`_keep_node` has announced it."""
-    run.show_status("install", "starting the node")
+    # The local provider announces the boot itself, with the size and the engine.
+    run.show_status("install", "starting the node", is_announced=run.lab.provider.is_local)
     files = _gather_files(run)
     expires_s = time.time() + _compute_lifetime_s(run)
     provider = run.lab.provider

@@ -141,7 +141,7 @@ def test_a_run_with_incomparable_inputs_warns_before_booting(experiment, node, c
     assert "refuse" not in capfd.readouterr().err
     assert main([*RUN, "v1.37.2", "--junit", "claims.xml"]) == 4
     output = capfd.readouterr().err
-    before_boot = output[: output.index("starting the node")]
+    before_boot = output[: output.index("Kubernetes is ready")]
     assert re.search(r"v1\.37\.1 .*other inputs.*manifest/emp-burstable", before_boot)
     assert read_junit() == {("upstream-v1.37.2.class", "is-burstable"): "system-out"}
 

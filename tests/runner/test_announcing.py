@@ -52,7 +52,6 @@ def test_other_commands_get_only_the_activities(announcing, capfd):
     run(plan(replaying("class")), replace(announcing, announces_results=False))
 
     assert read_lines(capfd) == [
-        "v1.34.12: starting the node",
         "v1.34.12: Kubernetes is ready on v1.34.12",
         "v1.34.12: class",
     ]
