@@ -62,7 +62,6 @@ def wait_until_quiet(
     budget: WaitBudget,
     max_other_cores: float,
     *,
-    announce: Callable[[str], None],
     show_status: Callable[[str], None],
 ) -> None:
     """Return when this machine is quiet, or the budget is used up. A remote node never waits."""
@@ -74,11 +73,10 @@ def wait_until_quiet(
         else:
             busiest = load.describe_busiest(load.find_busiest(POLL_S))
             allowed = compute_allowance(max_other_cores, log.snapshots[-1]["free_cores"])
-            announce(
+            show_status(
                 f"waiting up to {format_budget(budget.remaining_s)} for a quiet machine: other work uses "
                 f"{cores:.1f} cores, where {allowed:g} are allowed, and {busiest}"
             )
-            show_status("waiting for a quiet machine")
             is_announced = True
         budget.charge(since_s)
 

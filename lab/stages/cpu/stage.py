@@ -223,7 +223,6 @@ def _wait_until_quiet(ctx: StageContext, done: float) -> None:
         ctx.load,
         ctx.wait_budget,
         MAX_OTHER_CORES,
-        announce=ctx.progress,
         show_status=lambda text: ctx.status(text, done),
     )
 

@@ -81,6 +81,7 @@ def run(monkeypatch):
         monkeypatch.setattr("threading.Thread", lambda target, args, daemon: Mock(start=lambda: target(*args)))
         context = Mock(experiment=EXPERIMENT, params=PARAMS, seed=1, load=machine, wait_budget=WaitBudget(budget_s))
         context.configure_mock(measure=measure, stop_measuring=stopped.set, progress=seen.lines.append)
+        seen.status = context.status
         context.save = seen.raw.__setitem__
         context.cluster.node.facts = {"vcpus": "2"}
         context.ensure_pods = lambda names, **changes: dict.fromkeys(names, SimpleNamespace(uid="uid"))
@@ -106,7 +107,8 @@ def test_the_first_window_waits_for_a_busy_machine_and_says_for_what(run):
 
     assert list(seen.windows) == ALL
     assert 180 < seen.windows["1-cpu-ctl-1"][0] <= 180 + quiet.QUIET_S
-    (line,) = seen.lines
+    statuses = [call.args[0] for call in seen.status.call_args_list]
+    (line,) = [text for text in seen.lines + statuses if "quiet machine" in text]
     assert line.startswith("waiting up to 10 min for a quiet machine: other work uses 1.0 cores")
     assert "firefox (PID 42" in line
 
