@@ -59,6 +59,6 @@ def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:
     added = f"{count(tally.added, 'attempt')} added"
     if reference := sum(offer.is_new and offer.attempt.countable and offer.attempt.is_reference for offer in offers):
         added += f" ({reference} as reference, because they came with the lab)"
-    console.say(f"--add: {added}, {tally.duplicates} already here, {tally.uncountable.total()} not counted.")
+    console.note(f"--add: {added}, {tally.duplicates} already here, {tally.uncountable.total()} not counted.")
     for reason, number in tally.uncountable.items():
         console.warn(f"{count(number, 'attempt')} not counted: {reason}")

@@ -101,7 +101,7 @@ def _check_summary(store: Store, findings: Sequence[Finding], selection: Selecti
 
 def _mention_set_aside(selection: Selection) -> None:
     if set_aside := selection.describe_set_aside():
-        console.say(set_aside)
+        console.note(set_aside)
 
 
 def _show_conclusion(findings: Sequence[Finding], selection: Selection, store: Store) -> None:

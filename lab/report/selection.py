@@ -178,13 +178,12 @@ class Selection:
         """Return a sentence about the attempts of the reference that have other inputs, or an empty string."""
         if not self.set_aside:
             return ""
-        stages = set()
         inputs: set[str] = set()
-        for attempt, names in self.set_aside:
-            stages.add(attempt.stage)
+        for _, names in self.set_aside:
             inputs.update(names)
-        attempts = f"{count(len(self.set_aside), 'attempt')} of the reference ({', '.join(sorted(stages))})"
-        return f"Set aside for other inputs than yours ({', '.join(sorted(inputs))}): {attempts}."
+        first, *others = sorted(inputs)
+        named = f"{first} and {len(others)} more" if others else first
+        return f"Set aside: {count(len(self.set_aside), 'attempt')} of the reference with other inputs ({named})."
 
 
 def select(attempts: Sequence[Reading], experiment: Experiment) -> Selection:

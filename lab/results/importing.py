@@ -76,9 +76,10 @@ def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:
 
 def _validate(attempt: Attempt, claims: history.ClaimFile, prior: PriorClaims) -> Attempt:
     later = claims.select_digests(attempt.stage, attempt.cell) - prior.digests
+    names = [claim.id for claim in claims.claims if claim.digest in later]
     reasons = []
-    for claim in claims.claims:
-        if claim.digest in later:
-            reasons.append(f"claim {claim.id} is not known to predate the measurement in this form")
+    if names:
+        subject = f"claim {names[0]} is" if len(names) == 1 else f"the claims {', '.join(names)} are"
+        reasons.append(f"{subject} not known to predate the measurement in this form")
     reasons += [*claims.uncountable_reasons, *attempt.environment.invalid_reasons]
     return replace(attempt, countable=not (attempt.quick or reasons), uncountable_reasons=tuple(reasons))

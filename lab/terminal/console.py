@@ -60,6 +60,11 @@ def warn(text: str) -> None:
     write_stderr(f"warning: {sanitize(text)}\n")
 
 
+def note(text: str) -> None:
+    """Print a remark on standard error, where it does not disturb JSON or Markdown. Never raises."""
+    write_stderr(f"{sanitize(text)}\n")
+
+
 def output() -> Console:
     """Return a console for standard output, limited to 100 columns when piped."""
     console = Console(highlight=False)

@@ -115,7 +115,7 @@ def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, ca
 
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
     measure("v1.37.1", "cpu", inputs={"param/pairs": 1})
-    assert "(param/pairs): 4 attempts of the reference (cpu)." in lab(capfd, "summary")
+    assert "Set aside: 4 attempts of the reference with other inputs (param/pairs)." in lab(capfd, "summary")
     assert "4 attempts of the reference" in (clone / "results/summary.md").read_text()
 
     measure("v1.34.12", "cpu")
@@ -136,7 +136,7 @@ def test_add_says_what_became_of_every_attempt(clone, capfd):
     output = lab(capfd, "summary", "--add", "other")
 
     assert "--add: 1 attempt added, 1 already here, 1 not counted." in output
-    assert "1 attempt not counted: claim class-empty-block is not known to predate" in output
+    assert "1 attempt not counted: the claims class-empty-block, class-controls" in output
     assert "0 attempts added, 2 already here, 1 not counted." in lab(capfd, "summary", "--add", "other")
 
 

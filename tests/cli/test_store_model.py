@@ -311,7 +311,5 @@ def test_no_attempt_is_lost_hidden_or_mixed(team_node, tmp_path, capfd):
         return Team(Path(tmp_path / str(next(numbers))), team_node, capfd)
 
     # Shrinking would take many minutes.
-    limits = settings(
-        max_examples=int(os.environ.get("LAB_TEST_TEAMS", "6")), stateful_step_count=12, phases=[Phase.generate]
-    )
+    limits = settings(max_examples=6, stateful_step_count=12, phases=[Phase.generate])
     run_state_machine_as_test(create_team, settings=limits)
