@@ -69,8 +69,7 @@ def test_the_summary_of_a_step_after_a_kill_is_still_current(tmp_path):
 def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
     folder = Path(shutil.copytree(ROOT / "experiments/ephemeral-storage", tmp_path / "experiment"))
     attempt = Store(folder / "results").attempts(stage="steps")[0]
-    step, pod = next(iter_evicted(read(attempt, history.read(folder / "CLAIM.md")).view))
-    restarts = f"steps['{step}'].pods['{pod}'].restarts"
+    restarts = "steps.above.pods['size-limit'].restarts"
     conditions = f"when: 'True'\npredict: {restarts} == 1\nfalsify: {restarts} != 1"
     (folder / "CLAIM.md").write_text(f"```yaml\nid: once\nstage: steps\ntitle: T\n{conditions}\n```\n")
     claims = history.read(folder / "CLAIM.md")
@@ -82,8 +81,3 @@ def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
     assert (verdict.outcome.value, current.outcome.value) == ("HELD", "FALSIFIED")
     assert "counted an eviction as a restart" in verdict.warning
     assert not current.warning
-
-
-def iter_evicted(view):
-    for step, values in view["steps"].items():
-        yield from ((step, name) for name, pod in values["pods"].items() if pod["reason"] == "Evicted")

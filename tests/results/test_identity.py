@@ -182,8 +182,10 @@ def test_a_script_that_only_some_experiments_need_is_stamped_for_them(make_lab):
 
 
 @pytest.mark.parametrize("name", ["collect_version", "script/labnode.py", "param/window_s", "manifest/web"])
-def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, name):
-    lab = make_lab()
+def test_an_attempt_of_another_release_is_current_but_kept_apart(make_lab, tmp_path, name):
+    pod = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "web"}, "spec": {"containers": [{"name": "app"}]}}
+    (tmp_path / "manifests/web.json").write_text(json.dumps(pod))
+    lab = make_lab("")
     old = measure(lab, inputs={name: "as another release stamped it"})
     new = measure(lab)
 
@@ -414,9 +416,9 @@ def test_another_environment_or_release_gets_its_own_table(make_lab):
     elsewhere = measure(remote, day=3)
 
     assert [(list_places(group.attempts), group.is_superseded) for group in select_stored(lab).groups] == [
+        ([elsewhere.place], False),
         ([newer_release.place], False),
         ([older_release.place], True),
-        ([elsewhere.place], False),
     ]
 
 
