@@ -15,6 +15,11 @@ from lab.results.importing import Offer, count_offers, plan_import, store_offers
 from lab.results.store import Attempt, Store
 from lab.terminal import console
 
+_REMEDIES = (
+    "  if your attempts are outdated, add those of all versions at once, or first run `lab run --missing`",
+    "  if the others are, add them to another folder with --results; `lab diff` compares two folders",
+)
+
 
 def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
     """Import the attempts of all folders, or none of them."""
@@ -29,10 +34,10 @@ def add_results(folders: Sequence[Path], reader: Reader, store: Store) -> None:
     offers = plan_import(offered, known, reader.claims)
     new = [offer.attempt for offer in offers if offer.is_new]
     if problems := _list_problems(known, new, reader.experiment):
-        advice = "  to keep them apart, add them to another folder with --results; `lab diff` compares two folders"
-        raise ResultsError("\n".join(["--add changed nothing, because of different inputs:", *problems, advice]))
+        raise ResultsError("\n".join(["--add changed nothing. With these attempts:", *problems, *_REMEDIES]))
     store_offers(offers, store)
     _report(offers, known)
+    _report_replacements(known, new, reader.experiment)
 
 
 def _list_all(store: Store) -> list[Attempt]:
@@ -41,8 +46,8 @@ def _list_all(store: Store) -> list[Attempt]:
 
 def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> list[str]:
     """Return why the summary would refuse the results afterwards, or would lose one that fits the user's files."""
-    before = {get_slot(attempt): attempt for attempt in choose(known, experiment).chosen if not attempt.is_reference}
-    after = [attempt for attempt in choose([*known, *new], experiment).chosen if not attempt.is_reference]
+    before = {get_slot(attempt): attempt for attempt in _choose_own(known, experiment)}
+    after = _choose_own([*known, *new], experiment)
     problems = explain_other_inputs(after, experiment)
     for attempt in after:
         old = before.get(get_slot(attempt), attempt)
@@ -52,6 +57,22 @@ def _list_problems(known: Sequence[Attempt], new: Sequence[Attempt], experiment:
             names = ", ".join(changes)
             problems.append(f"  {format_attempt(attempt)} differs in {names} from your {format_attempt(old)}")
     return problems
+
+
+def _choose_own(attempts: Sequence[Attempt], experiment: Experiment) -> list[Attempt]:
+    own = [attempt for attempt in attempts if not attempt.is_reference]
+    return list(choose(own, experiment).chosen)
+
+
+def _report_replacements(known: Sequence[Attempt], new: Sequence[Attempt], experiment: Experiment) -> None:
+    before = _choose_own(known, experiment)
+    shown = {attempt.measurement for attempt in _choose_own([*known, *new], experiment)}
+    if replaced := sum(attempt.measurement not in shown for attempt in before):
+        console.note(f"--add: {count(replaced, 'attempt')} of yours replaced by a newer one.")
+    slots = {get_slot(attempt) for attempt in before if attempt.measurement in shown}
+    valid = [attempt for attempt in new if attempt.countable and not attempt.is_reference]
+    if older := sum(get_slot(attempt) in slots for attempt in valid):
+        console.note(f"--add: {count(older, 'added attempt')} older than yours, and in no table.")
 
 
 def _report(offers: Sequence[Offer], known: Sequence[Attempt]) -> None:

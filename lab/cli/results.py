@@ -162,6 +162,7 @@ def diff(
     from lab.cli.reader import open_results
     from lab.report import diff as comparison
     from lab.report import page
+    from lab.report.side_names import load_sides
     from lab.results.store import Store
 
     reader, store = open_results(folder, results)
@@ -176,7 +177,7 @@ def diff(
     published = _locate_published(store, experiment)
     names = [str(published) if name == legacy.ARTICLE else name for name in (a, b)]
     try:
-        sides = comparison.load_sides(names, store.root, read)
+        sides = load_sides(names, store.root, read)
         differences = comparison.compare(*sides)
     except UsageError as error:
         reasons = [text for text in (str(error), _mention_quick(store)) if text]

@@ -36,6 +36,7 @@ from lab.results.store import Attempt
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.run import read_results
+from lab.runner.schedule import find_reusable
 from lab.terminal import console
 from lab.terminal.console import is_verbose
 
@@ -171,14 +172,26 @@ class RunReport:
         names = {stage for _, stage in incomplete}
         has_complete_cell = any(reading.is_complete and reading.stage in names for reading in readings)
         failed = [reading for reading in readings if not reading.is_complete]
+        # With --missing, the reference would stand in for a stage that stored nothing.
+        is_in_reference = not self._find_reference().isdisjoint(incomplete)
         return run_again.list_arguments(
             self.flags,
             self.nodes,
             provider=self.lab.provider.name,
             stages=[stage.name for stage in self.plan.stages if stage.name in names],
-            reuses=self.flags.missing or (has_complete_cell and not self.flags.quick),
+            reuses=self.flags.missing or (has_complete_cell and not self.flags.quick and not is_in_reference),
             one_at_a_time=any(map(_was_starved_beside_others, failed)),
         )
+
+    def _find_reference(self) -> set[tuple[Cell, str]]:
+        """Return the cells and stages that ``--missing`` would take from the reference."""
+        if self.flags.quick:
+            return set()
+        # The report has already named damaged results.
+        with suppress(ResultsError):
+            reusable = find_reusable(replace(self.plan, only_missing=True), self.lab)
+            return {(attempt.cell, attempt.stage) for attempt in reusable if attempt.is_reference}
+        return set()
 
     def _list_location_arguments(self) -> list[str]:
         """Return the arguments that select this run's experiment and results folder."""

@@ -65,11 +65,13 @@ def _add_finding(suites: dict[str, _Suite], finding: Finding, suffix: str) -> No
             cases.setdefault((claim.stage, claim.id), _Result("skipped", message))
     for stage, comparison in finding.group.comparisons.items():
         for attempt in comparison.attempts:
-            cases = suites[attempt.cell.name + suffix]
-            cases.update(_build_cases(attempt, finding))
+            cases = _build_cases(attempt, finding)
             if comparison.changes:
                 message = f"changed since it was measured: {', '.join(comparison.changes)}"
                 cases[stage, "inputs are current"] = _Result("error", message)
+            note = f"\n{REFERENCE_NOTE}" if attempt.is_reference else ""
+            for key, result in cases.items():
+                suites[attempt.cell.name + suffix][key] = result._replace(text=result.text + note)
 
 
 def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
@@ -80,8 +82,6 @@ def _build_cases(attempt: Reading, finding: Finding) -> _Suite:
     for verdict in attempt.verdicts:
         element = _ELEMENTS.get(verdict.outcome, "system-out")
         text = f"{titles[verdict.claim]}\n{verdict.outcome.value}: {verdict.reason}"
-        if attempt.is_reference:
-            text += f"\n{REFERENCE_NOTE}"
         cases[attempt.stage, verdict.claim] = _Result(element, text)
     return cases
 

@@ -7,19 +7,17 @@ matched exactly, or else by minor version and feature gates. Two single cells ar
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import product
-from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
 from lab.core.markdown import bullets, escape, protect, table
 from lab.core.model import JSON, Cell, UsageError
-from lab.report.finding import Finding, format_value
-from lab.report.sides import CellResults, EffectValue, Key, Point, Side, build_side, load_published, parse_point
+from lab.report.finding import format_value
+from lab.report.sides import CellResults, EffectValue, Key, Point, Side, parse_point
 from lab.report.versions import REFERENCE
-from lab.results.choice import get_sort_key
 from lab.results.identity import supplies
 from lab.results.identity.compare import compare as compare_identities
 from lab.stages.common.declarations import EXACT, SAMPLED, Rule
@@ -108,16 +106,26 @@ class Diff:
         return sum(len(row.versions) for row in self.rows if row.change == change)
 
     def summarize(self) -> str:
-        """Summarise the changes in one sentence."""
-        missing = self.count("missing")
-        total = sum(len(row.versions) for row in self.rows) - missing
+        """Summarise the changes in one sentence. Beside the user's own values, those of the reference do not count."""
+        own = self._drop_fillers()
+        missing = own.count("missing")
+        total = sum(len(row.versions) for row in own.rows) - missing
         parts = []
-        if self.effects:
-            parts.append(self._summarize_effects())
-        parts.append(f"{self.count('changed')} of {total} values changed")
+        if own.effects:
+            parts.append(own._summarize_effects())
+        parts.append(f"{own.count('changed')} of {total} values changed")
         if missing:
             parts.append(f"{missing} were measured on one side only")
-        return f"From {self.a.name} to {self.b.name}: {'; '.join(parts)}"
+        if fillers := sum(len(row.versions) for row in self.rows) - total - missing:
+            parts.append(f"{fillers} more involve the reference")
+        return f"From {self.a.title} to {self.b.title}: {'; '.join(parts)}"
+
+    def _drop_fillers(self) -> Diff:
+        """Return the comparison without the values with which the reference fills a side of the user."""
+        whole = (self.a.is_reference, self.b.is_reference)
+        rows = [row for row in self.rows if not _is_filler(row.reference, whole)]
+        effects = [pair for pair in self.effects if not _is_filler((pair.a.is_reference, pair.b.is_reference), whole)]
+        return replace(self, rows=rows, effects=effects)
 
     def _summarize_effects(self) -> str:
         transitions = [(effect.a.good, effect.b.good) for effect in self.effects]
@@ -157,68 +165,9 @@ class Diff:
         }
 
 
-def load_sides(names: Sequence[str], results: Path, read: Callable[[Path], Sequence[Finding]]) -> list[Side]:
-    """Load results folders, ``[FOLDER:]VERSION``, cells or TOML files. ``read`` loads the findings of a folder.
-
-    Each side is from the first environment that has it, unless the user has measured both in another one.
-    """
-    options = [_list_options(name, results, read) for name in names]
-    for pair in product(*options):
-        is_own = not any(side.is_reference or side.is_published for side, _ in pair)
-        is_alike = all(facts == pair[0][1] for _, facts in pair)
-        if is_own and is_alike:
-            return [side for side, _ in pair]
-    return [side for (side, _), *_ in options]
-
-
-def _list_options(
-    name: str, results: Path, read: Callable[[Path], Sequence[Finding]]
-) -> list[tuple[Side, Mapping[str, str]]]:
-    """Return what a name can stand for, with its environment, in the order of the summary."""
-    if name.endswith(".toml"):
-        return [(load_published(Path(name)), {})]
-    if Path(name).is_dir():
-        folder = name
-        selector = ""
-    else:
-        folder, _, selector = name.rpartition(":")
-    findings = read(Path(folder) if folder else results)
-    options = []
-    for first in findings:
-        if first.group.is_superseded:
-            continue
-        related = [finding for finding in findings if finding.group.facts == first.group.facts]
-        of_owner = [finding for finding in related if finding.group.origin == first.group.origin]
-        known = sorted(set(_list_cells(of_owner)), key=get_sort_key)
-        cells = _select_cells(selector, known) if selector else list(dict.fromkeys([*known, *_list_cells(related)]))
-        if cells:
-            title = cells[0].label if len(cells) == 1 else name
-            options.append((build_side(title, related, cells), first.group.facts))
-    if options:
-        return options
-    labels = dict.fromkeys(cell.label for cell in _list_cells(findings))
-    available = ", ".join(labels) or "none"
-    raise UsageError(
-        f"{name}: no such results; available: {available}. Specify one of these, a folder of results, "
-        "FOLDER:VERSION, or a TOML file with published numbers"
-    )
-
-
-def _list_cells(findings: Sequence[Finding]) -> list[Cell]:
-    cells = []
-    for finding in findings:
-        cells.extend(finding.group.cells)
-    return cells
-
-
-def _select_cells(selector: str, cells: Sequence[Cell]) -> list[Cell]:
-    """Return the exact match, or the newest patch of a minor version such as ``1.36``."""
-    label = "v" + selector.removeprefix("v")
-    if exact := [cell for cell in cells if selector == cell.name or label == cell.label]:
-        return exact
-    patches = [cell for cell in cells if not cell.changes and label == f"v1.{cell.minor}"]
-    patches.sort(key=get_sort_key)
-    return patches[-1:]
+def _is_filler(value: tuple[bool, bool], whole: tuple[bool, bool]) -> bool:
+    """Each pair says for both sides whether they are of the reference: in one value, and as a whole."""
+    return any(is_reference and not is_whole for is_reference, is_whole in zip(value, whole, strict=True))
 
 
 def compare(a: Side, b: Side) -> Diff:
@@ -494,7 +443,7 @@ def _describe_quantities(pod: str, quantities: Sequence[str]) -> str:
 def _format_table(diff: Diff, headers: Sequence[str], rows: Sequence[list[str]]) -> str:
     """Format a table that ends with the version and both sides. Omit the version column if it is empty."""
     index = len(headers)
-    names = [f"{side.name} {REFERENCE}" if side.is_reference else side.name for side in (diff.a, diff.b)]
+    names = [diff.a.title, diff.b.title]
     if any(row[index] for row in rows):
         return table([*headers, "Version", *names], rows)
     without_version = [row[:index] + row[index + 1 :] for row in rows]

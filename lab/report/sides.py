@@ -15,6 +15,7 @@ from lab.core.texts import read_text
 from lab.report.finding import SIGNS, Finding
 from lab.report.frames import list_values
 from lab.report.selection import Comparison, get_software
+from lab.report.versions import REFERENCE
 from lab.results.identity.compare import Identity
 from lab.results.reading import Reading
 from lab.stages.common.declarations import Rule
@@ -68,6 +69,11 @@ class Side:
     def is_reference(self) -> bool:
         """Whether all values came with the lab."""
         return not self.is_published and all(cell.reference_stages == cell.identities.keys() for cell in self.cells)
+
+    @property
+    def title(self) -> str:
+        """The name, marked if all values came with the lab."""
+        return f"{self.name} {REFERENCE}" if self.is_reference else self.name
 
 
 def build_side(name: str, findings: Sequence[Finding], cells: Sequence[Cell]) -> Side:

@@ -49,12 +49,15 @@ def plan_import(attempts: Iterable[Attempt], known: Sequence[Attempt], claims: h
     return offers
 
 
-def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> None:
-    """Store the new attempts, as part of ``run_id`` if that is given."""
+def store_offers(offers: Iterable[Offer], store: Store, run_id: str = "") -> list[Attempt]:
+    """Store and return the new attempts, as part of ``run_id`` if that is given."""
+    stored = []
     for offer in offers:
         if offer.is_new:
             adopted = store.adopt(offer.attempt, run_id or offer.attempt.run_id)
             store_prior_claims(adopted, offer.prior)
+            stored.append(adopted)
+    return stored
 
 
 def count_offers(offers: Sequence[Offer], known: Sequence[Attempt]) -> Tally:

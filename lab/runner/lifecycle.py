@@ -52,8 +52,8 @@ def measure_cell(cell: Cell, plan: Plan, lab: Lab, on_kept: Callable[[str], None
                 _start_program(run)
                 _check_node(node, run)
                 for stage in stages:
-                    store_attempt(stage, run)
-                    announce_result(cell, stage, plan, lab)
+                    reading = store_attempt(stage, run)
+                    announce_result(reading, lab)
                     # After Ctrl-C in a later stage, there would be no time to collect the logs.
                     _save_bug_report(node, run)
         finally:

@@ -15,6 +15,7 @@ from filelock import FileLock
 
 from lab.core.model import EXIT_BUG, EXIT_OK, Cell, CleanupError, NodeError, combine_exit_codes
 from lab.results.importing import plan_import, store_offers
+from lab.results.reading import read_all
 from lab.results.store import Store
 from lab.runner.announcing import announce_result
 from lab.runner.lab import Lab
@@ -74,10 +75,10 @@ def _receive_results(task: Any, cell: Cell, plan: Plan, lab: Lab) -> int:
         quick = plan.options.quick
         received = Store(Path(folder)).attempts(quick=quick)
         offers = plan_import(received, lab.store.attempts(quick=quick), lab.claims)
-        store_offers(offers, lab.store, plan.run_id)
+        stored = store_offers(offers, lab.store, plan.run_id)
     lab.log(f"{cell.label}: results received")
-    for stage in plan.stages:
-        announce_result(cell, stage, plan, lab)
+    for reading in read_all(stored, lab.claims):
+        announce_result(reading, lab)
     if left_behind:
         lab.display.report_error(f"{cell.label}: resources were left behind on the worker: {left_behind}")
         return CleanupError.exit_code

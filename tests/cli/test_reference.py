@@ -4,15 +4,18 @@ import json
 import shutil
 from dataclasses import replace
 from pathlib import Path
+from xml.etree import ElementTree
 
 import pytest
 
 from lab.cli.main import main
-from lab.core.model import EXIT_OK, EXIT_RESULTS, Stamp
+from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_RESULTS, Stamp
 from lab.experiment import TEMPLATES
+from lab.report.ci import REFERENCE_NOTE
 from lab.results.store import Store
 from tests import bundled_results
 from tests.cli.test_run_command import RUN
+from tests.cli.test_run_report import fail_to_install
 from tests.git_helper import Repository
 
 BEFORE_THE_RELEASE = "2026-12-01T00:00:00.000+00:00"
@@ -104,13 +107,18 @@ def test_a_diff_marks_the_stage_that_the_user_did_not_measure(clone, capfd):
     lines = lab(capfd, "diff", "1.36", "1.37", "-o", "markdown")
     assert "❌ BestEffort |" in lines
     assert "❌ 11% (reference) |" in lines
+    assert "From v1.36.5 to v1.37.1: 1 better, nothing worse;" in lines
+    assert "more involve the reference" in lines
 
 
 def test_a_diff_prefers_an_environment_in_which_the_user_measured_both(clone, capfd):
     measure("v1.36.5", engine="kvm", started=BEFORE_THE_RELEASE)
     measure("v1.37.1", engine="kvm", started=BEFORE_THE_RELEASE)
     measure("v1.37.1")
-    assert "user-mode" not in lab(capfd, "diff", "1.36", "1.37")
+    shown, _, other = lab(capfd, "diff", "1.36", "1.37").partition("Not shown here")
+    assert "kvm" in shown
+    assert "user-mode" not in shown
+    assert "user-mode" in other
 
 
 def test_other_repetitions_set_the_reference_aside_but_not_the_users_own(clone, capfd):
@@ -138,6 +146,36 @@ def test_add_says_what_became_of_every_attempt(clone, capfd):
     assert "--add: 1 attempt added, 1 already here, 1 not counted." in output
     assert "1 attempt not counted: the claims class-empty-block, class-controls" in output
     assert "0 attempts added, 2 already here, 1 not counted." in lab(capfd, "summary", "--add", "other")
+
+
+def test_add_says_what_it_replaces_and_what_no_table_shows(clone, capfd):
+    measure("v1.36.5", started=BEFORE_THE_RELEASE)
+    measure("v1.37.1")
+    measure("v1.36.5", results="other")
+    measure("v1.37.1", results="other", started=BEFORE_THE_RELEASE)
+
+    output = lab(capfd, "summary", "--add", "other")
+
+    assert "1 attempt of yours replaced by a newer one" in output
+    assert "1 added attempt older than yours, and in no table" in output
+
+
+def test_junit_marks_every_test_of_the_reference(clone, capfd):
+    with (clone / "manifests/cases.toml").open("a") as cases:
+        cases.write("\n[kubelet]\nmaxPods = 7\n")
+    lab(capfd, "summary", "--junit", "claims.xml")
+
+    results = [case[0] for case in ElementTree.parse(clone / "claims.xml").iter("testcase") if case[0].tag != "skipped"]
+    assert {result.tag for result in results} == {"error", "system-out"}
+    assert all(REFERENCE_NOTE in result.text for result in results)
+
+
+def test_the_retry_does_not_fill_a_failed_version_from_the_reference(experiment, node, capfd):
+    both = [*RUN, "--versions", "v1.37.2"]
+    assert main([*both, "--results", "results/_reference"]) == EXIT_OK
+    fail_to_install(node, "v1.37.2")
+
+    assert "--missing" not in lab(capfd, *both, code=EXIT_NODE).partition("Next:")[2]
 
 
 @pytest.mark.parametrize("version", ["v1.37.1", "v1.36.5"], ids=["in its place", "beside it"])

@@ -80,4 +80,4 @@ def test_an_eviction_stays_a_restart_in_an_old_attempt_with_a_warning(tmp_path):
 
     assert (verdict.outcome.value, current.outcome.value) == ("HELD", "FALSIFIED")
     assert "counted an eviction as a restart" in verdict.warning
-    assert not current.warning
+    assert "counted an eviction" not in current.warning

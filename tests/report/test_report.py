@@ -26,6 +26,7 @@ from lab.report import ci, diff, export, page, pictures, summary, terminal
 from lab.report.finding import Finding, build_findings, format_conclusion, format_versions
 from lab.report.selection import Comparison
 from lab.report.selection import select as select_for
+from lab.report.side_names import load_sides
 from lab.report.sides import load_published
 from lab.results.identity.compare import identify_plan
 from lab.results.identity.revisions import CURRENT, REVISION
@@ -367,12 +368,12 @@ def test_the_rule_of_a_value_tells_noise_from_change(a, b, rule, unit, expected)
 
 def test_a_diff_starts_with_a_summary_of_effects():
     findings = [build_finding(attempt(BEFORE, "class"), attempt(AFTER, "class"))]
-    sides = diff.load_sides(("1.34", AFTER), Path("results"), lambda folder: findings)
+    sides = load_sides(("1.34", AFTER), Path("results"), lambda folder: findings)
     text = diff.render(diff.compare(*sides), LABELS)
     assert text.startswith("## From v1.34.12 to v1.37.1: 1 better, nothing worse; 15 of ")
     assert diff.compare(*reversed(sides)).summarize().startswith("From v1.37.1 to v1.34.12: nothing better, 1 worse")
     with pytest.raises(UsageError, match=r"1\.33: .*available: v1\.34\.12, v1\.37\.1"):
-        diff.load_sides(["1.33"], Path("results"), lambda folder: findings)
+        load_sides(["1.33"], Path("results"), lambda folder: findings)
 
 
 def test_published_numbers_refer_to_measured_quantities():
@@ -497,7 +498,7 @@ def test_repetitions_are_distinguished_in_the_table_of_values():
 def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
     alone, shared = (attempt(BEFORE, "eviction", extra={"side_by_side": count}) for count in (1, 2))
     sides = [
-        diff.load_sides(["1.34"], tmp_path, lambda _, reading=reading: [build_finding(reading)])[0]
+        load_sides(["1.34"], tmp_path, lambda _, reading=reading: [build_finding(reading)])[0]
         for reading in (alone, shared)
     ]
 
@@ -506,7 +507,7 @@ def test_a_diff_of_durations_reports_the_number_of_parallel_nodes(tmp_path):
 
 def test_a_diff_lists_every_changed_setting():
     findings = [build_finding(attempt(BEFORE, "kernel"), attempt(AFTER, "kernel"))]
-    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
     rows = diff.compare(*sides).rows
     assert {row.change for row in rows if row.key[2] == "oom_score_adj" and row.a != row.b} == {"changed"}
 
@@ -518,7 +519,7 @@ def test_a_stage_without_an_observation_shows_its_problem():
     assert "timed out" in summary.render([finding], selection)
     assert page.build_values_table(finding, finding.group.comparisons["class"], page.RawLines()) == []
     assert export.build_frame(selection, by_name).empty
-    assert diff.load_sides([BEFORE], Path("results"), lambda _: [finding])[0].cells[0].points == {}
+    assert load_sides([BEFORE], Path("results"), lambda _: [finding])[0].cells[0].points == {}
 
 
 @pytest.mark.parametrize("name", ["<b>web</b>", "![a](b)", "[a](b)", "``<b>`", "\\`<b>`", "\x1b[31m"])
@@ -564,7 +565,7 @@ def test_another_runc_shares_the_table_and_is_reported(shown, differs):
     assert len(findings[0].group.cells) == 2
     for report in (summary, page):
         assert ("runc differs between columns" in report.render(findings, select(attempts), "")) is differs
-    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda _: findings)
     expected = ["runc (1.3.6 / 1.4.0)"] if differs else []
     assert diff.compare(*sides).inputs() == expected
 
@@ -616,7 +617,7 @@ def test_a_value_is_literal_in_the_tables_of_a_summary_and_a_diff():
     claim = ONE_CLAIM.replace("is BestEffort", f"is BestEffort\neffect: {{label: value, show: {show}}}", 1)
     readings = [attempt(version, "class", claims_text=claim) for version in (BEFORE, AFTER)]
     findings = [build_finding(*readings, text=claim)]
-    sides = diff.load_sides((BEFORE, AFTER), Path("results"), lambda folder: findings)
+    sides = load_sides((BEFORE, AFTER), Path("results"), lambda folder: findings)
     for markdown in (summary.render(findings, select(readings)), diff.render(diff.compare(*sides), LABELS)):
         assert "**a** `b`" in render_text(markdown)
         assert "~~c~~" in render_text(markdown)

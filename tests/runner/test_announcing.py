@@ -40,6 +40,15 @@ def test_parallel_nodes_give_each_result_once_and_before_their_next_stage(announ
     assert len(lines) == len(set(lines))
 
 
+def test_a_damaged_earlier_attempt_does_not_end_the_run(announcing, capfd):
+    run(replace(plan(replaying("class")), run_id="earlier"), announcing)
+    (announcing.store.attempts()[0].path / "raw/pods.json").write_text("{}")
+
+    run(plan(replaying("class"), replaying("kernel")), announcing)
+
+    assert announcing.store.attempts(stage="kernel")
+
+
 def test_a_failed_stage_gives_its_cause_once(announcing, capfd):
     run(plan(replaying("class", raising(NodeError("no pod came up")))), announcing)
 
