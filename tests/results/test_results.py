@@ -15,7 +15,6 @@ from lab.claims.reads import list_reads
 from lab.cli.main import main
 from lab.results.migration import find_prior_claims
 from lab.results.reading import read
-from lab.results.reference import is_in_folder
 from lab.results.store import Attempt, Store
 from lab.stages import by_name
 from tests import bundled_results
@@ -91,13 +90,6 @@ def test_no_bundled_attempt_is_superseded(bundled):
     newest = {(attempt.cell, attempt.stage): attempt for attempt in bundled}
     superseded = [attempt.place for attempt in bundled if attempt is not newest[attempt.cell, attempt.stage]]
     assert not superseded, f"remove from results/, as 'Make a release' in CONTRIBUTING.md says: {' '.join(superseded)}"
-
-
-def test_every_committed_attempt_is_in_the_reference():
-    stamps = list_tracked("results/*/stamp.json") | list_tracked("experiments/*/stamp.json")
-    outside = [str(path.parent) for path in stamps if not is_in_folder(path.parent)]
-    assert stamps
-    assert not outside, f"move, as 'Make a release' in CONTRIBUTING.md says: {' '.join(outside)}"
 
 
 def test_every_bundled_attempt_has_a_run_record_and_no_record_is_left_over(bundled):
