@@ -7,6 +7,7 @@ from typing import Any
 
 from lab.core.formatting import count
 from lab.core.model import ParseError
+from lab.explain.evictions import explain_eviction
 from lab.explain.incidents import Incident, IncidentKind
 from lab.explain.inventory import Explainer, PodRecord
 from lab.explain.memory_limits import Limit, find_memory_limits
@@ -69,7 +70,7 @@ def diagnose(record: PodRecord, explainer: Explainer) -> list[Diagnosis]:
     """Return a diagnosis for each container and kind of incident, most serious first."""
     groups: dict[object, list[Incident]] = {}
     for incident in sorted(record.incidents, key=lambda incident: incident.kind.rank):
-        subject = incident.container or incident.reason
+        subject = incident.container or (incident.reason, incident.scarce_resource)
         groups.setdefault((incident.kind, subject, bool(incident.oom_events)), []).append(incident)
     return [_diagnose_group(record, group, explainer) for group in groups.values()]
 
@@ -92,7 +93,8 @@ def _diagnose_group(record: PodRecord, group: Sequence[Incident], explainer: Exp
     if incident.kind is IncidentKind.SIGKILL:
         return Diagnosis(incident=incident, summary=summary, cause=_SIGKILL_CAUSE)
     if incident.kind is not IncidentKind.OOM_KILL:
-        cause = _PLACEHOLDER_CAUSES.get(incident.reason, incident.message)
+        message = _PLACEHOLDER_CAUSES.get(incident.reason, incident.message)
+        cause = _join(" ", [message, explain_eviction(incident.scarce_resource, workload.spec)])
         return Diagnosis(incident=incident, summary=summary, cause=cause)
     try:
         limits = find_memory_limits(workload, str(incident.container), explainer.minors[-1])

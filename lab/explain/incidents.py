@@ -6,6 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from lab.manifest.workloads import Object, get_mapping, list_mappings
+from lab.rules.messages import LOW_ON_RESOURCE
 from lab.rules.statuses import (
     LOST,
     SIGKILL_EXIT_CODE,
@@ -72,6 +73,8 @@ class Incident(NamedTuple):
     is_spec_changed: bool = False
     node_shortage: str = ""
     """The evidence that the node was short of memory at that time."""
+    scarce_resource: str = ""
+    """What the node was low on when the kubelet evicted the pod, such as ``memory``."""
     try_command: str = ""
     """The `lab try` command that reads this pod."""
 
@@ -113,13 +116,15 @@ def _read_disruption(pod: Object, status: Object) -> Incident | None:
         return None
     reason = str(status.get("reason") or condition.get("reason") or "DisruptionTarget")
     message = str(status.get("message") or condition.get("message") or "").strip()
-    is_eviction = reason in _EVICTIONS or message.startswith("The node was low on resource")
+    shortage = LOW_ON_RESOURCE.match(message)
+    is_eviction = reason in _EVICTIONS or shortage is not None
     return Incident(
         kind=IncidentKind.EVICTION if is_eviction else IncidentKind.DISRUPTION,
         pod=_get_name(pod),
         time=_get_text(condition, "lastTransitionTime"),
         reason=reason,
         message=message,
+        scarce_resource=shortage[1] if shortage else "",
     )
 
 
@@ -162,7 +167,7 @@ def _read_container(pod: Object, entry: Object, disruption: Incident | None) -> 
     if kind is IncidentKind.RESTART and not restarts:
         return None
     generation = _get_integer(get_mapping(pod, "metadata"), "generation") or 1
-    is_in_shortage = disruption and end is current and "low on resource: memory" in disruption.message
+    is_in_shortage = disruption and end is current and disruption.scarce_resource == "memory"
     message = ""
     if end.get("reason") == START_ERROR:
         message = str(end.get("message") or "")

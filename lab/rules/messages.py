@@ -18,6 +18,8 @@ CONTAINER_ENDED = re.compile(
 RESIZE_ERROR = re.compile(r'"generation":(\d+),"error":"')
 REJECTED = "Pod was rejected"
 """The start of the status message of a pod that the kubelet does not admit, or no longer admits after a restart."""
+LOW_ON_RESOURCE = re.compile(r"The node was low on resource: ([\w-]+)")
+"""The start of the status message of a pod that the kubelet evicted under node pressure."""
 RUNTIME_FAULTS = (*TIMEOUTS, "code = Unavailable", "failed to setup network")
 """These describe the lab's node rather than the pod, and must not decide a claim."""
 MISSING_SYSCTL = re.compile(r"open sysctl (\S+) file: .*no such file")

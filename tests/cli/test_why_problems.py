@@ -362,3 +362,44 @@ def test_a_running_pod_is_not_cleared_if_its_node_has_run_out_of_memory(why, clu
 
     assert ("the node ran out of memory at" in output) == is_in_doubt
     assert ("No OOM kill" in output) != is_in_doubt
+
+
+@pytest.mark.parametrize(
+    ("resource", "resources", "ranking", "is_advised"),
+    [
+        ("ephemeral-storage", LIMITED, "use more ephemeral-storage than they request", True),
+        ("ephemeral-storage", {"limits": {"ephemeral-storage": "1Gi"}}, "than they request", False),
+        ("memory", LIMITED, "use more memory than they request", False),
+        ("memory", {"requests": {"memory": "0"}, "limits": {"memory": "1Gi"}}, "than they request", True),
+        ("pids", {}, "lower priority, then those with the most processes", False),
+        ("inodes", {}, "lower priority, then those with the most files", False),
+    ],
+)
+def test_an_eviction_is_explained_by_its_resource(why, resource, resources, ranking, is_advised):
+    pod = make_pod(resources=resources)
+    pod["status"].update(phase="Failed", reason="Evicted", message=f"The node was low on resource: {resource}. ")
+    output = why(pod)
+    assert ranking in output
+    assert (f"This pod requests no {resource}" in output) == is_advised
+
+
+def test_an_eviction_at_the_pods_own_limit_has_no_ranking(why):
+    pod = make_pod()
+    pod["status"].update(phase="Failed", reason="Evicted", message='Usage of EmptyDir volume "a" exceeds the limit.')
+    assert "first evicts" not in why(pod)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Name:         web\nNamespace:    shop\nMessage:      low on resource: memory\n",
+        "Name:         web\nNamespace:    shop\nStatus:       Running\n",
+        "$ kubectl describe pod web\r\nName:  web\r\nNamespace:  shop\r\nLabels:  a=b\r\n         c=d\r\n",
+    ],
+    ids=["invalid YAML", "valid YAML", "with its command"],
+)
+def test_the_output_of_describe_gets_the_right_command(tmp_path, capsys, text):
+    (tmp_path / "pod.txt").write_bytes(text.encode())
+    assert main(["why", str(tmp_path / "pod.txt")]) == 2
+    output = capsys.readouterr()
+    assert "kubectl get pod web -n shop -o yaml" in " ".join((output.out + output.err).split())
