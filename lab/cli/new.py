@@ -23,11 +23,21 @@ falsify: pods['web'].status_class != 'Burstable'
 headline: The pod is Burstable on Kubernetes {versions}
 ```
 
+```yaml
+id: resize-in-place
+stage: steps
+title: A higher CPU limit reaches the kernel without a restart
+when: minor >= 33
+predict: steps.grow.pods.resized.containers.main.cpu_max == '100000 100000' and steps.grow.pods.resized.restarts == 0
+falsify: steps.grow.pods.resized.containers.main.cpu_max != '100000 100000' or steps.grow.pods.resized.restarts > 0
+```
+
 <!-- The heading of this file is the title of the reports. The optional `headline` is their answer, if the claim holds.
 
 With `stage: kernel`, a claim can also use pods['web'].pod.cpu_weight, .pod.memory_max,
 .containers['app'].cpu_max and .oom_score_adj. `lab why` computes them.
-See docs/reference/experiments.md for other names. -->
+The second claim is about the steps in manifests/cases.toml. If you need no steps, delete both.
+See docs/reference/experiments.md and docs/reference/steps.md for other names. -->
 """
 NEW_ATTRIBUTES = """\
 # Stored results are checksummed: Git on Windows must not convert their line endings.
@@ -46,11 +56,32 @@ spec:
         requests: {cpu: 100m, memory: 64Mi}
         limits: {cpu: 500m, memory: 128Mi}
 """
-NEW_FILES = {"CLAIM.md": NEW_CLAIMS, "manifests/web.yaml": NEW_POD, ".gitattributes": NEW_ATTRIBUTES}
+NEW_STEPS = """\
+# Steps change pods or the node over time. They can also apply the pods of manifests, such as "web".
+# Other actions: delete, exec, patch, press, restart, upgrade, wait. See docs/reference/steps.md.
+
+[cases.resized]
+requests = { cpu = "100m" }
+limits = { cpu = "500m" }
+
+[[steps]]
+name = "start"
+apply = "resized"
+
+[[steps]]
+name = "grow"
+resize = { pod = "resized", limits = { cpu = "1" } }
+"""
+NEW_FILES = {
+    "CLAIM.md": NEW_CLAIMS,
+    "manifests/web.yaml": NEW_POD,
+    "manifests/cases.toml": NEW_STEPS,
+    ".gitattributes": NEW_ATTRIBUTES,
+}
 
 
 def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one without an experiment.")]) -> None:
-    """Create an experiment with one claim and one pod, ready to run."""
+    """Create an experiment with a pod, two steps and a claim about each, ready to run."""
     for path in (folder / "CLAIM.md", folder / "manifests"):
         if os.path.lexists(path):
             raise UsageError(f"{path} already exists: name a new folder")
@@ -64,6 +95,6 @@ def new(folder: Annotated[Path, typer.Argument(help="A new folder, or one withou
                 file.write(text)
         except FileExistsError:
             console.show_line(f"{folder / name} already exists and was not changed. Add these lines to it:\n{text}")
-    console.show(f"Created a claim in {folder}/CLAIM.md and a pod in {folder}/manifests/web.yaml.")
+    console.show(f"Created two claims in {folder}/CLAIM.md, and a pod and two steps in {folder}/manifests/.")
     command = shlex.join(["lab", "run", str(folder), "--quick", "--versions", "1.36,1.37"])
     console.show(f"Try it: {command}. Commit CLAIM.md before a full run.")
