@@ -26,19 +26,22 @@ AREAS = {
     "stamps": (
         {
             **{f"lab.results.identity.{name}": ["*"] for name in ("compare", "earlier", "stored")},
-            **{f"lab.results.{name}": ["*"] for name in ("reading", "choice", "reference")},
+            "lab.results.reading": ["*"],
             "lab.core.model": ["Stampǁ*", "Environmentǁ*", "*canonical*", "sha256_*"],
             "lab.stages.common.contract": ["Stageǁ*"],
             "lab.runner.lab": ["Labǁcompute_stamp", "Labǁidentify_plan", "Labǁfetch_images"],
             "lab.runner.schedule": ["compare_chosen", "find_reusable_attempt", "select_pending"],
-            "lab.report.selection": [
-                "select",
-                "group_attempts",
-                "_split_by_release",
-            ],
+            "lab.report.selection": ["select", "group_attempts", "_split_by_release"],
         },
-        ["tests/results", "tests/core/test_model.py", "tests/cli/test_reference.py"],
+        ["tests/results", "tests/core/test_model.py"],
     ),
+    "choice": (
+        {f"lab.results.{name}": ["*"] for name in ("choice", "reference", "importing")},
+        ["tests/results/test_choice.py", "tests/results/test_identity.py"],
+    ),
+    "outcome": ({"lab.stages.watch.outcome": ["*"]}, ["tests/stages/watch", "tests/tryout/test_outcomes.py"]),
+    "starvation": ({"lab.observe.starvation": ["*"]}, ["tests/observe"]),
+    "cpu-stage": ({f"lab.stages.cpu.{name}": ["*"] for name in ("stage", "observation")}, ["tests/stages/cpu"]),
     "cpu-windows": (
         {
             "lab.stages.cpu.window": ["*"],

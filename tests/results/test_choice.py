@@ -1,0 +1,132 @@
+"""Whose an attempt is, which one is chosen, and what an import adds."""
+
+from dataclasses import replace
+
+import pytest
+
+from lab.core.model import ResultsError
+from lab.results.choice import choose, format_attempt, require_same_inputs
+from lab.results.importing import count_offers, plan_import, store_offers
+from lab.results.store import Store
+from tests.captures_helper import claims
+from tests.results.test_identity import EDITED_WEB, LOCAL, NEW, OLD, make_lab, measure  # noqa: F401
+
+SHIPPED_RUN = "20261226T085727Z-3cb5"
+ONE_REPETITION = {"param/repetitions": 1}
+
+
+@pytest.fixture
+def lab(make_lab):  # noqa: F811
+    return make_lab()
+
+
+def ship(lab, *arguments, **changes):
+    return measure(replace(lab, store=Store(lab.store.root / "_reference")), *arguments, **changes)
+
+
+def list_chosen(lab):
+    return list(choose(lab.store.attempts(), lab.experiment).chosen)
+
+
+def test_the_newest_of_the_user_beats_every_kind_of_reference(lab):
+    older = measure(lab, day=1)
+    own = measure(lab, day=2)
+    imported = measure(lab, day=3, is_reference=True)
+    copied = lab.store.adopt(replace(own, started="2026-01-04T00:00:00+00:00"), SHIPPED_RUN)
+    shipped = ship(lab, day=5)
+    invalid = measure(lab, day=6, uncountable=["dirty"])
+
+    choice = choose(lab.store.attempts(), lab.experiment)
+
+    assert (choice.chosen, choice.invalid, choice.set_aside) == ((own,), (invalid,), ())
+    assert choice.replaced == (older, shipped, copied, imported)
+
+
+def test_the_reference_fills_what_the_user_has_not_measured_validly(lab):
+    shipped = ship(lab, OLD, day=2)
+    measure(lab, OLD, day=3, uncountable=["dirty"])
+    own = measure(lab, day=1)
+
+    assert list_chosen(lab) == [own, shipped]
+
+
+def test_other_inputs_set_aside_only_the_reference_of_the_same_environment(lab, make_lab):  # noqa: F811
+    beside = ship(lab, OLD)
+    elsewhere = ship(make_lab(facts=LOCAL | {"provider": "host"}), OLD)
+    own = measure(lab, inputs=ONE_REPETITION)
+
+    choice = choose(lab.store.attempts(), lab.experiment)
+
+    assert choice.chosen == (own, elsewhere)
+    assert choice.set_aside == ((beside, ("param/repetitions",)),)
+
+
+def test_edited_files_set_the_reference_aside_once_the_user_has_results(lab, make_lab):  # noqa: F811
+    shipped = ship(lab, OLD)
+    edited = make_lab(EDITED_WEB, facts=LOCAL | {"provider": "host"})
+    assert list_chosen(edited) == [shipped]
+
+    own = measure(edited)
+    assert list_chosen(edited) == [own]
+
+
+def test_a_copy_of_an_old_reference_does_not_conflict_with_the_current_one(lab):
+    measure(lab, OLD, day=1, inputs=ONE_REPETITION, is_reference=True)
+    current = ship(lab, day=2)
+
+    assert list_chosen(lab) == [current]
+
+
+def test_the_users_own_of_different_inputs_are_refused(lab):
+    old = measure(lab, OLD, day=1)
+    new = measure(lab, day=2, inputs=ONE_REPETITION)
+
+    with pytest.raises(ResultsError, match=f"{format_attempt(old)} differs from {format_attempt(new)} in param/rep"):
+        require_same_inputs(list_chosen(lab), lab.experiment)
+
+
+@pytest.mark.parametrize(
+    ("folder", "name"),
+    [("0001", "attempt 1"), ("0001-0.8.0", "attempt 1 of release 0.8.0"), ("0001-7c1e09ab", "attempt 1-7c1e09ab")],
+)
+def test_every_form_of_a_folder_has_its_name(lab, folder, name):
+    attempt = measure(lab, release="0.8.0")
+    assert format_attempt(replace(attempt, path=attempt.path.with_name(folder))) == f"{NEW.name} class {name}"
+
+
+def test_an_import_counts_every_attempt_once_and_keeps_its_owner(lab, tmp_path):
+    file = replace(lab.claims, claims=claims())
+    digests = [claim.digest for claim in file.claims]
+    there = replace(lab, store=Store(tmp_path / "there"))
+    known = lab.store.adopt(measure(there, day=1, claim_digests=digests), "run")
+    ship(there, day=2, claim_digests=digests)
+    measure(there, day=3)
+    measure(there, day=4, claim_digests=digests, quick=True)
+    offered = there.store.attempts() + there.store.attempts(quick=True)
+
+    offers = plan_import(offered + offered[-2:], [known], file)
+    tally = count_offers(offers, [known])
+    stored = store_offers(offers, lab.store)
+
+    assert (tally.added, tally.duplicates, sorted(tally.uncountable.values())) == (1, 2, [1, 2])
+    assert [(attempt.countable, attempt.is_reference) for attempt in stored] == [
+        (False, False),
+        (True, True),
+        (False, False),
+    ]
+
+
+def test_an_import_counts_only_once_the_claims_are_committed(lab, tmp_path):
+    offered = [measure(replace(lab, store=Store(tmp_path / "there")))]
+
+    def run_import(state):
+        offers = plan_import(offered, lab.store.attempts(), replace(lab.claims, state=state))
+        return [attempt.countable for attempt in store_offers(offers, lab.store)]
+
+    assert [run_import(state) for state in ("dirty", "dirty", "clean", "clean", "dirty")] == [
+        [False],
+        [],
+        [True],
+        [],
+        [],
+    ]
