@@ -20,11 +20,11 @@ from typing import Any
 import simpleeval
 
 from lab.claims import hidden, operands
-from lab.claims.hidden import Hidden, HiddenText, Truth, Undecided
+from lab.claims.hidden import Hidden, HiddenList, HiddenText, Truth, Undecided
 from lab.claims.operands import OperandError, abbreviate
 from lab.core.formatting import MIB
 from lab.core.model import GATED_COMPONENTS, PRIMARY_COMPONENTS, Cell, Extended, Missing
-from lab.core.partial_text import UNKNOWN_KEYS, Gap, PartialText, TextReader
+from lab.core.partial_text import UNKNOWN_KEYS, Gap, PartialList, PartialText, TextReader
 
 _MAX_READS = 6
 _PYTHON_ERRORS = (ArithmeticError, LookupError, RecursionError, TypeError, ValueError)
@@ -109,7 +109,7 @@ class Result:
 
 def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
     """Evaluate an expression that must be true or false. A measured list, such as ``killed``, is true unless empty."""
-    result = evaluate_expression(expression, cell, view)
+    result = evaluate_expression(expression, cell, view, is_condition=True)
     if result.reason:
         return result
     if (value := operands.parse_boolean(result.value)) is not None:
@@ -121,7 +121,7 @@ def evaluate_condition(expression: str, cell: Cell, view: Mapping[str, Any]) -> 
     return Result(value=None, reason=reason, reads=result.reads)
 
 
-def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) -> Result:
+def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any], *, is_condition: bool = False) -> Result:
     """Evaluate an expression. A missing value or an error leaves it undecided."""
     reads: dict[str, Any] = {}
     names = _ViewRecord("", {**view, "minor": cell.minor, "version": cell.version}, reads)
@@ -129,6 +129,8 @@ def evaluate_expression(expression: str, cell: Cell, view: Mapping[str, Any]) ->
     try:
         evaluator = _build_evaluator(names, gate)
         value = evaluator.eval(expression, previously_parsed=compile_expression(expression))
+        if is_condition and isinstance(value, HiddenList):
+            value = operands.is_true(value)
         hidden.require_known(value)
     except Missing as error:
         return Result(value=None, reason=str(error), reads=reads, lacks_cause=isinstance(error, Unexplained))
@@ -216,6 +218,8 @@ class _ViewRecord:
             value = TextReader().read(value)
         if isinstance(value, PartialText):
             return HiddenText.from_text(label, value)
+        if isinstance(value, PartialList):
+            return HiddenList(value.gap.explain(label), value)
         if isinstance(value, (Mapping, list, tuple)):
             return _ViewRecord(label, value, self._reads)
         if not isinstance(value, (bool, int, float, str)):
@@ -348,7 +352,7 @@ def _all(values: Any) -> Truth:
 
 
 def _len(value: Any) -> int | Hidden:
-    return value.measure() if isinstance(value, HiddenText) else len(value)
+    return value.measure() if isinstance(value, HiddenText | HiddenList) else len(value)
 
 
 def _median(values: Any) -> float:

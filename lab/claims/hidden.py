@@ -1,4 +1,4 @@
-"""The values of a claim that depend on masked or cut text.
+"""The values of a claim that depend on masked or cut text, or on an incomplete list.
 
 None of them is a string, number or boolean, and Python's operators raise Missing for them. So an operation gives a
 result only if it has a rule for hidden text. With ``output`` stored as ``connected to ***[db/name]***``:
@@ -60,6 +60,29 @@ class Length(Hidden):
             lengths += [math.floor(number), math.floor(number) + 1]
         results = {compare(length) for length in lengths}
         return results.pop() if len(results) == 1 else Undecided(self.reason)
+
+
+class HiddenList(Hidden):
+    """A list that has the ``known`` names, and possibly others."""
+
+    def __init__(self, reason: str, known: Sequence[str]) -> None:
+        super().__init__(reason)
+        self.known = known
+
+    def __repr__(self) -> str:
+        return f"at least {list(self.known)!r}"
+
+    def measure(self) -> Length:
+        """Return its length."""
+        return Length(self.reason, len(self.known))
+
+    def contains(self, item: object) -> Truth:
+        """Return whether it has a name. The answer is never False."""
+        return item in self.known or Undecided(self.reason)
+
+    def equals(self, other: Sequence[object]) -> Truth:
+        """Compare it with a complete list. The answer is never True."""
+        return all(name in other for name in self.known) and Undecided(self.reason)
 
 
 class HiddenText(Hidden):

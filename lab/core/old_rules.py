@@ -14,3 +14,7 @@ class OldRule(StrEnum):
     """A step began only after the wait of its ``after``."""
     WRITTEN_RESTARTS = "written-restarts"
     """The restarts of a container were its ``restartCount``, which an eviction increments."""
+    UNSTARTED_RESTARTS = "unstarted-restarts"
+    """After a step, a container that had never started had 0 restarts."""
+    ONLY_SNAPSHOTS = "only-snapshots"
+    """What the snapshot after a step did not show counted as not having happened."""

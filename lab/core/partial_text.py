@@ -46,6 +46,14 @@ class PartialText(str):
     parts: tuple[Part, ...]
 
 
+class PartialList(list[str]):
+    """Names of which the lab may have missed some, at any position, because of ``gap``."""
+
+    def __init__(self, names: Iterable[str], gap: Gap) -> None:
+        super().__init__(names)
+        self.gap = gap
+
+
 def build_text(stored: str, parts: Iterable[Part]) -> str:
     """Return the stored text, as a :class:`PartialText` if it has a gap. Adjacent visible parts are joined."""
     joined: list[Part] = []

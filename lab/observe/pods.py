@@ -13,7 +13,7 @@ import yaml
 from lab.core.model import JSON, ParseError
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, Status, read_status
 from lab.manifest.pods import MEASURED
-from lab.manifest.workloads import get_mapping
+from lab.manifest.workloads import get_mapping, list_mappings
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.pods import CRITICAL_PRIORITY
 
@@ -130,6 +130,12 @@ def find_critical_pods(text: str) -> set[str]:
     """Return the critical pods of a pod list as ``namespace/name``."""
     critical = [pod for pod in parse_pod_list(text) if pod.priority >= CRITICAL_PRIORITY]
     return {f"{pod.namespace}/{pod.name}" for pod in critical}
+
+
+def has_readiness_probes(spec: Mapping[str, Any]) -> bool:
+    """Return whether a readiness or startup probe decides when a pod is ready."""
+    containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
+    return any(container.get("readinessProbe") or container.get("startupProbe") for container in containers)
 
 
 def _parse_pod(item: JSON, position: int, lines: PodLines, counts_as_written: bool) -> ListedPod:

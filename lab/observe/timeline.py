@@ -14,6 +14,7 @@ from enum import StrEnum
 from functools import partial
 from typing import NamedTuple
 
+from lab.core.formatting import group_pairs
 from lab.core.model import Raw
 from lab.kubernetes.status import ContainerStatus, strip_runtime
 from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, parse_api_events
@@ -113,6 +114,8 @@ class Evidence:
     kernel_log: File | None = None
     history: File | None = None
     """The earlier statuses of the pods, as a pod list."""
+    changes: Sequence[ListedPod] | None = None
+    """The same from a watch of the API server, which has every status in order."""
     containers: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     """The pod's UID and the container's name by ID, for instances that no status may have shown."""
 
@@ -155,11 +158,14 @@ class Timeline:
         self._containers: dict[str, _ContainerName] = {}
         """The pod's UID and the container's name by container ID."""
         self._counts: dict[tuple[Kind, str, str, Probe | Hook | None], int] = {}
+        self._readiness: dict[str, list[bool]] = {}
+        """By UID, the values through which the Ready condition of a watched pod has gone."""
 
     def add(self, evidence: Evidence) -> tuple[Event, ...]:
         """Add a period and return its events."""
         pods = _parse_pods(evidence.pods)
-        statuses = _parse_pods(evidence.history) + pods
+        is_watched = evidence.changes is not None
+        statuses = [*_parse_pods(evidence.history), *(evidence.changes or ()), *pods]
         lines = _parse_kubelet_logs(evidence.kubelet_logs)
         earlier_uids = dict(self._uids)
         self._learn(statuses, lines)
@@ -178,16 +184,26 @@ class Timeline:
             candidates += _read_api_events(events_text, pods)
         # The status comes last: it reports a preemption or an eviction only after the containers have ended.
         for pod in statuses:
-            candidates += _read_status_events(pod)
+            readiness = self._follow_readiness(pod) if is_watched else ()
+            candidates += _read_status_events(pod, readiness)
 
         for key, event in candidates:
             identity = (event.kind, event.uid, event.container, key)
             if identity not in self._seen:
                 self._seen.add(identity)
                 new.append(self._count_new(event))
-        new.sort(key=_rank_event)
-        self.events += new
-        return tuple(new)
+        ordered = sorted(new, key=_rank_event)
+        if is_watched:
+            ordered = _restore_readiness_order(ordered, new)
+        self.events += ordered
+        return tuple(ordered)
+
+    def _follow_readiness(self, pod: ListedPod) -> Sequence[bool]:
+        values = self._readiness.setdefault(pod.uid, [False])
+        is_ready = bool(pod.status.is_ready)
+        if is_ready != values[-1]:
+            values.append(is_ready)
+        return tuple(values)
 
     def _count_new(self, event: Event) -> Event:
         """Return an event without the repetitions that an earlier period has reported."""
@@ -356,6 +372,14 @@ def _rank_event(event: Event) -> tuple[int, int]:
     return second, list(Kind).index(event.kind)
 
 
+def _restore_readiness_order(ordered: Sequence[Event], observed: Sequence[Event]) -> list[Event]:
+    """A pod can become ready and unready within one second, and only the watch knows in which order."""
+    kinds = (Kind.READY, Kind.UNREADY)
+    by_uid = group_pairs((event.uid, event) for event in observed if event.kind in kinds)
+    remaining = {uid: iter(events) for uid, events in by_uid.items()}
+    return [next(remaining[event.uid]) if event.kind in kinds else event for event in ordered]
+
+
 def _parse_pods(file: File | None) -> list[ListedPod]:
     if file is None:
         return []
@@ -405,7 +429,7 @@ def _merge_exits(pods: Sequence[ListedPod], lines: Sequence[LogLine]) -> dict[st
     return exits
 
 
-def _read_status_events(pod: ListedPod) -> Iterator[Candidate]:
+def _read_status_events(pod: ListedPod, readiness: Sequence[bool]) -> Iterator[Candidate]:
     event = partial(Event, pod=pod.name, uid=pod.uid)
     status = pod.status
     starts = []
@@ -421,7 +445,7 @@ def _read_status_events(pod: ListedPod) -> Iterator[Candidate]:
     elif status.reason == "Evicted":
         # The eviction manager logs no success if the kill takes longer than it waits.
         yield None, event(kind=Kind.EVICTED, time_s=None)
-    yield from _read_conditions(pod, first_start_s=min(starts, default=None))
+    yield from _read_conditions(pod, readiness, first_start_s=min(starts, default=None))
 
 
 def _list_start_times(container: ContainerStatus) -> list[float]:
@@ -445,7 +469,8 @@ def _build_rejection(pod: ListedPod, time_s: float | None) -> Event:
     )
 
 
-def _read_conditions(pod: ListedPod, first_start_s: float | None) -> Iterator[Candidate]:
+def _read_conditions(pod: ListedPod, readiness: Sequence[bool], first_start_s: float | None) -> Iterator[Candidate]:
+    """``readiness`` has the values of the Ready condition so far, and is empty without a watch."""
     status = pod.status
     for condition in status.conditions:
         name = condition.type
@@ -455,10 +480,12 @@ def _read_conditions(pod: ListedPod, first_start_s: float | None) -> Iterator[Ca
         message = ": ".join(text for text in (reason, condition.message) if text)
         event = partial(Event, time_s=time, pod=pod.name, uid=pod.uid)
         if name == "Ready" and condition.status == "True":
-            yield time, event(kind=Kind.READY)
+            source = pod.source("status", "conditions") if readiness else ""
+            yield (time, len(readiness)), event(kind=Kind.READY, source=source)
         elif name == "Ready" and status.phase == "Running":
-            if time and first_start_s and time > first_start_s:
-                yield time, event(kind=Kind.UNREADY)
+            has_changed_since_start = time and first_start_s and time > first_start_s
+            if any(readiness) or has_changed_since_start:
+                yield (time, len(readiness)), event(kind=Kind.UNREADY)
         elif name == "PodResizePending":
             yield key, event(kind=Kind.RESIZE_PENDING, message=message)
         elif name == "PodResizeInProgress" and reason:

@@ -21,6 +21,8 @@ _REAL_IMAGES = "script/pod_watch.py"
 """An input of exactly the attempts that have logs, and that these releases masked."""
 _LAST_WITH_WRITTEN_RESTARTS = 5
 """The revision of release 0.7.1."""
+_LAST_WITH_ONLY_SNAPSHOTS = 7
+"""The last revision in which the steps stage did not watch the pods."""
 _NOT_OBJECTS = ("namespace", "steps", "neighbour", "[stages.watch]")
 
 
@@ -36,6 +38,8 @@ def read_with_rules(attempt: Attempt, folder: Path) -> Raw:
         rules.append(OldRule.STEP_WITHOUT_AFTER)
     if attempt.stage == "steps" and find_revision(attempt) <= _LAST_WITH_WRITTEN_RESTARTS:
         rules.append(OldRule.WRITTEN_RESTARTS)
+    if attempt.stage == "steps" and find_revision(attempt) <= _LAST_WITH_ONLY_SNAPSHOTS:
+        rules += [OldRule.UNSTARTED_RESTARTS, OldRule.ONLY_SNAPSHOTS]
     return raw | dict.fromkeys(rules, "")
 
 

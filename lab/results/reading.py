@@ -45,6 +45,18 @@ _CAVEATS = (
         aspect=attrgetter("outcome", "reason"),
         warning="its release counted an eviction as a restart, and this one does not: measure again",
     ),
+    _Caveat(
+        rule=OldRule.UNSTARTED_RESTARTS,
+        name="restarts",
+        aspect=attrgetter("outcome"),
+        warning="its release counted 0 restarts for a container that never started: ask for its state instead",
+    ),
+    _Caveat(
+        rule=OldRule.ONLY_SNAPSHOTS,
+        name="became_ready",
+        aspect=attrgetter("outcome"),
+        warning="its release looked only at the end of each step, and could miss a brief readiness: measure again",
+    ),
 )
 
 

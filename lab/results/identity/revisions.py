@@ -17,6 +17,7 @@ from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.kubernetes.status import ContainerStatus, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
+from lab.observe.pods import has_readiness_probes
 from lab.results.identity import recorded
 from lab.results.store import Attempt
 from lab.stages.cpu import stage as cpu
@@ -153,6 +154,13 @@ def _waited_beyond_the_phase(attempt: Attempt, experiment: Experiment) -> bool:
     return any(status.terminations for status in _list_awaited(attempt, "Running"))
 
 
+def _may_have_brief_states(attempt: Attempt, experiment: Experiment) -> bool:
+    """Report whether the readiness of a pod in the steps stage depends on a probe, which can change it at any time."""
+    if attempt.stage != "steps" or not experiment.node.real_images:
+        return False
+    return any(has_readiness_probes(experiment.render_spec(name)) for name in experiment.pods)
+
+
 def _get_upgrade(step: JSON, component: str) -> str:
     """Return the version or feature gate that a step gives a component; empty if there is none."""
     changes: dict[str, str] = step.get("upgrade") or {}
@@ -219,6 +227,12 @@ CHANGES = (
         name="steal",
         before="the cpu stage did not repeat windows in which one pod had more CPU steal time than another",
         affects=_had_uneven_steal,
+    ),
+    Change(
+        revision=8,
+        name="changes",
+        before="the steps stage saw the status of a pod only at the end of each step",
+        affects=_may_have_brief_states,
     ),
 )
 CURRENT = max(change.revision for change in CHANGES)

@@ -6,40 +6,25 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from lab.core.formatting import count, group_pairs
+from lab.core.formatting import count
 from lab.core.model import JSON, Raw
 from lab.core.old_rules import OldRule
 from lab.core.partial_text import TextReader
 from lab.experiment.schema import ACTIONS
 from lab.kubernetes.node_facts import parse_kubelet_version
 from lab.observe import container_logs, inside
-from lab.observe.delays import find_delays, was_killed_by_probe
 from lab.observe.engine import Engine
 from lab.observe.kubelet_log import parse_events
 from lab.observe.node import ObservedPod, parse_snapshot
 from lab.observe.pods import ListedPod, PodLines
 from lab.observe.starvation import Starvation, Waits
-from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, parse_time, strip_namespace
+from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
 from lab.rules.cgroups import WEIGHT
 from lab.rules.quantities import parse_quantity
+from lab.stages.steps.changes import CHANGES_FILE, ChangeReader
+from lab.stages.steps.containers import Ending, StepContainer, read_containers
 
-PER_STEP = ("evictions.log", "lifecycle.log", "events.json", inside.INSIDE_FILE, container_logs.LOGS_FILE)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Ending:
-    """How a pod and its containers have ended so far. ``shutdown_s`` is None until an eviction or deletion is over."""
-
-    shutdown_s: float | None
-    source: str
-    terminations: Mapping[str, Event]
-    oom_kills: Sequence[Event]
-    logs: Mapping[str, Sequence[container_logs.Instance]]
-    """The last instances of every container that has one, the newest last. Only pods with real images have logs."""
-    starvation: Starvation | None = None
-    """The evidence that the node may have delayed the shutdown."""
-    program_starvation: Starvation | None = None
-    """The evidence that its programs lacked CPU time during the shutdown."""
+PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,17 +54,12 @@ class PodSnapshot:
     ending: Ending
     message: str
     """That of its status, with its gaps."""
-    delays: Mapping[str, Starvation] = field(default_factory=dict)
-    """The containers that the node may have made fail a probe, or kept from becoming ready."""
-    probe_killed: frozenset[str] = frozenset()
-    """The containers that a probe has killed so far."""
-    slowdowns: Mapping[str, Starvation] = field(default_factory=dict)
-    """The containers whose last run time work outside the node has distorted."""
+    containers: Mapping[str, StepContainer]
 
     @property
     def delay(self) -> Starvation | None:
         """The evidence that the node may have decided the state of one of its containers."""
-        return next(iter(self.delays.values()), None)
+        return next((container.delay for container in self.containers.values() if container.delay), None)
 
     @property
     def incarnation(self) -> tuple[str, int]:
@@ -128,6 +108,8 @@ class Snapshot:
     binaries: tuple[str, ...]
     time_s: float = 0.0
     """When it was taken, on the node's clock."""
+    has_gap: bool = False
+    """Whether the watch may have missed a change of a pod since the previous snapshot."""
 
     def select(self, kind: Kind) -> list[Event]:
         """Return the events of one kind."""
@@ -198,12 +180,15 @@ def parse(raw: Raw) -> StepResults:
     plan = json.loads(raw["plan.json"])
     steps = {}
     timeline = Timeline()
+    changes = ChangeReader()
     waits = Waits.from_raw(raw)
     for number, step in enumerate(plan["steps"], start=1):
         step_files = _select_step_files(raw, number)
         lasting = {file: text for file, text in files.items() if file not in PER_STEP}
         files = lasting | step_files
-        steps[str(step["name"])] = _parse_step(step, number, step_files, files, timeline, waits)
+        # The kernel log is the last file of a snapshot.
+        snapshot = _parse_snapshot(files, number, timeline, changes, waits) if "kernel.log" in step_files else None
+        steps[str(step["name"])] = _parse_step(step, number, step_files, files, snapshot, waits)
     has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
     engine = Engine.from_raw(raw)
     has_slow_images = has_real_images and engine.is_user_mode
@@ -216,13 +201,11 @@ def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
     return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
 
 
-def _parse_step(step: JSON, number: int, own: Raw, current: Raw, timeline: Timeline, waits: Waits) -> StepResult:
+def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snapshot | None, waits: Waits) -> StepResult:
     """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
     answer = json.loads(own["answer.json"]) if "answer.json" in own else None
     reader = TextReader.from_raw(current)
     default_problem = "" if answer else "the step was not taken"
-    # The kernel log is the last file of a snapshot.
-    snapshot = _parse_snapshot(current, number, timeline, waits) if "kernel.log" in own else None
     if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
         snapshot = _drop_unlogged_kills(snapshot)
     duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
@@ -271,13 +254,18 @@ def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
     )
 
 
-def _parse_snapshot(files: Raw, number: int, timeline: Timeline, waits: Waits) -> Snapshot:
+def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: ChangeReader, waits: Waits) -> Snapshot:
     def locate(name: str) -> File:
         return f"{number}-{name}", files[name]
 
     observed = parse_snapshot(files, f"{number}-").pods
     listed = {name: pod.listed for name, pod in observed.items() if pod.listed}
+    statuses = None
+    has_gap = OldRule.ONLY_SNAPSHOTS not in files
+    if CHANGES_FILE in files:
+        statuses, has_gap = changes.read(locate(CHANGES_FILE), list(listed.values()))
     evidence = Evidence(
+        changes=statuses,
         pods=locate("pods.json"),
         events=locate("events.json") if "events.json" in files else None,
         kubelet_logs=[locate(name) for name in ("evictions.log", "lifecycle.log") if name in files],
@@ -290,16 +278,18 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, waits: Waits) -
         logs = container_logs.parse_logs(*locate(container_logs.LOGS_FILE), reader)
     endings = _find_endings(listed, timeline, logs, waits)
     time_s = _read_time_s(files)
+    counts_unstarted = OldRule.UNSTARTED_RESTARTS in files
     pods = {}
     for name, pod in listed.items():
+        containers = read_containers(
+            pod, endings[name], timeline.events, waits, now_s=time_s, counts_unstarted=counts_unstarted
+        )
         pods[name] = PodSnapshot(
             listed=pod,
             observed=observed[name],
             ending=endings[name],
             message=reader.read_message(pod.status.message),
-            delays=find_delays(pod, timeline.events, waits, time_s),
-            probe_killed=_find_probe_killed(pod, timeline.events),
-            slowdowns=_find_slowdowns(pod, waits),
+            containers=containers,
         )
     ranking = None
     ranking_source = ""
@@ -317,6 +307,7 @@ def _parse_snapshot(files: Raw, number: int, timeline: Timeline, waits: Waits) -
         endings=endings,
         binaries=_describe_binaries(files),
         time_s=time_s,
+        has_gap=has_gap,
     )
 
 
@@ -324,21 +315,6 @@ def _read_time_s(files: Raw) -> float:
     """Return when the node began to read the cgroups of a snapshot."""
     start, _, _ = files["cgroups.jsonl"].partition("\n")
     return float(json.loads(start).get("t", 0.0))
-
-
-def _find_probe_killed(pod: ListedPod, events: Sequence[Event]) -> frozenset[str]:
-    by_container = group_pairs((event.container, event) for event in events if event.uid == pod.uid)
-    return frozenset(name for name, own in by_container.items() if was_killed_by_probe(own))
-
-
-def _find_slowdowns(pod: ListedPod, waits: Waits) -> dict[str, Starvation]:
-    slowdowns = {}
-    for name, status in pod.status.containers.items():
-        started_s = parse_time(status.last_termination.started_at)
-        finished_s = parse_time(status.last_termination.finished_at)
-        if started_s and finished_s and (starvation := waits.find_outside(started_s, finished_s)):
-            slowdowns[name] = starvation
-    return slowdowns
 
 
 def _find_endings(

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence, Set
 from dataclasses import replace
 
 from lab.observe.engine import Engine
+from lab.observe.pods import has_readiness_probes
 from lab.observe.timeline import Event, Kind
 from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
 from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, label_pods
@@ -15,7 +16,7 @@ from lab.stages.qos_class import choose_tone
 from lab.stages.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
 from lab.stages.steps.value_rows import list_value_entries
 
-ROUTINE = (Kind.STARTED, Kind.READY)
+GAP = "the watch of the API server had a gap, so a state that did not last may be missing"
 CLOCK = "Times are seconds since the first event of the stage, which is usually the start of its first container"
 WITH_MESSAGE = (
     Kind.REJECTED,
@@ -100,11 +101,21 @@ def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
     rows: dict[tuple[str, str, str], list[Event]] = {}
     for step in results.steps.values():
         for event in _get_events(step):
-            if event.kind not in ROUTINE:
+            if step.snapshot and not _is_routine(event, step.snapshot):
                 row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
                 rows.setdefault(row, []).append(event)
     for row, events in rows.items():
         yield Entry(row, _format_times(events, origin))
+
+
+def _is_routine(event: Event, snapshot: Snapshot) -> bool:
+    """Return whether an event is a first start, or the readiness that follows it in a pod without probes and lasts."""
+    pod = snapshot.pods.get(event.pod)
+    if event.kind is not Kind.READY or pod is None:
+        return event.kind is Kind.STARTED
+    kinds = [other.kind for other in snapshot.events if other.uid == event.uid]
+    has_lasted = kinds.count(Kind.READY) == 1 and Kind.UNREADY not in kinds and bool(pod.listed.status.is_ready)
+    return Kind.STARTED in kinds and has_lasted and not has_readiness_probes(pod.listed.spec)
 
 
 def _format_times(events: Sequence[Event], origin: float) -> str:
@@ -150,9 +161,9 @@ def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: boo
         for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
             text = format_file(file, pod.observed.cgroup)
             yield Entry(row, text, f"pod {file}", is_default=text == "max")
-    for container in listed.containers:
-        column = f"Restarts of {container.name}" if names_containers else "Restarts"
-        restarts = container.status.restarts
+    for name, container in pod.containers.items():
+        column = f"Restarts of {name}" if names_containers else "Restarts"
+        restarts = container.restarts
         yield Entry(row, format_known(restarts), column, is_default=not restarts)
 
 
@@ -162,6 +173,8 @@ def notes(results: StepResults, labels: Labels) -> list[str]:
     reported: set[str] = set()
     for name, step in results.steps.items():
         texts = [step.problem, step.hangs, *_iter_answer(step)]
+        if step.snapshot and step.snapshot.has_gap:
+            texts.append(GAP)
         for event in _get_events(step):
             text = f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}"
             # A probe that keeps failing has the same message in every step.

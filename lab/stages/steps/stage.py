@@ -1,4 +1,4 @@
-"""The steps stage: execute actions on running pods and take a snapshot after each one.
+"""The steps stage: execute actions on running pods, watch their status, and take a snapshot after each one.
 
 A rejection by the API server is a result, and so is a pod that is stuck for a reason that the kubelet reports. After
 any other timeout, that step and all later ones are unknown: the node may only have been slow.
@@ -24,7 +24,9 @@ from lab.stages.common.real_images import strip_secrets
 from lab.stages.kernel import list_extra_files
 from lab.stages.steps.actions import execute
 from lab.stages.steps.answers import ActionResult
+from lab.stages.steps.components import list_restarts
 from lab.stages.steps.observation import parse
+from lab.stages.steps.pod_watch import PodWatch, watch_pods
 from lab.stages.steps.report import notes, tables
 from lab.stages.steps.settling import PodsStuck
 from lab.stages.steps.snapshot import EVENTS, Journal, manage_logs, save_snapshot, select_log_scripts
@@ -51,13 +53,14 @@ def collect(ctx: StageContext) -> None:
     ctx.kubectl.call("delete", "--raw", EVENTS, repeatable=True)
     manage_logs(ctx, "reset")
     journal = Journal(ctx.get_journal_cursor())
-    for number, step in enumerate(steps, start=1):
-        done = (number - 1) / len(steps)
-        ctx.status(f"{number} of {len(steps)}, {step.name}", done)
-        ctx = _run_step(ctx, number, step, journal)
+    with watch_pods(ctx.kubectl) as watch:
+        for number, step in enumerate(steps, start=1):
+            done = (number - 1) / len(steps)
+            ctx.status(f"{number} of {len(steps)}, {step.name}", done)
+            ctx = _run_step(ctx, number, step, journal, watch)
 
 
-def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> StageContext:
+def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal, watch: PodWatch) -> StageContext:
     """Execute a step and save a snapshot, even after a failure."""
     try:
         if step.after:
@@ -65,6 +68,9 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
         if step.delete:
             manage_logs(ctx, "keep")
         before = Baseline.capture(ctx)
+        if "apiserver" in list_restarts(step):
+            # The next API server will not have the changes that this one has kept.
+            watch.advance()
         started = time.monotonic()
         answer, ctx = execute(ctx, step)
         ctx.save(f"{number}-answer.json", answer.serialize(_choose_masker(ctx.experiment, answer)))
@@ -77,9 +83,9 @@ def _run_step(ctx: StageContext, number: int, step: Step, journal: Journal) -> S
     except NodeError as error:
         ctx.save(f"{number}-problem.txt", f"{ctx.explain_error(error)}\n")
         with suppress(CommandError):
-            save_snapshot(ctx, number, step, journal)
+            save_snapshot(ctx, number, step, journal, watch)
         raise
-    save_snapshot(ctx, number, step, journal)
+    save_snapshot(ctx, number, step, journal, watch)
     return ctx
 
 

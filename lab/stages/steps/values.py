@@ -6,14 +6,13 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
-from lab.core.partial_text import Gap, find_gap, get_visible_start
+from lab.core.partial_text import Gap, PartialList, find_gap, get_visible_start
 from lab.observe.container_logs import Instance
-from lab.observe.pods import Container
-from lab.observe.starvation import Starvation, to_gap
-from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind, parse_time
+from lab.observe.containers import sum_restarts
+from lab.observe.starvation import to_gap
+from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
 from lab.rules.messages import REJECTED
-from lab.rules.statuses import OOM_KILLED, SIGKILL_EXIT_CODE
-from lab.stages.common import pod_values
+from lab.stages.common import container_values, pod_values
 from lab.stages.common.declarations import (
     NONE,
     NOT_COMPARED,
@@ -32,9 +31,9 @@ from lab.stages.common.declarations import (
     locate_by_title,
     locate_pod,
 )
+from lab.stages.steps.containers import Ending, StepContainer, read_gone_containers
 from lab.stages.steps.observation import (
     CommandResult,
-    Ending,
     NodeStatus,
     PodSnapshot,
     Snapshot,
@@ -43,69 +42,16 @@ from lab.stages.steps.observation import (
 )
 
 SHUTDOWN = Rule(is_sampled=True, noise=5.0)
+WATCH_GAP = Gap("may lack a pod, because the watch of the API server had a gap", "measure again")
 CONTAINER_TITLE = locate_by_title("container {}")
 
 
 @dataclass(frozen=True, slots=True)
-class StepContainer:
-    """A container after a step."""
+class MeasuredContainer:
+    """A container after a step, and its state on the node."""
 
-    pod: PodSnapshot
-    listed: Container
+    record: StepContainer
     measured: pod_values.PodContainer
-
-    def locate(self, *path: str) -> str:
-        """Return the source of a field of its status."""
-        if not self.listed.path:
-            return ""
-        return self.pod.listed.source(*self.listed.path, *path)
-
-
-@dataclass(frozen=True, slots=True)
-class LastTermination:
-    """The last termination of a container. Its source is the kubelet's log, or else the status."""
-
-    event: Event
-    locate_status: Callable[[], str] = lambda: ""
-    starvation: Starvation | None = None
-    """The evidence that the node may have decided the exit code."""
-
-    def locate(self) -> str:
-        """Return the source of its exit code."""
-        return self.event.source or self.locate_status()
-
-
-def _find_termination(item: StepContainer) -> LastTermination | None:
-    event = item.pod.ending.terminations.get(item.listed.name)
-    if event is None:
-        return None
-    starvation = _find_delayed_end(item) or _find_late_kill(item.pod.ending, event)
-    return LastTermination(event, item.locate, starvation)
-
-
-def _find_late_kill(ending: Ending, event: Event) -> Starvation | None:
-    """On a starved node, a container can miss its grace period. An OOM kill stands."""
-    is_oom_kill = any(kill.container_id == event.container_id for kill in ending.oom_kills)
-    return ending.program_starvation if event.exit_code == SIGKILL_EXIT_CODE and not is_oom_kill else None
-
-
-def _find_delayed_end(item: StepContainer) -> Starvation | None:
-    ended = item.listed.status.last_termination
-    was_ended = ended.meaning.has_timed_out or item.listed.name in item.pod.probe_killed
-    is_own = ended.reason == OOM_KILLED or not was_ended
-    return None if is_own else item.pod.delays.get(item.listed.name)
-
-
-def _doubt_state(item: StepContainer) -> Gap | None:
-    return to_gap(item.pod.delays.get(item.listed.name))
-
-
-def _doubt_end(item: StepContainer) -> Gap | None:
-    return to_gap(_find_delayed_end(item))
-
-
-def _doubt_run_time(item: StepContainer) -> Gap | None:
-    return _doubt_state(item) or to_gap(item.pod.slowdowns.get(item.listed.name))
 
 
 def _doubt_pod(pod: PodSnapshot) -> Gap | None:
@@ -124,34 +70,6 @@ def _locate_hangs(step: StepResult) -> str:
     return step.locate("hangs.txt")
 
 
-def _count_oom_kills(item: StepContainer) -> int | None:
-    victims = [event.container for event in item.pod.ending.oom_kills]
-    has_run = item.listed.status.ids or item.listed.status.terminations
-    if UNKNOWN_CONTAINER in victims or not has_run:
-        return None
-    return victims.count(item.listed.name)
-
-
-def _locate_oom_kills(item: StepContainer) -> str:
-    sources = [event.source for event in item.pod.ending.oom_kills if event.container == item.listed.name]
-    return next(filter(None, sources), "") or item.locate()
-
-
-def _compute_run_s(item: StepContainer) -> float | None:
-    ended = item.listed.status.last_termination
-    started_s = parse_time(ended.started_at)
-    finished_s = parse_time(ended.finished_at)
-    return finished_s - started_s if started_s and finished_s else None
-
-
-@dataclass(frozen=True, slots=True)
-class GoneContainer:
-    """A container of a pod that no longer exists."""
-
-    termination: LastTermination | None
-    logs: Sequence[Instance]
-
-
 @dataclass(frozen=True, slots=True)
 class Eviction:
     """The kubelet's decision to evict a pod, and its position among those of the step."""
@@ -160,26 +78,19 @@ class Eviction:
     event: Event
 
 
-def _select_gone_containers(ending: Ending) -> dict[str, GoneContainer]:
-    containers = {}
-    for name in (*ending.terminations, *ending.logs):
-        event = ending.terminations.get(name)
-        termination = LastTermination(event, starvation=_find_late_kill(ending, event)) if event else None
-        containers[name] = GoneContainer(termination, ending.logs.get(name, ()))
-    return containers
+def _view_newly_ready(state: Snapshot) -> list[str]:
+    names = dict.fromkeys(_list_pods(state, Kind.READY))
+    return PartialList(names, WATCH_GAP) if state.has_gap else list(names)
 
 
-def _list_newly_ready(state: Snapshot) -> list[str]:
-    names = []
-    for name in _list_pods(state, Kind.READY):
-        if name not in names:
-            names.append(name)
-    return names
+def _list_newly_ready(state: Snapshot) -> list[str] | None:
+    names = _view_newly_ready(state)
+    return None if state.has_gap and not names else names
 
 
-def _select_containers(pod: PodSnapshot) -> dict[str, StepContainer]:
+def _select_containers(pod: PodSnapshot) -> dict[str, MeasuredContainer]:
     measured = pod_values.select_containers(pod.observed)
-    return {item.name: StepContainer(pod, item, measured[item.name]) for item in pod.listed.containers}
+    return {name: MeasuredContainer(record, measured[name]) for name, record in pod.containers.items()}
 
 
 def _select_gone_pods(state: Snapshot) -> dict[str, Ending]:
@@ -261,16 +172,6 @@ def _declare_resources(name: str) -> Field[NodeStatus]:
     return Field(name, lambda node: node.resources.get(name), lambda node: node.locate(name), shape=_describe_resources)
 
 
-TERMINATION = Record[LastTermination](
-    [
-        Field(
-            "exit_code",
-            lambda ended: ended.event.exit_code,
-            LastTermination.locate,
-            doubt=lambda ended: to_gap(ended.starvation),
-        )
-    ]
-)
 SHUTDOWN_TIME = Record[Ending](
     [
         Field(
@@ -305,37 +206,24 @@ COMMAND = Record[StepResult](
     ]
 )
 
-CONTAINER = Record[StepContainer](
-    [
-        Include(pod_values.CONTAINER, lambda item: item.measured),
-        Field(
-            "restarts",
-            lambda item: item.listed.status.restarts,
-            lambda item: item.locate("restartCount"),
-            doubt=_doubt_state,
-        ),
-        Field(
-            "ended",
-            lambda item: item.listed.status.last_termination.reason,
-            StepContainer.locate,
-            convert=_convert_reason,
-            doubt=_doubt_end,
-        ),
-    ],
+EXIT = Include[StepContainer](
+    Record([container_values.EXIT_CODE]), lambda container: container if container.termination else None
+)
+CONTAINER_LOGS = Include[StepContainer](LOGS, lambda container: container.logs)
+CONTAINER_RECORD = Record[Any](
+    [container_values.RESTARTS, replace(container_values.ENDED, convert=_convert_reason)],
     extras=[
-        Include(TERMINATION, _find_termination),
-        Field("ready", lambda item: item.listed.status.ready, lambda item: item.locate("ready"), doubt=_doubt_state),
-        Field(
-            "started", lambda item: item.listed.status.started, lambda item: item.locate("started"), doubt=_doubt_state
-        ),
-        Include(LOGS, lambda item: item.pod.ending.logs.get(item.listed.name)),
-        # The names that the watch stage has.
-        Field(
-            "reason", lambda item: item.listed.status.reason, StepContainer.locate, rule=NOT_COMPARED, doubt=_doubt_end
-        ),
-        Field("oom_kills", _count_oom_kills, _locate_oom_kills, rule=pod_values.COUNTER),
-        Field("run_s", _compute_run_s, StepContainer.locate, unit="s", rule=SHUTDOWN, doubt=_doubt_run_time),
+        EXIT,
+        container_values.READY,
+        container_values.STARTED,
+        CONTAINER_LOGS,
+        replace(container_values.REASON, rule=NOT_COMPARED),
+        replace(container_values.OOM_KILLS, rule=pod_values.COUNTER),
+        replace(container_values.RUN_TIME, rule=SHUTDOWN),
     ],
+)
+CONTAINER = Record[MeasuredContainer](
+    [Include(pod_values.CONTAINER, lambda item: item.measured), Include(CONTAINER_RECORD, lambda item: item.record)],
     locate=CONTAINER_TITLE,
 )
 
@@ -363,7 +251,7 @@ POD = Record[PodSnapshot](
         Field("message", lambda pod: pod.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
         Field(
             "restarts",
-            lambda pod: pod.listed.status.restarts,
+            lambda pod: sum_restarts(list(pod.containers.values())),
             lambda pod: pod.locate("containerStatuses"),
             doubt=_doubt_pod,
         ),
@@ -377,15 +265,11 @@ POD = Record[PodSnapshot](
     locate=locate_pod,
 )
 
-GONE_CONTAINER = Record[GoneContainer](
-    [Include(TERMINATION, lambda item: item.termination)],
-    extras=[Include(LOGS, lambda item: item.logs or None)],
-    locate=CONTAINER_TITLE,
-)
+GONE_CONTAINER = Record[StepContainer]([EXIT], extras=[CONTAINER_LOGS], locate=CONTAINER_TITLE)
 GONE_POD = Record[Ending](
     [
         Include(SHUTDOWN_TIME, lambda ending: ending),
-        Collection("containers", GONE_CONTAINER, _select_gone_containers, "container"),
+        Collection("containers", GONE_CONTAINER, read_gone_containers, "container"),
     ],
     locate=locate_pod,
 )
@@ -449,7 +333,8 @@ STATE = Record[Snapshot](
         Field(
             "became_ready",
             _list_newly_ready,
-            lambda state: f"{state.number}-pods.json:1",
+            lambda state: state.locate_first(Kind.READY) or f"{state.number}-pods.json:1",
+            view=_view_newly_ready,
             rule=NOT_COMPARED,
             doubt=_doubt_any_pod,
         ),

@@ -12,6 +12,7 @@ from lab.core.model import JSON, Raw
 from lab.core.partial_text import TextReader
 from lab.kubernetes.status import ContainerStatus
 from lab.observe.container_logs import ContainerLog
+from lab.observe.containers import Run, count_restarts, find_slowdown, select_events
 from lab.observe.delays import find_delays
 from lab.observe.engine import Engine
 from lab.observe.events import ApiEvent, parse_api_events
@@ -22,7 +23,7 @@ from lab.observe.starvation import Starvation, Waits
 from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.rules.quantities import parse_memory_bytes
-from lab.rules.statuses import LOST, STARTING
+from lab.rules.statuses import STARTING
 from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
 from lab.stages.common.startup import IMAGE_FAULTS, describe_hook, explain_stuck, find_running_hook
 from lab.stages.watch import shutdown
@@ -120,6 +121,8 @@ class _Window:
         ordered = sorted(pod.containers, key=lambda container: container.kind == REGULAR_CONTAINER)
         delays = self._find_delays(pod)
         containers = {item.name: self._read_container(pod, item, delays.get(item.name)) for item in ordered}
+        usage = self._read_usage(pod, pod.spec, 1)
+        containers = _add_oom_kills(containers, usage)
         in_hook = find_running_hook(pod.item, self._api_events)
         problem = describe_hook(in_hook) if in_hook else self._find_problem(pod)
         events = [event for event in self._events if event.uid == pod.uid]
@@ -135,7 +138,7 @@ class _Window:
             in_hook=in_hook,
             shutdown=self._shutdowns.get(name),
             is_cpu_shared="cpu" in _get_limits(pod.spec),
-            usage=self._read_usage(pod, pod.spec, 1),
+            usage=usage,
             problem=problem,
             warnings=warnings,
             events=events,
@@ -165,11 +168,6 @@ class _Window:
     def _find_slow_start(self, pod: ListedPod, events: Sequence[Event]) -> Starvation | None:
         period = _find_start_period(events)
         return self._waits.find(*period, pod.uid) if period else None
-
-    def _find_slowdown(self, instance: Record | None) -> Starvation | None:
-        if instance is None or _compute_run_s(instance) is None:
-            return None
-        return self._waits.find_outside(instance["started_ns"] / 1e9, instance["finished_ns"] / 1e9)
 
     def _find_problem(self, pod: ListedPod) -> str:
         if pod.status.reason:
@@ -245,12 +243,14 @@ class _Window:
         ended = status.last_termination
         phase = self._read_phase(status)
         is_stale = phase is ContainerPhase.STALE
-        events = [event for event in self._events if event.uid == pod.uid and event.container == container.name]
+        events = select_events(self._events, pod.uid, container.name)
         termination = _select_termination(status, events)
-        restarts = self._count_restarts(pod, container)
+        cgroups = self._select("cgroup", uid=pod.uid, container=container.name)
+        restarts = count_restarts(status, was_seen=bool(cgroups))
         instance_id = termination.container_id if termination else status.id
         instances = self._select("instance", id=instance_id)
         instance = instances[0] if instances else None
+        run = _read_run(instance) if instance else None
         usage = self._read_usage(pod, container.spec, (restarts or 0) + 1)
         log = ContainerLog.from_records(self._select("log", id=instance_id), self._reader)
         return WatchedContainer(
@@ -261,7 +261,7 @@ class _Window:
             reason=None if is_stale and not ended.reason else status.reason,
             exit_code=termination.exit_code if termination else ended.exit_code,
             message=_select_message(status),
-            run_s=_compute_run_s(instance) if termination and instance else None,
+            run_s=run.duration_s if termination and run else None,
             usage=usage,
             log=log.values if instance else None,
             log_view=log.view if instance else None,
@@ -271,7 +271,7 @@ class _Window:
             sources=self._locate_values(pod, container, instance, log, termination),
             events=_add_counted_kill(pod, container.name, events, usage),
             delay=delay,
-            slowdown=self._find_slowdown(instance),
+            slowdown=find_slowdown(run, self._waits),
             restart_policy=container.spec.get("restartPolicy") or pod.spec.get("restartPolicy", "Always"),
             open_probes=self._find_open_probes(pod, container, events) if phase is ContainerPhase.RUNNING else (),
             cores=self._compute_cores(pod, container, usage),
@@ -302,24 +302,14 @@ class _Window:
             instance = next(iter(self._select("instance", id=cgroup["id"])), None)
             if instance is None or not instance["started_ns"]:
                 return None
-            own_s = (
-                instance["t"] - instance["started_ns"] / 1e9 if cgroup.get("populated") else _compute_run_s(instance)
-            )
-            if own_s is None:
+            if cgroup.get("populated"):
+                run_s += instance["t"] - instance["started_ns"] / 1e9
+            elif run := _read_run(instance):
+                run_s += run.duration_s
+            else:
                 return None
-            run_s += own_s
         # The runtime's own start counts against the cgroup too, and would dominate a short run.
         return usage.cpu_s / run_s if usage.cpu_s is not None and run_s >= LEAST_RUN_S else None
-
-    def _count_restarts(self, pod: ListedPod, container: Container) -> int | None:
-        """Return None for a container that never started, which must not satisfy `restarts == 0`."""
-        status = container.status
-        has_run = bool(status.ids)
-        if status.last_termination.meaning.is_placeholder:
-            # The kubelet also reports a container as lost if its pod ended before it could start.
-            has_cgroup = bool(self._select("cgroup", uid=pod.uid, container=container.name))
-            has_run = has_cgroup or status.last_termination.reason != LOST
-        return status.restarts if has_run else None
 
     def _read_phase(self, status: ContainerStatus) -> ContainerPhase:
         if status.is_running:
@@ -331,13 +321,17 @@ class _Window:
     ) -> dict[str, str]:
         path = container.path
         key = "state" if container.status.state.terminated else "lastState"
+        reason_source = pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state")
+        instance_source = self._locate(instance) if instance else ""
         sources = {
             "ready": pod.source(*path, "ready"),
             "restarts": pod.source(*path, "restartCount"),
-            "reason": pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state"),
+            "reason": reason_source,
+            "ended": reason_source,
             "exit_code": pod.source(*path, key, "terminated", "exitCode"),
             "started": pod.source(*path, "started"),
-            "instance": self._locate(instance) if instance else "",
+            "run_s": instance_source,
+            "instance": instance_source,
         }
         if end and container.status.last_termination.meaning.is_placeholder:
             sources["exit_code"] = end.source
@@ -370,6 +364,17 @@ def _select_message(status: ContainerStatus) -> str:
     if status.terminations:
         return "" if ended.meaning.is_placeholder else ended.message
     return status.state.waiting.message if status.state.waiting else ""
+
+
+def _add_oom_kills(containers: Mapping[str, WatchedContainer], pod_usage: Usage) -> dict[str, WatchedContainer]:
+    """The pod's counter includes those of its containers and outlives them, so it can prove them complete."""
+    total = sum(container.usage.oom_kills or 0 for container in containers.values())
+    are_complete = pod_usage.is_exact and pod_usage.oom_kills == total
+    counted = {}
+    for name, container in containers.items():
+        is_known = are_complete or container.usage.is_exact
+        counted[name] = replace(container, oom_kills=container.usage.oom_kills if is_known else None)
+    return counted
 
 
 def _add_counted_kill(pod: ListedPod, container: str, events: Sequence[Event], usage: Usage) -> Sequence[Event]:
@@ -410,14 +415,15 @@ def _waits_for_node(pod: ListedPod, status: ContainerStatus) -> bool:
     return is_first or waiting.reason in IMAGE_FAULTS
 
 
-def _compute_run_s(instance: Record) -> float | None:
+def _read_run(instance: Record) -> Run | None:
     started_ns: int = instance["started_ns"] or 0
     if started_ns <= 0:
         return None
     finished_ns: int = instance["finished_ns"] or 0
     if finished_ns <= started_ns:
         return None
-    return round((finished_ns - started_ns) / 1e9, 3)
+    duration_s = round((finished_ns - started_ns) / 1e9, 3)
+    return Run(started_ns / 1e9, finished_ns / 1e9, duration_s)
 
 
 def _get_limits(spec: Mapping[str, Any]) -> JSON:

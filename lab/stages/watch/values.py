@@ -4,22 +4,23 @@ from __future__ import annotations
 
 import itertools
 import statistics
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.core.model import Extended
 from lab.core.partial_text import UNKNOWN_KEYS, Gap, find_gap
-from lab.observe.delays import was_killed_by_probe
+from lab.observe.containers import ContainerRecord, sum_restarts
 from lab.observe.inside import Sourced
 from lab.observe.starvation import to_gap
-from lab.rules.statuses import OOM_KILLED
+from lab.stages.common import container_values
 from lab.stages.common.declarations import (
     NOT_COMPARED,
     SAMPLED,
     Alias,
     Collection,
     Field,
+    Include,
     Record,
     locate_by_title,
     locate_repetition,
@@ -42,13 +43,9 @@ class WatchedPodContainer:
         return self.watched.usage if self.watched.usage.is_exact else Usage()
 
     @property
-    def oom_kills(self) -> int | None:
-        """The pod's counter includes those of its containers and outlives them, so it can prove them complete."""
-        containers = self.pod.containers.values()
-        kills = sum(container.usage.oom_kills or 0 for container in containers)
-        if self.pod.usage.is_exact and self.pod.usage.oom_kills == kills:
-            return self.watched.usage.oom_kills
-        return self.exact_usage.oom_kills
+    def record(self) -> WatchedContainer:
+        """Its record, without a run time that is invalid."""
+        return replace(self.watched, run_s=None) if self.pod.invalid else self.watched
 
     @property
     def log(self) -> dict[str, Sourced] | None:
@@ -63,23 +60,9 @@ class WatchedPodContainer:
         return None if self.pod.invalid else value
 
 
-def _locate(name: str) -> Callable[[WatchedPodContainer], str]:
-    return lambda item: item.watched.sources.get(name, "")
-
-
-def _doubt_state(item: WatchedPodContainer) -> Gap | None:
-    return to_gap(item.watched.delay)
-
-
-def _doubt_end(item: WatchedPodContainer) -> Gap | None:
-    """An OOM kill stands, and so does a program's own exit."""
-    was_ended = item.watched.has_timed_out or was_killed_by_probe(item.watched.events)
-    is_own = item.watched.reason == OOM_KILLED or not was_ended
-    return None if is_own else _doubt_state(item)
-
-
-def _doubt_run_time(item: WatchedPodContainer) -> Gap | None:
-    return to_gap(item.watched.delay or item.watched.slowdown)
+def _include(*fields: Field[ContainerRecord], table_order: int = 0) -> Include[WatchedPodContainer]:
+    record = Record([replace(field, table_order=table_order) for field in fields])
+    return Include(record, lambda item: item.record)
 
 
 def _doubt_pod(pod: WatchedPod) -> Gap | None:
@@ -98,18 +81,12 @@ def _select_containers(pod: WatchedPod) -> dict[str, WatchedPodContainer]:
     return {name: WatchedPodContainer(pod, container) for name, container in pod.containers.items()}
 
 
-def _read_ended(item: WatchedPodContainer) -> str | None:
-    status = item.watched.status
-    return status.last_termination.reason if status else None
-
-
 def _locate_status(pod: WatchedPod) -> str:
     return pod.status_source
 
 
 def _count_restarts(pod: WatchedPod) -> int | None:
-    counts = [container.restarts for container in pod.containers.values() if container.restarts is not None]
-    return sum(counts) if counts else None
+    return sum_restarts(list(pod.containers.values()))
 
 
 def _combine_runs(watched: Watched) -> Any:
@@ -145,10 +122,13 @@ def _combine_records(records: Sequence[dict[str, Any]]) -> dict[str, Any]:
 
 CONTAINER = Record[WatchedPodContainer](
     [
-        Field("ready", lambda item: item.watched.ready, _locate("ready"), table_order=2, doubt=_doubt_state),
-        Field("restarts", lambda item: item.watched.restarts, _locate("restarts"), table_order=2, doubt=_doubt_state),
-        Field("reason", lambda item: item.watched.reason, _locate("reason"), table_order=2, doubt=_doubt_end),
-        Field("exit_code", lambda item: item.watched.exit_code, _locate("exit_code"), table_order=2, doubt=_doubt_end),
+        _include(
+            container_values.READY,
+            container_values.RESTARTS,
+            container_values.REASON,
+            container_values.EXIT_CODE,
+            table_order=2,
+        ),
         Field(
             "peak_mib",
             lambda item: item.exact_usage.peak_mib,
@@ -157,16 +137,7 @@ CONTAINER = Record[WatchedPodContainer](
             rule=SAMPLED,
             table_order=2,
         ),
-        Field("oom_kills", lambda item: item.oom_kills, _locate_usage, table_order=2),
-        Field(
-            "run_s",
-            lambda item: item.accept_timing(item.watched.run_s),
-            _locate("instance"),
-            unit="s",
-            rule=SAMPLED,
-            table_order=2,
-            doubt=_doubt_run_time,
-        ),
+        _include(container_values.OOM_KILLS, replace(container_values.RUN_TIME, rule=SAMPLED), table_order=2),
         Field(
             "throttled_periods",
             lambda item: item.accept_timing(item.exact_usage.throttled_periods),
@@ -176,22 +147,20 @@ CONTAINER = Record[WatchedPodContainer](
         ),
         Field("log", lambda item: item.log, applies=lambda item: item.log is not None, table_order=2, view=_view_log),
     ],
-    # The names that the steps stage has.
     extras=[
-        Field("ended", _read_ended, _locate("reason"), rule=NOT_COMPARED, doubt=_doubt_end),
-        Field(
-            "started",
-            lambda item: item.watched.status and item.watched.status.started,
-            _locate("started"),
-            doubt=_doubt_state,
-        ),
+        _include(replace(container_values.ENDED, rule=NOT_COMPARED), container_values.STARTED),
         Field(
             "kind",
             lambda item: item.pod.status and item.watched.kind,
             lambda item: item.pod.status_source,
             rule=NOT_COMPARED,
         ),
-        Field("log_tail", lambda item: item.watched.log_tail, _locate("instance"), rule=NOT_COMPARED),
+        Field(
+            "log_tail",
+            lambda item: item.watched.log_tail,
+            lambda item: item.watched.locate("instance"),
+            rule=NOT_COMPARED,
+        ),
     ],
     locate=locate_by_title("{}"),
 )

@@ -38,7 +38,7 @@ class FakeCluster:
 
     def create_pod(self, pod: JSON) -> None:
         name = pod["metadata"]["name"]
-        metadata = {**pod["metadata"], "uid": f"uid-{name}", "generation": 1}
+        metadata = {**pod["metadata"], "uid": f"uid-{name}", "generation": 1, "resourceVersion": "1"}
         self.pods[name] = {**pod, "metadata": metadata, "status": {"phase": "Pending"}}
         if "schedulerName" not in pod["spec"]:
             self.clock.schedule(START_S, partial(self.start_pod, name))

@@ -66,6 +66,17 @@ def list_pods(cluster, stdin, namespace):
     return {"items": pods}
 
 
+@responds_to(r"kubectl get --raw /api/v1/pods\?watch=.*")
+def watch_pods(cluster, stdin):
+    lines = [json.dumps({"type": "MODIFIED", "object": pod}) for pod in cluster.pods.values()]
+    return "\n".join(lines)
+
+
+@responds_to(r"kubectl get --raw /api/v1/pods")
+def list_pods_with_version(cluster, stdin):
+    return {"metadata": {"resourceVersion": "1"}, "items": list(cluster.pods.values())}
+
+
 @responds_to(r"kubectl get pod (\S+) -n \S+ -o json")
 def get_pod(cluster, stdin, name):
     return cluster.pods[name]

@@ -22,6 +22,7 @@ from lab.stages.steps.actions import HOG_UNIT, execute
 def keep_the_mock_context(monkeypatch):
     """Masking copies the context, which a mock does not allow."""
     monkeypatch.setattr(stage, "mask_output", lambda ctx: ctx)
+    monkeypatch.setattr(stage, "watch_pods", MagicMock())
 
 
 ADMITTED = 'kubelet_desired_pods{static=""} 1\n'
