@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence, Set
+
 from lab.core.formatting import format_size
 from lab.manifest.expectations import Expectations
 from lab.observe.memory import has_pressure_counters
 from lab.observe.traffic import Traffic
 from lab.stages.watch.outcome import Cause, decide
 from lab.stages.watch.wording import describe_outcome
-from lab.tryout.limits import choice
+from lab.tryout.limits import choice, loads
 from lab.tryout.limits.bounds import FULL_NODE
 from lab.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
 from lab.tryout.limits.narration import describe_limit, format_limit
 from lab.tryout.limits.search import EXTENSION, Search
 from lab.tryout.limits.state import LimitSearch, Standing
-from lab.tryout.limits.trials import Target, is_meant_to_complete, read_mib
+from lab.tryout.limits.trials import Target, read_mib
 from lab.tryout.rounds import POD_LEVEL, Round
 
 LOAD_EXAMPLE = "examples/server-under-load.yaml"
@@ -38,7 +40,7 @@ def describe_found(search: Search, target: Target, expected: Expectations) -> tu
         margin = _describe_margin(last.limit_mib, choice.find_need(item.trials))
         return f"{text}. {margin} That limit grew by as much as those of its containers.", doubts
     if item.limit_mib == item.trials[0].limit_mib:
-        return _describe_as_written(item, f"{text}, as written.", doubts)
+        return _describe_as_written(search, target, f"{text}, as written.", doubts)
     need = choice.find_need(item.trials)
     sentences = [f"{text}.", _describe_margin(last.limit_mib, need)]
     floor = choice.find_floor(item.trials)
@@ -73,6 +75,27 @@ def _find_last_survived(search: Search, target: Target) -> Round:
     return search.rounds[max(index for index, trial in enumerate(trials) if trial.outcome.is_survival)]
 
 
+def find_unfinished(search: Search, target: Target, jobs: Set[str]) -> list[Target]:
+    """Return the loads that had not completed in the round that confirmed a limit."""
+    if choice.list_survivors(search.targets[target].trials)[-1].has_completed:
+        return []
+    return loads.list_unfinished(_find_last_survived(search, target), target, jobs)
+
+
+def explain_unfinished(search: Search, target: Target, unfinished: Sequence[Target]) -> str:
+    """Say why a container gets no limit although it has survived one."""
+    watch = _find_last_survived(search, target)
+    last = choice.list_survivors(search.targets[target].trials)[-1]
+    names = ", ".join("it" if load == target else load.title for load in unfinished)
+    sentences = [f"{names} had not completed after {last.duration_s:g} s."]
+    if last.peak_mib is not None:
+        sentences.append(f"Its peak of {format_size(last.peak_mib)} is a lower bound.")
+    containers = [watch.pods[load.pod].containers[load.container] for load in unfinished]
+    if all(container.is_running and not container.has_failed for container in containers):
+        sentences.append(f"Try --duration {last.duration_s * EXTENSION:g}.")
+    return " ".join(sentences)
+
+
 def describe_idle(search: Search, target: Target) -> str:
     """Say why a server gets no limit although it has survived one, and what is known."""
     trials = search.targets[target].trials
@@ -91,7 +114,8 @@ def describe_idle(search: Search, target: Target) -> str:
     return " ".join(sentences)
 
 
-def _describe_as_written(item: LimitSearch, text: str, doubts: list[str]) -> tuple[str, list[str]]:
+def _describe_as_written(search: Search, target: Target, text: str, doubts: list[str]) -> tuple[str, list[str]]:
+    item = search.targets[target]
     survivors = [trial for trial in choice.list_survivors(item.trials) if trial.limit_mib == item.limit_mib]
     peak_mib = max(trial.peak_mib or 0 for trial in survivors)
     final_mib = max(trial.final_mib or 0 for trial in survivors)
@@ -101,6 +125,11 @@ def _describe_as_written(item: LimitSearch, text: str, doubts: list[str]) -> tup
     if item.limit_mib < need.size_mib * (1 + MARGIN):
         advice = f"The lab keeps a limit that works: for {MARGIN * 100:g} %, write a higher one and search again."
         doubts = [advice, *doubts]
+    elif lower_mib := choice.suggest_lower(item.limit_mib, need):
+        request_mib = read_mib(search.rounds[0], target, "requests") or 0
+        fields = "request and limit" if request_mib > lower_mib else "limit"
+        advice = f"To test a lower one, set its memory {fields} to {format_limit(lower_mib)} and search again."
+        doubts = [f"That limit is far above what it used. {advice}", *doubts]
     return f"{text} {_describe_margin(item.limit_mib, need)}", doubts
 
 
@@ -137,8 +166,6 @@ def _list_doubts(search: Search, target: Target) -> list[str]:
     has_large_cache = cached_mib > (last.peak_mib or 0) * (1 + MARGIN) and cached_mib * (1 + MARGIN) > last.limit_mib
     if has_large_cache and choice.find_need(trials).basis is not Basis.CACHED_PEAK:
         doubts.append(f"With the page cache it used {format_size(cached_mib)}, so it may have less room for its files.")
-    if not last.has_completed and is_meant_to_complete(search.rounds[0], target.pod):
-        doubts.append("It had not completed, so it may need more later: use a longer --duration.")
     broken = search.select(Standing.AT_BOUND, Standing.OTHER_PROBLEM)
     if names := [other.title for other in search.list_related(target) if other in broken]:
         doubts.append(f"It may need more once {', '.join(names)} works.")
@@ -174,8 +201,6 @@ def explain_no_limit(search: Search, target: Target) -> str:
     text = f"it {_describe_failure(floor)}, and {item.obstacle.reason}: {item.obstacle.remedy}."
     if floor.outcome is TrialOutcome.THRASHED:
         return f"{text} {_describe_lowest_thrashing(item)}"
-    if floor.outcome is TrialOutcome.KILLED and floor.limit_mib >= choice.MUCH_HIGHER * item.trials[0].limit_mib:
-        return f"{text} It may also leak."
     return text
 
 
@@ -210,7 +235,7 @@ def _explain_failure(item: LimitSearch, floor: Trial) -> str:
     if floor.failed_with:
         sentences.append(f"It may depend on {', '.join(floor.failed_with)}, which failed too.")
     if floor.is_slow:
-        sentences.append(f"If it is only slow to start, try --duration {floor.duration_s * EXTENSION:g}.")
+        sentences.append(f"To tell whether it is only slow, try --duration {floor.duration_s * EXTENSION:g}.")
     return " ".join(sentences)
 
 

@@ -26,6 +26,8 @@ WASTE = 1.5
 """A recommendation stays below this multiple of a size that is not enough."""
 PEAK_NOISE = 0.02
 """A peak may be higher by this share in the next round without costing another one."""
+FAR_ABOVE = 2
+"""A written limit of this multiple of a recommendation is worth another search."""
 LEAST_MIB = 32
 """The container runtime itself needs about a third of this to start a container."""
 MUCH_HIGHER = 8
@@ -257,6 +259,12 @@ def _add_margin(last_mib: float, need: Need, least_mib: float) -> float:
     has_margin = last_mib >= max(need.size_mib * (1 + MARGIN), least_mib, LEAST_MIB)
     is_modest = last_mib <= limit_mib or (need.basis is not Basis.CACHED_PEAK and last_mib < WASTE * need.size_mib)
     return last_mib if has_margin and is_modest else limit_mib
+
+
+def suggest_lower(limit_mib: float, need: Need) -> float | None:
+    """Return a limit to test instead of one that is far above the need."""
+    lower_mib = _recommend(need.size_mib, 0)
+    return lower_mib if limit_mib >= FAR_ABOVE * lower_mib else None
 
 
 def _recommend(need_mib: float, least_mib: float) -> float:

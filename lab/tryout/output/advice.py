@@ -1,4 +1,7 @@
-"""The lines of `lab try --real-images` about one workload: its outcome, and what to do about it."""
+"""The lines of `lab try --real-images` about one workload: its outcome, and what to do about it.
+
+Advice needs evidence for its cause. A finding without any gets none, and the log of the failed instance follows it.
+"""
 
 from __future__ import annotations
 
@@ -11,11 +14,13 @@ from lab.manifest.expectations import Expectations
 from lab.manifest.workloads import list_mappings
 from lab.observe.engine import LIST_CONTROLLERS
 from lab.observe.timeline import Kind, Limit
+from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes
 from lab.stages.watch.observation import WatchedContainer, WatchedPod
 from lab.stages.watch.outcome import Cause, Finding, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
-from lab.tryout.output import shutdown
+from lab.terminal import console
+from lab.tryout.output import logs, shutdown
 from lab.tryout.rounds import Round
 
 DURATION_STEP_S = 10
@@ -24,23 +29,11 @@ LEAST_VOLUME_SHARE = 0.1
 FAR_BELOW = 0.5
 LEAST_SHORTFALL_MIB = 16
 """A memory request is far below the usage if it is less than this share of it, and short by this much."""
-KEEP_RUNNING = "Its program has to keep running; one that ends belongs in a Job or an init container."
+KEEP_RUNNING = "It is restarted whenever it ends; a program that ends belongs in a Job or an init container."
 _REMEDIES = {
-    Cause.PROBE_KILL: "Check the probe, or give it more time.",
-    Cause.HOOK_KILL: "Check the hook's command.",
-    Cause.START_ERROR: "Check its command.",
-    Cause.COMING_RESTART: KEEP_RUNNING,
     Cause.BEING_KILLED: "A longer --duration shows how it ends.",
-    Cause.DEADLINE: "Raise the deadline.",
-    Cause.STILL_INITIALIZING: "If it is only slow, use a longer --duration.",
-    Cause.NEVER_READY: "Check its probes; if it is only slow, use a longer --duration.",
-    Cause.NO_LONGER_READY: "Check its readiness probe.",
-    Cause.KEPT_RUNNING: (
-        "If it only serves the others, make it a sidecar: an init container with `restartPolicy: Always`. "
-        "If it ends by itself, use a longer --duration."
-    ),
+    Cause.KEPT_RUNNING: "The kubelet stops only sidecars: init containers with `restartPolicy: Always`.",
     Cause.UNFINISHED: "Use a longer --duration.",
-    Cause.UNCLEAR_STATE: "Use a longer --duration.",
 }
 
 
@@ -91,11 +84,14 @@ def describe(title: str, answers: Mapping[str, Answer]) -> str:
     sentences = [f"{title}: {_join_versions(outcomes)}."]
     for answer in answers.values():
         sentences += _iter_advice(answer)
-    problems = {version: shutdown.describe_problems(answer.pod) for version, answer in answers.items()}
+    is_brief = not console.is_verbose()
+    problems = {
+        version: shutdown.describe_problems(answer.pod, is_brief=is_brief) for version, answer in answers.items()
+    }
     if sentence := _join_versions(problems):
         sentences.append(f"{_capitalize(sentence)}.")
     for answer in answers.values():
-        sentences += [advice for _, advice in shutdown.list_problems(answer.pod) if advice]
+        sentences += [advice for _, advice in shutdown.list_problems(answer.pod, is_brief=is_brief) if advice]
     *_, newest = answers.values()
     sentences += list_low_requests(newest.watch, newest.name)
     return " ".join(dict.fromkeys(sentences))
@@ -155,22 +151,16 @@ def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
 def _iter_advice(answer: Answer) -> Iterator[str]:
     findings = (*answer.outcome.findings, *answer.outcome.reservations)
     for finding in findings:
-        if finding.starvation and answer.pod.starvation:
-            # A note above the table has the figures of the whole watch.
-            yield "Measure again."
-        elif finding.starvation:
-            yield f"{_capitalize(finding.starvation.describe_figures())}; {finding.starvation.advise()}."
-        elif finding.cause is Cause.OOM_KILL:
+        if finding.starvation:
+            # One note has the figures and the advice for all workloads.
+            continue
+        if finding.cause is Cause.OOM_KILL:
             yield from _iter_oom_advice(answer, finding)
         elif finding.cause is Cause.ENDED_BY_KUBELET:
-            yield from _advise_on_end(answer.pod)
             # The exit codes of its containers only follow from that.
             return
-        elif finding.cause is Cause.ERROR_EXIT:
-            yield _advise_on_exit(answer.pod, answer.pod.containers[finding.container])
-        elif finding.cause is Cause.RESTART:
-            container = answer.pod.containers[finding.container]
-            yield KEEP_RUNNING if container.restart_policy == "Always" else "An earlier instance had failed."
+        elif finding.cause in (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART):
+            yield from _iter_exit_advice(answer.pod, answer.pod.containers[finding.container])
         elif finding.cause in _REMEDIES:
             yield _REMEDIES[finding.cause]
     if needed_s := max((finding.needed_s or 0 for finding in findings if not finding.starvation), default=0):
@@ -188,7 +178,7 @@ def _iter_oom_advice(answer: Answer, kill: Finding) -> Iterator[str]:
         yield f"That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
     if kill.limit is Limit.NODE:
         yield "Give the node more with --node-memory."
-    else:
+    elif answer.pod.containers[kill.container].usage.limit_mib or answer.pod.usage.limit_mib:
         yield "Add --find-limit to test higher limits."
 
 
@@ -208,26 +198,16 @@ def _describe_volumes(answer: Answer, kill: Finding) -> list[str]:
         if held_mib and held_mib >= LEAST_VOLUME_SHARE * (usage.peak_mib or 0):
             size = format_size(held_mib)
             sentences.append(f"Memory-backed volume {name} held {size}, which counts for its writer and the pod.")
-        else:
-            sentences.append(f"What it writes to memory-backed volume {name} counts as memory too.")
     return sentences
 
 
-def _advise_on_end(pod: WatchedPod) -> Iterator[str]:
-    if pod.was_evicted:
-        yield "Raise the limit or the request that this names, or use less."
-    elif pod.status and pod.status.reason == "DeadlineExceeded":
-        yield _REMEDIES[Cause.DEADLINE]
-
-
-def _advise_on_exit(pod: WatchedPod, container: WatchedContainer) -> str:
-    """A runtime exits with an error when its heap is full."""
-    has_limit = container.usage.limit_mib or pod.usage.limit_mib
-    if has_limit and container.run_s:
-        return "Add --find-limit to test whether its memory limit is the cause."
-    if container.tail is None:
-        return "Its log is not available."
-    return "Its log is above." if container.tail else "It logged nothing."
+def _iter_exit_advice(pod: WatchedPod, container: WatchedContainer) -> Iterator[str]:
+    """A runtime can exit with an error when it gets no more memory, but only a full cgroup suggests that."""
+    if container.exit_code or logs.find_failed_exit(container):
+        if container.usage.is_full or pod.usage.is_full:
+            yield "Its peak was close to the memory limit: add --find-limit to test whether that is the cause."
+    elif container.exit_code == 0 and container.kind != INIT and container.restart_policy == "Always":
+        yield KEEP_RUNNING
 
 
 def list_low_requests(watch: Round, pod: str) -> list[str]:

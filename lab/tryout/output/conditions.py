@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
 
 from lab.core.formatting import count, format_gib
 from lab.core.texts import printable
@@ -29,7 +30,15 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     if admission is None or not admission.qos:
         return []
     deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES)
+    if has_refused_replica(admission) and not console.is_verbose():
+        # That a rollout cannot complete only follows from the refusal.
+        admission = replace(admission, rollout="")
     return [*_describe_hook(workload), *admission.remarks, *deciding]
+
+
+def has_refused_replica(admission: Admission | None) -> bool:
+    """Return whether the API server admitted only some of a workload's replicas."""
+    return bool(admission and admission.replicas and admission.replicas["rejection"])
 
 
 def _describe_hook(workload: Workload) -> list[str]:
@@ -50,7 +59,14 @@ def describe_network(has_services: Mapping[str, bool]) -> str:
     return "with the Services of the input"
 
 
-def describe_node(readings: Sequence[Reading], watched_s: float) -> str:
+def show_node(readings: Sequence[Reading], watched_s: float) -> None:
+    """Print where the pods ran: with ``--verbose``, or if the versions differ in their network."""
+    networks = {get_watched(run).has_services for run in readings}
+    if console.is_verbose() or len(networks) > 1:
+        console.show(_describe_node(readings, watched_s), "dim")
+
+
+def _describe_node(readings: Sequence[Reading], watched_s: float) -> str:
     """Say for how long the pods were watched, and where."""
     facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
     node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"

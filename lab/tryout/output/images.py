@@ -1,46 +1,62 @@
-"""`lab try --real-images`: print the details of failures, the limits of the answer, and a row for each container."""
+"""`lab try --real-images`: print a row for each container, what became of each workload, and the limits of that."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import wrap
-from lab.core.model import combine_exit_codes
+from lab.core.model import Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
+from lab.observe.starvation import Starvation
 from lab.observe.timeline import Kind
 from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.watch import stage
-from lab.stages.watch.observation import WatchedContainer
+from lab.stages.watch.outcome import Cause, Finding, Verdict
 from lab.terminal import console
 from lab.terminal.why_tree import list_caveats
-from lab.tryout.output import advice, cells, conditions, logs, quotas
+from lab.tryout.output import advice, cells, conditions, events, logs, quotas, shutdown
 from lab.tryout.output.advice import Answer
 from lab.tryout.output.cells import Measurement
+from lab.tryout.output.logs import Log
 from lab.tryout.output.table import Line, format_table
 from lab.tryout.rounds import Round, parse_round
 
 SCREEN_ROWS = 40
 LEAST_LOG_ROWS = 4
 """Logs share the rows that the rest leaves of the screen, but each gets these."""
+INDENT = "  "
 SLOW_ENGINE = "Without KVM, timings are unrepresentative and probes may time out."
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Section:
-    """What is printed about a workload above the table. ``answers`` are by version."""
+    """What is printed about a workload below the table. ``answers`` are by version."""
 
     title: str
+    name: str
     answers: Mapping[str, Answer]
     remarks: Sequence[Line]
-    logs: Mapping[str, WatchedContainer]
-    """The containers whose log may explain a failure, by their place."""
+    logs: Mapping[str, Log]
+    """The logs that may explain a failure, by their place."""
+
+    @property
+    def paragraph(self) -> Line:
+        """Its outcome, and the advice."""
+        return Line(advice.describe(self.title, self.answers), advice.choose_style(list(self.answers.values())))
+
+    @property
+    def is_brief(self) -> bool:
+        """Whether there is nothing to say but that it is ready or has completed."""
+        is_plain = all(answer.outcome.is_good and not answer.is_qualified for answer in self.answers.values())
+        return is_plain and not self.remarks and not console.is_verbose()
 
 
 def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Mapping[str, Sequence[Reading]]) -> int:
@@ -50,32 +66,63 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     sections = [_build_section(workload, titles[make_pod_name(workload)], rounds, runs) for workload in workloads]
     sections.sort(key=lambda section: advice.rank(list(section.answers.values())))
     mark = "*" if conditions.get_watched(runs[0]).is_user_mode else ""
-    width = console.output().width
-    table = format_table({section.title: section.answers for section in sections}, width, mark)
-    notes = _wrap_lines(_list_notes(sections, rounds, runs, mark))
-    log_rows = _share_rows(sections, taken=len(table) + len(notes) + 2)
+    table = _format_table(sections, mark)
+    detailed = [section for section in sections if not section.is_brief]
+    brief = " ".join(section.paragraph.text for section in sections if section.is_brief)
+    good_news = _wrap_lines([Line(brief, "green")])
+    notes = _wrap_lines(_list_notes(sections, rounds))
+    log_rows = _share_rows(detailed, taken=len(table) + len(good_news) + len(notes) + 2)
 
-    for section in sections:
-        _show_section(section, mark, log_rows)
-    quotas.show(workloads, runs)
-    console.show("")
+    _show_lines([Line(""), *table])
+    for section in detailed:
+        _show_section(section, runs, mark, log_rows)
+    _show_lines(good_news)
+    if console.is_verbose() or not _has_quota_refused_all(workloads, runs):
+        quotas.show(workloads, runs)
     conditions.show_changes(titles, runs)
-    for line in [*notes, Line(""), *table]:
-        console.show_line(line.text, line.style)
+    conditions.show_node(runs, max(watch.watched_s for watch in rounds.values()))
+    _show_lines(notes)
     answers = [answer for section in sections for answer in section.answers.values()]
     return combine_exit_codes([answer.outcome.exit_code for answer in answers])
 
 
-def _wrap_lines(lines: Sequence[Line]) -> list[Line]:
+def _format_table(sections: Sequence[Section], mark: str) -> list[Line]:
+    """Return the table and its footnote or a blank line. Workloads with the same name get their titles."""
+    counts = Counter(section.name for section in sections)
+    answers = {section.name if counts[section.name] == 1 else section.title: section.answers for section in sections}
+    lines = format_table(answers, console.output().width, mark)
+    if not lines:
+        return []
+    if not mark:
+        return [*lines, Line("")]
+    return [*lines, *_wrap_lines([Line(f"{mark} {UNREPRESENTATIVE if console.is_verbose() else SLOW_ENGINE}", "dim")])]
+
+
+def _has_quota_refused_all(workloads: Sequence[Workload], runs: Sequence[Reading]) -> bool:
+    """Return whether each workload under a quota has a refused replica. Its reason repeats the quota's figures."""
+    names = [make_pod_name(workload) for workload in workloads if workload.get_context("ResourceQuota")]
+    for run in runs:
+        admissions = read_admissions(run.raw())
+        if not all(conditions.has_refused_replica(admissions.get(name)) for name in names):
+            return False
+    return True
+
+
+def _show_lines(lines: Sequence[Line]) -> None:
+    for line in lines:
+        console.show_line(line.text, line.style)
+
+
+def _wrap_lines(lines: Sequence[Line], indent: str = "") -> list[Line]:
     width = console.output().width
-    return [Line(text, line.style) for line in lines for text in wrap(printable(line.text), width)]
+    return [Line(text, line.style) for line in lines for text in wrap(printable(line.text), width, indent)]
 
 
 def _share_rows(sections: Sequence[Section], taken: int) -> int:
-    """Return the rows for each log. A section also has a blank line and a title."""
-    shown = [section for section in sections if section.remarks or section.logs]
-    free = SCREEN_ROWS - taken - sum(2 + len(section.remarks) for section in shown)
-    return max(LEAST_LOG_ROWS, free // max(1, sum(len(section.logs) for section in shown)))
+    """Return the rows for each log."""
+    taken += sum(len(_wrap_lines([section.paragraph])) + len(section.remarks) for section in sections)
+    log_count = sum(len(section.logs) for section in sections)
+    return max(LEAST_LOG_ROWS, (SCREEN_ROWS - taken) // max(1, log_count))
 
 
 def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], runs: Sequence[Reading]) -> Section:
@@ -90,16 +137,22 @@ def _build_section(workload: Workload, title: str, rounds: Mapping[str, Round], 
         remarks += [(version, text) for text in texts]
     lines = [Line(text, style) for text, style in list_caveats(workload)]
     lines += [Line(text, "yellow") for text in conditions.group_by_version(remarks, len(runs))]
-    return Section(title=title, answers=answers, remarks=_wrap_lines(lines), logs=_select_logs(answers))
+    return Section(
+        title=title,
+        name=workload.name,
+        answers=answers,
+        remarks=_wrap_lines(lines, INDENT),
+        logs=_select_logs(answers, runs),
+    )
 
 
 def _list_remarks(answer: Answer) -> list[str]:
-    """What a healthy pod reported during its start is a detail. The table repeats why a pod does not run."""
+    """What a healthy pod reported during its start is a detail. Its outcome repeats why a pod does not run."""
     pod = answer.pod
     remarks = list(pod.node_sized_variables)
     if console.is_verbose() or not answer.outcome.is_plain:
         repeated = [printable(pod.problem), pod.delay.explain() if pod.delay else ""]
-        remarks += [text for text in stage.list_remarks(pod) if text not in repeated]
+        remarks += [text for text in events.list_remarks(pod) if text not in repeated]
     for name, container in pod.containers.items():
         if len(set(stage.list_exit_causes(container))) > 1 and not console.is_verbose():
             remarks.append(f"{name} was restarted after: {cells.format_causes(container)}")
@@ -109,35 +162,38 @@ def _list_remarks(answer: Answer) -> list[str]:
     return remarks
 
 
-def _select_logs(answers: Mapping[str, Answer]) -> dict[str, WatchedContainer]:
-    """Return each container that a finding is about, on the last version where that is so."""
-    found: dict[str, tuple[str, WatchedContainer]] = {}
-    for version, answer in answers.items():
+def _select_logs(answers: Mapping[str, Answer], runs: Sequence[Reading]) -> dict[str, Log]:
+    """Return the log of each container that a finding is about, on the last version where that is so."""
+    found: dict[str, tuple[str, Log]] = {}
+    for run in runs:
+        version = run.cell.version
+        answer = answers[version]
         if answer.outcome.is_good:
             continue
         containers = answer.pod.containers
         named = [finding.container for finding in answer.outcome.findings if finding.container]
         for name in named or containers:
-            if containers[name].tail:
-                place = f"of {name} on {version}" if len(answers) > 1 else f"of {name}"
-                found[name] = (place, containers[name])
+            log = logs.select(containers[name], run.raw())
+            # After an error, it is news that there is no log.
+            is_awaited = Finding(Cause.ERROR_EXIT, name) in answer.outcome.findings or bool(log.moment)
+            if log.tail or is_awaited:
+                place = f"{name} on {version}" if len(answers) > 1 else name
+                found[name] = (place, log)
     return dict(found.values())
 
 
-def _show_section(section: Section, mark: str, log_rows: int) -> None:
-    if not (section.remarks or section.logs or console.is_verbose()):
-        return
-    console.show(f"\n{printable(section.title)}", "bold")
-    for line in section.remarks:
-        console.show_line(line.text, line.style)
+def _show_section(section: Section, runs: Sequence[Reading], mark: str, log_rows: int) -> None:
+    _show_lines([*_wrap_lines([section.paragraph]), *section.remarks])
     if console.is_verbose():
-        _show_details({version: answer for version, answer in section.answers.items() if answer.pod.qos}, mark)
+        admitted = {version: answer for version, answer in section.answers.items() if answer.pod.qos}
+        _show_details(admitted, {run.cell.version: run.raw() for run in runs}, mark)
+        console.show("")
         return
-    for place, container in section.logs.items():
-        logs.show_end(place, container, log_rows)
+    for place, log in section.logs.items():
+        logs.show_end(place, log, log_rows)
 
 
-def _show_details(answers: Mapping[str, Answer], mark: str) -> None:
+def _show_details(answers: Mapping[str, Answer], raws: Mapping[str, Raw], mark: str) -> None:
     """Print a table of the pod, and a table and the log of each container."""
     if not answers:
         return
@@ -150,7 +206,9 @@ def _show_details(answers: Mapping[str, Answer], mark: str) -> None:
             for version, answer in answers.items()
         }
         _show_table(title, columns)
-        logs.show({f"on {version}": answer.pod.containers[name] for version, answer in answers.items()})
+        containers = {version: answer.pod.containers[name] for version, answer in answers.items()}
+        created = {version: item for version, item in containers.items() if item.was_created}
+        logs.show({f"on {version}": logs.select(item, raws[version]) for version, item in created.items()})
 
 
 def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) -> None:
@@ -165,35 +223,48 @@ def _show_table(title: str, columns: Mapping[str, Mapping[str, Measurement]]) ->
         console.show_table([title, *columns, ""], rows)
 
 
-def _list_notes(
-    sections: Sequence[Section], rounds: Mapping[str, Round], runs: Sequence[Reading], mark: str
-) -> list[Line]:
-    """Return the footnotes that apply."""
-    watched = [conditions.get_watched(run) for run in runs]
-    sentences = [conditions.describe_node(runs, max(item.watched_s for item in watched))]
+def _list_notes(sections: Sequence[Section], rounds: Mapping[str, Round]) -> list[Line]:
+    """Return what the answer could not see."""
     answers = [answer for section in sections for answer in section.answers.values()]
-    if any(answer.outcome.is_good and answer.watch.list_running(answer.name) for answer in answers):
-        sentences.append(f"Containers that still ran after {watched[0].duration_s:g} s may fail later.")
+    verdicts = {answer.outcome.verdict for answer in answers if answer.watch.list_running(answer.name)}
     *others, last = rounds
+    notes = []
+    if verdicts & {Verdict.READY, Verdict.NOT_READY}:
+        change = "yet fail or become ready" if Verdict.NOT_READY in verdicts else "fail later"
+        text = f"Containers that still ran after {rounds[last].duration_s:g} s (--duration) may {change}."
+        notes.append(Line(text, "dim"))
     if others:
-        sentences.append(
-            f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
-        )
-    notes = [Line(" ".join(sentences), "dim")]
-    idle = [section.title for section in sections if rounds[last].list_idle(section.answers[last].name)]
+        text = f"A row without a version is that of {last}, and {' and '.join(others)} differed by no more than noise."
+        notes.append(Line(text, "dim"))
+    good = [section for section in sections if section.answers[last].outcome.is_good]
+    idle = [section.title for section in good if rounds[last].list_idle(section.answers[last].name)]
     if idle:
         notes.append(Line(f"No load was seen, so the peak is a lower bound: {', '.join(idle)}.", "dim"))
-    if mark and any(answer.pod.qos for answer in answers):
-        notes.append(Line(f"{mark} {UNREPRESENTATIVE if console.is_verbose() else SLOW_ENGINE}", "dim"))
-    return [*notes, *(Line(text, "yellow") for text in _describe_starvation(rounds))]
+    return [*notes, *(Line(text, "yellow") for text in _describe_starvation(sections, list(rounds)))]
 
 
-def _describe_starvation(rounds: Mapping[str, Round]) -> list[str]:
-    """Say on which versions the whole node was starved. That also qualifies the pods that are ready."""
+def _describe_starvation(sections: Sequence[Section], versions: Sequence[str]) -> list[str]:
+    """Say when the node of each version was starved, once for each remedy."""
     lines = []
-    for version, watch in rounds.items():
-        starvation = next((pod.starvation for pod in watch.pods.values() if pod.starvation), None)
-        if starvation:
+    for version in versions:
+        by_remedy: dict[str, str] = {}
+        for starvation, text in _iter_starvation([section.answers[version] for section in sections]):
+            by_remedy.setdefault(starvation.advise(), text)
+        lines += [(version, text) for text in by_remedy.values()]
+    return conditions.group_by_version(lines, len(versions))
+
+
+def _iter_starvation(answers: Sequence[Answer]) -> Iterator[tuple[Starvation, str]]:
+    """Yield the most general first. Starvation during the whole watch also qualifies the pods that are ready."""
+    for answer in answers:
+        if starvation := answer.pod.starvation:
             text = f"During the watch, {starvation.describe()}. A failure that takes time may not have shown yet:"
-            lines.append((version, f"{text} {starvation.advise()}."))
-    return conditions.group_by_version(lines, len(rounds))
+            yield starvation, f"{text} {starvation.advise()}."
+    for answer in answers:
+        for finding in (*answer.outcome.findings, *answer.outcome.reservations):
+            if finding.starvation:
+                yield finding.starvation, f"For a part of the watch, {finding.starvation.explain()}."
+    for answer in answers:
+        end = answer.pod.shutdown
+        if end and end.starvation and shutdown.is_in_doubt(end):
+            yield end.starvation, f"During the shutdown, {end.starvation.explain()}."

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from itertools import groupby
 
 import yaml
 
 from lab.core.formatting import count
-from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, combine_exit_codes
+from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
 from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
@@ -19,10 +19,16 @@ from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
 from lab.stages.watch.outcome import decide
-from lab.stages.watch.stage import list_remarks
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
-from lab.tryout.limits.answers import describe_found, describe_idle, explain_no_limit, find_idle
+from lab.tryout.limits.answers import (
+    describe_found,
+    describe_idle,
+    explain_no_limit,
+    explain_unfinished,
+    find_idle,
+    find_unfinished,
+)
 from lab.tryout.limits.bounds import find_violation
 from lab.tryout.limits.choice import TrialOutcome
 from lab.tryout.limits.narration import describe_trial, format_limit, format_peak
@@ -30,7 +36,7 @@ from lab.tryout.limits.resources import list_changes, merge_memory
 from lab.tryout.limits.search import Search, is_cut_short
 from lab.tryout.limits.state import LimitSearch, Standing
 from lab.tryout.limits.trials import Target
-from lab.tryout.output import advice, conditions, logs, quotas
+from lab.tryout.output import advice, conditions, events, logs, quotas
 from lab.tryout.rounds import POD_LEVEL, split_raw
 
 OWN_LOAD = (
@@ -50,34 +56,35 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
         show_caveats(workload)
         last = max(len(item.trials) for item in _select_searches(search, name).values()) - 1
         pod = search.rounds[last].pods[name]
-        remarks = list_remarks(pod) if console.is_verbose() or not decide(pod).is_plain else []
+        remarks = events.list_remarks(pod) if console.is_verbose() or not decide(pod).is_plain else []
         remarks += conditions.list_remarks(workload, admissions.get(name))
         for watch in search.rounds:
             remarks += watch.pods[name].jvm_kills
         remarks += pod.node_sized_variables
         for remark in dict.fromkeys(remarks):
             console.show(printable(remark), "yellow")
-        _show_rounds(search, name)
+        _show_rounds(search, name, reading.raw())
     quotas.show(workloads, [reading])
-    _show_notes(search, titles, reading)
+    jobs = {make_pod_name(workload) for workload in workloads if read_expectations(workload).must_complete}
+    _show_notes(search, titles, reading, jobs)
     codes = []
     for workload in workloads:
         name = make_pod_name(workload)
         console.show("")
-        codes.append(_show_answer(search, name, printable(titles[name]), workload))
+        codes.append(_show_answer(search, name, printable(titles[name]), workload, jobs))
     return combine_exit_codes(codes)
 
 
-def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading) -> None:
+def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading, jobs: Set[str]) -> None:
     """Print the footnotes that apply."""
-    console.show("")
     conditions.show_changes(titles, [reading])
-    console.show(conditions.describe_node([reading], max(watch.watched_s for watch in search.rounds)), "dim")
+    conditions.show_node([reading], max(watch.watched_s for watch in search.rounds))
     outcomes = {trial.outcome for item in search.targets.values() for trial in item.trials}
     if conditions.get_watched(reading).is_user_mode and TrialOutcome.FAILED in outcomes:
         console.show(UNREPRESENTATIVE, "dim")
-    if any(not find_idle(search, target) for target in search.select(Standing.FOUND)):
-        console.show(OWN_LOAD, "yellow")
+    found = search.select(Standing.FOUND)
+    if any(not (find_idle(search, target) or find_unfinished(search, target, jobs)) for target in found):
+        console.show(f"\n{OWN_LOAD}", "yellow")
 
 
 def show_unfinished(titles: Mapping[str, str], reading: Reading, *, is_kept: bool) -> None:
@@ -88,7 +95,7 @@ def show_unfinished(titles: Mapping[str, str], reading: Reading, *, is_kept: boo
     search = Search.replay(raw)
     for name, title in titles.items():
         console.show(f"\n{printable(title)}", "bold")
-        _show_rounds(search, name)
+        _show_rounds(search, name, raw)
     console.show(
         f"\nThe search stopped after {count(len(search.rounds), 'round')}: no limit is recommended.", "bold red"
     )
@@ -106,14 +113,14 @@ def _name_target(container: str) -> str:
     return "the pod" if container == POD_LEVEL else f"container {container}"
 
 
-def _show_rounds(search: Search, pod: str) -> None:
+def _show_rounds(search: Search, pod: str, raw: Raw) -> None:
     if pod not in search.rounds[0].stored:
         return
     for container, item in _select_searches(search, pod).items():
         console.show_table([_name_target(container), "limit", "peak without cache", "outcome"], _list_rows(item))
         failures = [number for number, trial in enumerate(item.trials) if trial.outcome is TrialOutcome.FAILED]
         if failures:
-            _show_logs(search, Target(pod, container), failures[-1])
+            _show_logs(search, Target(pod, container), failures[-1], raw)
 
 
 def _list_rows(item: LimitSearch) -> list[list[str]]:
@@ -128,21 +135,22 @@ def _list_rows(item: LimitSearch) -> list[list[str]]:
     return rows
 
 
-def _show_logs(search: Search, target: Target, index: int) -> None:
+def _show_logs(search: Search, target: Target, index: int, raw: Raw) -> None:
     """Print the log of a failure that the kernel does not explain."""
     for name, watched in search.rounds[index].pods[target.pod].containers.items():
         has_trouble = watched.has_failed or not (watched.ready or watched.exit_code == 0)
-        if has_trouble and target.container in (name, POD_LEVEL):
-            logs.show({f"in container {name}, round {index + 1}": watched})
+        if has_trouble and watched.was_created and target.container in (name, POD_LEVEL):
+            logs.show({f"in container {name}, round {index + 1}": logs.select(watched, split_raw(raw)[index])})
 
 
-def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> int:
+def _show_answer(search: Search, pod: str, title: str, workload: Workload, jobs: Set[str]) -> int:
     """Print a sentence for each limit of a pod, and the YAML of those that change. Return an exit code."""
     searches = _select_searches(search, pod)
     if pod not in search.rounds[0].stored:
         console.show(printable(f"{title}: no limit was tested: {search.rounds[0].pods[pod].problem}"), "bold red")
         return EXIT_UNKNOWN
-    tested = [name for name, item in searches.items() if item.standing is Standing.FOUND]
+    reasons = {name: _explain_missing_limit(search, Target(pod, name), jobs) for name in searches}
+    tested = [name for name, reason in reasons.items() if reason is None]
     idle = [name for name in tested if find_idle(search, Target(pod, name))]
     found = [name for name in tested if name not in idle]
     for name in idle:
@@ -161,14 +169,21 @@ def _show_answer(search: Search, pod: str, title: str, workload: Workload) -> in
         console.show("That depends on another raised limit of this pod, so there is no change to paste.", "yellow")
     elif changes.keys() & set(found):
         _show_yaml(search, pod, {name: change for name, change in changes.items() if name not in unfound}, workload)
-    for name in searches:
-        if name not in tested:
-            text = explain_no_limit(search, Target(pod, name))
-            console.show(printable(f"{title}: no limit is recommended for {_name_target(name)}: {text}"), "bold red")
+    for name, reason in reasons.items():
+        if reason is not None:
+            console.show(printable(f"{title}: no limit is recommended for {_name_target(name)}: {reason}"), "bold red")
     if any(watch.pods[pod].jvm_kills for watch in search.rounds):
         flag = f"compare with --kernel-parameter {LIST_CONTROLLERS}"
         console.show(f"The JVM may need less on a node with another kernel: {flag}.", "yellow")
     return EXIT_OK if len(tested) == len(searches) else EXIT_UNKNOWN
+
+
+def _explain_missing_limit(search: Search, target: Target, jobs: Set[str]) -> str | None:
+    """Return why a target has no tested limit, or None if it has one."""
+    if search.targets[target].standing is not Standing.FOUND:
+        return explain_no_limit(search, target)
+    unfinished = find_unfinished(search, target, jobs)
+    return explain_unfinished(search, target, unfinished) if unfinished else None
 
 
 def _show_yaml(search: Search, pod: str, changes: Mapping[str, Mapping[str, str]], workload: Workload) -> None:

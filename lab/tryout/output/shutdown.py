@@ -1,10 +1,7 @@
-"""`lab try --real-images`: say how a pod stopped when it was deleted, with the usual cause and remedy of a problem."""
+"""`lab try --real-images`: say how a pod stopped when it was deleted, and what is known about a problem."""
 
 from __future__ import annotations
 
-import shlex
-
-from lab.manifest.workloads import get_mapping
 from lab.observe.starvation import Starvation
 from lab.rules.expected import SIDECAR
 from lab.rules.statuses import SIGKILL_EXIT_CODE
@@ -14,10 +11,7 @@ from lab.stages.watch.shutdown import Shutdown, Stop
 SIGTERM_EXIT_CODE = 143
 BRIEF_S = 5.0
 """A shutdown of less than this counts as immediate. So much can also pass before the kubelet reports a kill."""
-PID_1 = (
-    "The usual cause is that it ignores SIGTERM, as a shell or a program without a handler does as PID 1: "
-    "start the program with `exec`, or under an init such as tini."
-)
+UNKNOWN_CAUSE = "The lab cannot tell whether it ignores SIGTERM or needs a longer grace period."
 LONGER_GRACE = "Raise terminationGracePeriodSeconds."
 MORE_MEMORY = "It needs more memory to shut down."
 
@@ -42,20 +36,23 @@ def format_stop(pod: WatchedPod, container: str) -> str:
     return f"killed, {code}" if stop.was_killed else code
 
 
-def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
-    """Return what went wrong in the shutdown: a clause for the last line, and the advice for it."""
+def list_problems(pod: WatchedPod, *, is_brief: bool = False) -> list[tuple[str, str]]:
+    """Return what went wrong in the shutdown: a clause, and the advice for it if there is any.
+
+    ``is_brief`` leaves out the figures of a starved node, and a clean stop whose time they put in doubt.
+    """
     shutdown = pod.shutdown
     if shutdown is None:
         return []
     if shutdown.starvation and is_in_doubt(shutdown):
-        return _list_problems_when_starved(pod, shutdown, shutdown.starvation)
+        return _list_problems_when_starved(pod, shutdown, shutdown.starvation, is_brief=is_brief)
     if pod.in_hook and not shutdown.has_ended:
         clause = f"it was still there after {shutdown.wait_s:.0f} s, with a grace period of {shutdown.grace_s} s"
         return [(clause, "The kubelet does not stop a pod while a postStart hook runs: give the hook a timeout.")]
     problems = []
     for name, stop in shutdown.containers.items():
         if stop.has_hook_failed and not stop.has_hook_overrun:
-            problems.append((f"the preStop hook of container {name} failed", _explain_hook_failure(stop)))
+            problems.append((f"the preStop hook of container {name} failed", ""))
         if problem := _describe_end(name, stop, shutdown, is_sidecar=pod.containers[name].kind == SIDECAR):
             problems.append(problem)
     is_unseen = shutdown.duration_s is None or any(stop.exit_code is None for stop in shutdown.containers.values())
@@ -64,7 +61,9 @@ def list_problems(pod: WatchedPod) -> list[tuple[str, str]]:
     return problems
 
 
-def _list_problems_when_starved(pod: WatchedPod, shutdown: Shutdown, starvation: Starvation) -> list[tuple[str, str]]:
+def _list_problems_when_starved(
+    pod: WatchedPod, shutdown: Shutdown, starvation: Starvation, *, is_brief: bool
+) -> list[tuple[str, str]]:
     """Return the problems that the node cannot have caused, and what the lab cannot tell."""
     problems = []
     open_stops = []
@@ -76,10 +75,12 @@ def _list_problems_when_starved(pod: WatchedPod, shutdown: Shutdown, starvation:
         elif problem or stop.has_hook_failed or stop.exit_code is None:
             open_stops.append(stop)
     explanation = f"{starvation.describe_figures()}; {starvation.advise()}"
-    advice = f"{explanation[0].upper()}{explanation[1:]}."
+    advice = "" if is_brief else f"{explanation[0].upper()}{explanation[1:]}."
     if open_stops or not shutdown.has_ended:
         return [*problems, (f"the lab cannot tell whether it stops cleanly, because {starvation.summarize()}", advice)]
-    return problems or [(f"it stopped, but the lab cannot tell how fast, because {starvation.summarize()}", advice)]
+    if problems or is_brief:
+        return problems
+    return [(f"it stopped, but the lab cannot tell how fast, because {starvation.summarize()}", advice)]
 
 
 def _is_own_end(stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> bool:
@@ -89,18 +90,6 @@ def _is_own_end(stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> bool:
     if stop.was_killed:
         return not (shutdown.program_starvation or stop.pre_stop or is_sidecar)
     return not stop.has_hook_overrun and stop.exit_code not in (None, 0, SIGTERM_EXIT_CODE, SIGKILL_EXIT_CODE)
-
-
-def _explain_hook_failure(stop: Stop) -> str:
-    command = get_mapping(stop.pre_stop, "exec").get("command")
-    if not command:
-        return "The container got SIGTERM without waiting for it. Check the hook's port and path."
-    program = shlex.quote(str(command[0]))
-    return (
-        f"The usual cause is that the image lacks the hook's command ({program}) or a program that it calls. "
-        "A hook also fails if the container exits before it. For a delay, `preStop: {sleep: {seconds: 5}}` needs "
-        "no program."
-    )
 
 
 def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool) -> tuple[str, str] | None:
@@ -119,7 +108,7 @@ def _describe_end(name: str, stop: Stop, shutdown: Shutdown, *, is_sidecar: bool
         if is_late and (is_sidecar or stop.pre_stop):
             cause = "the other containers" if is_sidecar else "its preStop hook"
             return clause, f"Most of the grace period had gone to {cause}. {LONGER_GRACE}"
-        return clause, f"{PID_1} If it was shutting down, raise terminationGracePeriodSeconds."
+        return clause, UNKNOWN_CAUSE
     if stop.exit_code not in (None, 0, SIGTERM_EXIT_CODE):
         return f"container {name} exited with code {stop.exit_code}", ""
     if stop.end_s > shutdown.grace_s + BRIEF_S:
@@ -134,13 +123,13 @@ def _describe_running(name: str, stop: Stop, shutdown: Shutdown) -> tuple[str, s
         return clause, "The kubelet should have killed it by then, so the node was late and the lab cannot tell why."
     if stop.signal_s is not None:
         signal = f"It got SIGTERM after {stop.signal_s:.0f} s."
-        return clause, f"{signal} The lab waits no longer, so it cannot tell whether it is still draining. {PID_1}"
+        return clause, f"{signal} The lab waits no longer, so it cannot tell whether it is still draining."
     if stop.pre_stop:
         return clause, "It has not got SIGTERM yet, which follows its preStop hook."
     return clause, "It has not got SIGTERM yet. A sidecar gets it when the other containers have exited."
 
 
-def describe_problems(pod: WatchedPod) -> str:
+def describe_problems(pod: WatchedPod, *, is_brief: bool = False) -> str:
     """Return the sentence about what went wrong in the shutdown; empty if nothing did."""
-    clauses = [clause for clause, _ in list_problems(pod)]
+    clauses = [clause for clause, _ in list_problems(pod, is_brief=is_brief)]
     return f"when deleted, {'; '.join(clauses)}" if clauses else ""

@@ -1,13 +1,12 @@
-"""The table that ends `lab try --real-images`: a paragraph for each workload, and a row for each of its containers."""
+"""The table of `lab try --real-images`, with a row for each container."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from lab.core.formatting import wrap
 from lab.core.texts import printable
-from lab.tryout.output import advice, cells
+from lab.tryout.output import cells
 from lab.tryout.output.advice import Answer
 
 GAP = "  "
@@ -22,23 +21,19 @@ class Line(NamedTuple):
 
 
 def format_table(answers: Mapping[str, Mapping[str, Answer]], width: int, mark: str) -> list[Line]:
-    """Lay out the answers, which are by title and version. ``mark`` follows the headings of timings."""
+    """Lay out the answers, which are by workload and version. ``mark`` follows the headings of timings."""
     header = ["CONTAINER", "OUTCOME", f"READY{mark}", "PEAK/LIMIT", f"CPU/REQ{mark}", "RESTARTS", f"SHUTDOWN{mark}"]
-    rows = {title: _list_rows(by_version) for title, by_version in answers.items()}
-    body = [row for own in rows.values() for row in own]
+    body = [row for name, by_version in answers.items() for row in _list_rows(name, by_version)]
     widths = [max(map(len, column)) for column in zip(header, *body, strict=True)]
     room = width - sum(widths[1:]) - len(GAP) * len(widths[1:])
     widths[0] = max(LEAST_NAME_WIDTH, min(widths[0], room))
     lines = _format_row(header, widths, "bold") if body else []
-    for title, by_version in answers.items():
-        style = advice.choose_style(list(by_version.values()))
-        lines += [Line(text, style) for text in wrap(printable(advice.describe(title, by_version)), width)]
-        for row in rows[title]:
-            lines += _format_row(row, widths, "")
+    for row in body:
+        lines += _format_row(row, widths, "")
     return lines
 
 
-def _list_rows(answers: Mapping[str, Answer]) -> list[list[str]]:
+def _list_rows(workload: str, answers: Mapping[str, Answer]) -> list[list[str]]:
     """A container has the row of the last version, or one for each if they differ. A rejected pod has none."""
     admitted = {version: answer for version, answer in answers.items() if answer.pod.qos}
     if not admitted:
@@ -54,7 +49,7 @@ def _list_rows(answers: Mapping[str, Answer]) -> list[list[str]]:
         if len(admitted) < len(answers) or any(map(cells.differ, zip(*by_version.values(), strict=True))):
             named = {f"{name} {version}": row for version, row in by_version.items()}
         for label, row in named.items():
-            rows.append([f"{GAP}{printable(label)}", *(cell.text or "-" for cell in row)])
+            rows.append([printable(f"{workload}/{label}"), *(cell.text or "-" for cell in row)])
     return rows
 
 

@@ -115,7 +115,7 @@ def test_a_limit_that_was_not_tested_is_not_recommended(show):
 def test_without_the_flag_the_table_says_what_to_do(show, number, ending):
     rounds = split_raw(read_rounds("cache", 3))
     _, output = show(images, rounds[number - 1])
-    assert ending in get_last_paragraph(output)
+    assert ending in " ".join(output.split())
     assert ("still rising" in output) == (number == 2)
 
 

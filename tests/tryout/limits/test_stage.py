@@ -209,7 +209,7 @@ def test_a_slow_start_gets_a_longer_watch_and_no_other_limit():
 def test_a_container_that_never_becomes_ready_gets_the_duration_to_try(answer):
     code, text = answer(make_node(holds(20, ready_s=999)))
     assert code == 3
-    assert text.endswith("If it is only slow to start, try --duration 108.")
+    assert text.endswith("To tell whether it is only slow, try --duration 108.")
 
 
 @pytest.mark.parametrize(
@@ -403,9 +403,55 @@ def test_a_container_that_will_be_restarted_has_not_completed(answer, policy, co
     assert answer(node)[0] == code
 
 
-def test_a_job_that_still_runs_may_need_more(answer):
-    node = SimulatedNode([pod("web", container(limit=64), restartPolicy="Never")], {"web/app": holds(20)})
-    assert "It had not completed" in answer(node)[1]
+def test_a_job_that_still_runs_gets_no_limit(answer):
+    code, text = answer(SimulatedNode([pod("web", container(), restartPolicy="Never")], {"web/app": holds(20)}))
+    assert code == 3
+    assert text.endswith("it had not completed after 12 s. Its peak of 20 MiB is a lower bound. Try --duration 36.")
+
+
+def make_loaded_server(load, *, limit=None, has_services=True):
+    template = {"spec": {"restartPolicy": "Never", "containers": [container(limit=48)]}}
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "load"}, "spec": {"template": template}}
+    programs = {"web/app": holds(20, connections=1000), "load/app": load}
+    return SimulatedNode([pod("web", container(limit=limit)), job], programs, has_services=has_services)
+
+
+@pytest.mark.parametrize("limit_mib", [None, 16, 48])
+@pytest.mark.parametrize(
+    ("load", "needs_time"),
+    [(holds(20), True), (holds(20, connections=1000), True), (exits(1), False)],
+    ids=["running", "listening", "failed"],
+)
+def test_a_server_gets_no_limit_while_its_load_is_unfinished(answer, load, needs_time, limit_mib):
+    node = make_loaded_server(load, limit=limit_mib)
+    code, text = answer(node)
+    assert code == 3
+    assert "Pod web: no limit is recommended for container app: load/app had not completed after 12 s." in text
+    assert ("Try --duration 36." in text) == needs_time
+    assert "write:" not in node.output
+
+
+def test_a_server_gets_a_limit_once_its_load_has_completed(answer):
+    code, text = answer(make_loaded_server(exits(0, end_s=5)))
+    assert code == 0
+    assert "limits: {memory: 32Mi}" in text
+
+
+def test_a_job_that_cannot_reach_a_server_is_not_its_load(answer):
+    assert "limits: {memory: 32Mi}" in answer(make_loaded_server(holds(20), has_services=False))[1]
+
+
+def test_a_server_that_is_never_restarted_is_not_its_own_load(answer):
+    node = SimulatedNode([pod("web", container(), restartPolicy="Never")], {"web/app": holds(20, connections=1000)})
+    assert answer(node)[0] == 0
+
+
+@pytest.mark.parametrize(("request_mib", "fields"), [(None, "request and limit"), (16, "limit")])
+def test_a_limit_far_above_the_peak_comes_with_a_lower_one_to_test(answer, request_mib, fields):
+    code, text = answer(make_node(holds(40), limit=512, request=request_mib))
+    assert code == 0
+    assert f"To test a lower one, set its memory {fields} to 52Mi and search again." in text
+    assert "far above" not in answer(make_node(holds(40), limit=52))[1]
 
 
 def generate_node(seed):
