@@ -154,7 +154,9 @@ def _list_remarks(answer: Answer) -> list[str]:
         repeated = [printable(pod.problem), pod.delay.explain() if pod.delay else ""]
         remarks += [text for text in events.list_remarks(pod) if text not in repeated]
     for name, container in pod.containers.items():
-        if len(set(stage.list_exit_causes(container))) > 1 and not console.is_verbose():
+        causes = stage.list_exit_causes(container)
+        failures = causes[:-1] if container.has_succeeded else causes
+        if len(set(failures)) > 1 and not console.is_verbose():
             remarks.append(f"{name} was restarted after: {cells.format_causes(container)}")
     is_reported = any(container.find(Kind.PROBE_ERROR) for container in pod.containers.values())
     if pod.shutdown and not is_reported:
