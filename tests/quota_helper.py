@@ -54,6 +54,9 @@ class Server:
         elif " delete " in line:
             self.pods = {name: cpu for name, cpu in self.pods.items() if f"pod/{name}" not in command.argv}
             self.reads_left = self.frees_after
+        elif "?dryRun=All" in line and body["kind"] != "Pod" and "selector" not in body["spec"]:
+            # The workloads of these tests are partial. Accept them as they are.
+            stdout = json.dumps(body)
         elif "/deployments?dryRun=All" in line:
             stdout, stderr = self._default_deployment(body)
         elif "/pods?dryRun=All" in line:

@@ -49,6 +49,8 @@ class Case(TemplateCase, frozen=True):
     """The hook of a Helm installation that the pod is, such as ``pre-install``."""
     is_optional: bool = False
     """Whether the pods are measured even if the API server rejects these ``objects``."""
+    owner: JSON | None = None
+    """The workload around the pod, such as a Deployment, which the API server judges first. Only `lab try` sets it."""
     replicas: int = 0
     """How many copies of the original count against the quotas of ``home``."""
     rollout: JSON | None = None

@@ -15,6 +15,7 @@ from lab.experiment.images import BUILT_IN, list_sources
 from lab.images.reference import Reference
 from lab.manifest.controllers import list_new_volumes
 from lab.manifest.helm_hooks import find_install_hook
+from lab.manifest.owners import select_owner
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
 from lab.manifest.rollouts import has_controller_among, select_rollout
 from lab.manifest.scope import cite, select_security_labels
@@ -84,6 +85,7 @@ def _build_pod_case(
         new_volumes=list_new_volumes(workload.owner),
         home=home,
         helm_hook=find_install_hook(workload),
+        owner=select_owner(workload),
         replicas=workload.parallel_pods if is_counted else 0,
         rollout=select_rollout(workload) if is_counted else None,
     )

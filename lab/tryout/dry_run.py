@@ -1,22 +1,29 @@
-"""`lab try --live`: dry-run pods on the user's cluster."""
+"""`lab try --live`: dry-run workloads and their pods on the user's cluster."""
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Sequence
 from dataclasses import replace
 
 from lab.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
-from lab.core.model import EXIT_OK, NodeError
+from lab.core.model import EXIT_OK, JSON, NodeError
 from lab.core.texts import printable
 from lab.core.version import parse_minor
 from lab.explain.why import explain_stored
 from lab.kubernetes.kubectl import REJECTION
+from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.pods import build_pod
-from lab.manifest.workloads import NAMESPACED_KINDS, Workload
+from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping
 from lab.stages.common.admission import format_rejection, list_warnings
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
+
+_INVALID = re.compile(
+    r"^(Error from server \((BadRequest|Invalid)\)|The .* is invalid)|no matches for kind", re.MULTILINE
+)
+"""Other errors, such as a missing permission, are not about the workload."""
 
 
 def read_minor(flags: Sequence[str]) -> int:
@@ -47,13 +54,36 @@ def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
     return EXIT_OK
 
 
+def _place(obj: JSON, workload: Workload, cluster: ClusterReader) -> JSON:
+    """kubectl rejects an object whose namespace differs from the flag."""
+    metadata = {key: value for key, value in get_mapping(obj, "metadata").items() if key != "namespace"}
+    if workload.namespace and not any(flag.startswith("--namespace") for flag in cluster.flags):
+        metadata["namespace"] = workload.namespace
+    return {**obj, "metadata": metadata}
+
+
+def _submit_owner(workload: Workload, cluster: ClusterReader) -> str:
+    """Return why the workload itself is invalid, or an empty string. Print any other error."""
+    owner = select_owner(workload)
+    if owner is None:
+        return ""
+    result = cluster.dry_run(_place(owner, workload, cluster))
+    stderr = result.stderr.decode(errors="replace")
+    # The API server looks for an object of the same name only after it has validated the new one.
+    if result.returncode == 0 or "(AlreadyExists)" in stderr:
+        return ""
+    reason = format_rejection(stderr)
+    if _INVALID.search(stderr) and not is_partial(owner):
+        return reason
+    console.show(printable(f"{workload.title}: only its pod is judged, as its own dry run failed: {reason}"), "yellow")
+    return ""
+
+
 def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
     """Print the API server's warnings, and return the class and its reason."""
-    manifest = build_pod(workload)
-    if any(flag.startswith("--namespace") for flag in cluster.flags):
-        # kubectl rejects an object whose namespace differs from the flag.
-        manifest["metadata"].pop("namespace", None)
-    result = cluster.dry_run(manifest)
+    if rejection := _submit_owner(workload, cluster):
+        return "rejected", rejection
+    result = cluster.dry_run(_place(build_pod(workload), workload, cluster))
     stderr = result.stderr.decode(errors="replace")
     for warning in list_warnings(stderr):
         console.show(printable(f"{workload.title}: API server warning: {warning}"), "yellow")

@@ -1,4 +1,4 @@
-"""Have the API server judge a pod as it was written, and verify that the substituted pod is equivalent."""
+"""Have the API server judge a workload and its pod as written, and verify that the substituted pod is equivalent."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import json
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 
 from lab.core.model import JSON, NodeError, Raw
 from lab.experiment.cases import Case
@@ -15,6 +15,8 @@ from lab.experiment.substitution.edited import EditedPod, SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import NO_SCHEDULER
 from lab.kubernetes.kubectl import Kubectl, parse_object, require_response
+from lab.manifest.owners import is_partial
+from lab.manifest.workloads import get_group, get_mapping
 from lab.nodes.host import Completed, Deadline, wait_until
 from lab.stages.common.dropped_fields import list_dropped
 from lab.stages.common.quota_records import read_homes
@@ -24,8 +26,9 @@ STATIC_PREFIX = "static-pod-"
 WARNING_PREFIX = "Warning: "
 MAX_REPLICAS = 200
 NAMESPACE_NOT_READY = ("status unknown for quota", 'serviceaccount "default" not found')
+NOT_SERVED = "the server could not find the requested resource"
 _SUBJECT = re.compile(
-    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?([Pp]ods?|Deployment) "[^"]*" is \w+: )?'
+    r'^(Error from server \(\w+\): )?(error when creating "STDIN": )?((The )?[\w.]+ "[^"]*" is \w+: )?'
 )
 
 
@@ -34,17 +37,27 @@ class SubstitutionError(NodeError):
 
 
 def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], None]) -> Completed:
-    """Dry-run both pods and save the responses. Return the one to the original, or raise SubstitutionError."""
+    """Dry-run the workload and both pods, and save the responses.
+
+    Return the rejection of the workload, else the response to the original pod, or raise SubstitutionError.
+    """
     for obj in pod.required:
         kubectl.apply(json.dumps(obj))
     name = pod.pod["metadata"]["name"]
-    original, replicas = _submit_original(kubectl, pod, case)
+    owner = _submit_owner(kubectl, case.owner, case.home or case.namespace) if case.owner else None
+    replicas = None
+    if case.owner and owner and owner.exit_status and not is_partial(case.owner):
+        original = owner
+    else:
+        original, replicas = _submit_original(kubectl, pod, case)
     record: JSON = {
         "pod": name,
         **format_record(pod),
         "original": asdict(original),
         "substituted": None,
     }
+    if owner:
+        record["owner"] = asdict(owner)
     substituted = None
     if not original.exit_status:
         substituted = dry_run(kubectl, pod.pod)
@@ -58,6 +71,16 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     if problem := _explain_difference(pod, original, substituted):
         raise SubstitutionError(f"cannot measure {name} as written: after the lab's substitutions, {problem}")
     return original
+
+
+def _submit_owner(kubectl: Kubectl, owner: JSON, namespace: str) -> Completed:
+    """Return the response to a workload, of which only the namespace is changed."""
+    moved = {**owner, "metadata": {**get_mapping(owner, "metadata"), "namespace": namespace}}
+    root = "apis" if get_group(owner) else "api"
+    response = _post(kubectl, moved, f"/{root}/{owner['apiVersion']}", f"{owner['kind'].lower()}s")
+    if response.exit_status and NOT_SERVED in response.stderr:
+        return replace(response, stderr=f"{NOT_SERVED}: {owner['kind']} in {owner['apiVersion']}\n")
+    return require_response(response)
 
 
 def _submit_original(kubectl: Kubectl, pod: Substituted, case: Case) -> tuple[Completed, JSON | None]:
@@ -117,6 +140,10 @@ def create_copies(kubectl: Kubectl, pod: JSON, names: Sequence[str]) -> JSON:
 
 def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "pods") -> Completed:
     """Return the API server's response to an object, which it does not store."""
+    return require_response(_post(kubectl, obj, api, resource))
+
+
+def _post(kubectl: Kubectl, obj: JSON, api: str, resource: str) -> Completed:
     namespace = obj["metadata"]["namespace"]
     path = f"{api}/namespaces/{namespace}/{resource}?dryRun=All&fieldValidation=Strict"
     body = json.dumps(obj)
@@ -124,7 +151,7 @@ def dry_run(kubectl: Kubectl, obj: JSON, api: str = "/api/v1", resource: str = "
     def create() -> Completed:
         return kubectl.call("create", "--raw", path, "-f", "-", stdin=body, check=False, repeatable=True)
 
-    return require_response(wait_for_namespace(create))
+    return wait_for_namespace(create)
 
 
 def wait_for_namespace(create_pod: Callable[[], Completed]) -> Completed:
@@ -196,11 +223,23 @@ class Admission:
     replicas: JSON | None = None
     rollout: str = ""
     """How a rollout fares under the quotas, if the pod is that of a Deployment."""
+    is_rollout_stuck: bool = False
+    owner_rejection: str = ""
+    """Why the API server rejected the workload. The pod of a partial one runs all the same."""
+
+    @property
+    def admitted_pods(self) -> int | None:
+        """How many of the workload's pods were admitted, if a further one was rejected."""
+        return self.replicas["admitted"] if self.replicas and self.replicas["rejection"] else None
 
     @property
     def remarks(self) -> list[str]:
         """What the API server warned about or dropped, and whether the replicas and a rollout fit into the quotas."""
         lines = [f"API server warning: {text}" for text in self.warnings]
+        if self.owner_rejection and self.qos:
+            lines.append(
+                f"only its pod was tried, as the API server rejects this partial manifest: {self.owner_rejection}"
+            )
         if self.dropped:
             fields = ", ".join(self.dropped)
             lines.append(f"the API server dropped {fields}, as it does with the fields of a feature that is disabled")
@@ -226,8 +265,10 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
     """Return the last dry run of every pod in an attempt. Unreadable records are skipped: no outcome needs them."""
     admissions: dict[str, Admission] = {}
     rollouts: dict[str, str] = {}
+    stuck: list[str] = []
     for home in read_homes(raw).values():
         rollouts |= {pod: verdict.text for pod, verdict in home.rollouts.items()}
+        stuck += home.stuck
     files = sorted(name for name in raw if name.startswith(ADMISSION_PREFIX))
     for name in files:
         with suppress(ValueError, LookupError, TypeError, AttributeError):
@@ -245,8 +286,14 @@ def read_admissions(raw: Raw) -> dict[str, Admission]:
                 edited=_read_edited(record),
                 replicas=record.get("replicas", replicas),
                 rollout=rollouts.get(record["pod"], ""),
+                is_rollout_stuck=record["pod"] in stuck,
+                owner_rejection=_read_rejection(record.get("owner")),
             )
     return admissions
+
+
+def _read_rejection(response: JSON | None) -> str:
+    return format_rejection(response["stderr"]) if response and response["exit_status"] else ""
 
 
 def _read_qos(response: JSON) -> str | None:

@@ -63,7 +63,8 @@ class Cluster:
             self.applied.append(body["kind"])
             return Completed(exit_status=0, stdout="", stderr="", seconds=0)
         namespace = body.get("metadata", {}).get("namespace")
-        if f"create --raw /api/v1/namespaces/{namespace}/pods?dryRun=All" in line:
+        paths = {"Pod": f"/api/v1/namespaces/{namespace}/pods", "Job": f"/apis/batch/v1/namespaces/{namespace}/jobs"}
+        if f"create --raw {paths.get(body['kind'])}?dryRun=All" in line:
             assert line.endswith(" -f -")
             assert command.repeatable
             self.dry_runs.append(body)
@@ -104,6 +105,42 @@ def test_the_check_returns_the_response_to_the_original_and_stores_both(name, fi
     assert stored.substitutions
     assert stored.effects.keys() == captured.effects.keys()
     assert cluster.responses == []
+
+
+JOB = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "gpu", "namespace": "shop"}, "spec": {}}
+NO_POLICY = "spec.template.spec.restartPolicy: Required value"
+
+
+def fail(stderr):
+    return Completed(exit_status=1, stdout="", stderr=f"{stderr}\n", seconds=0)
+
+
+@pytest.mark.parametrize(
+    ("error", "reason"),
+    [
+        (f'The Job "gpu" is invalid: {NO_POLICY}', NO_POLICY),
+        (f"Error from server (NotFound): {admission.NOT_SERVED}", f"{admission.NOT_SERVED}: Job in batch/v1"),
+    ],
+)
+def test_the_pod_of_a_rejected_workload_is_not_submitted(error, reason):
+    cluster = Cluster(fail(error))
+    response = cluster.check("gpu-4", owner=JOB, home="home", replicas=2)
+
+    assert admission.format_rejection(response.stderr) == reason
+    assert cluster.dry_runs == [JOB | {"metadata": {"name": "gpu", "namespace": "home"}}]
+    assert cluster.replicas == []
+    assert admission.read_admissions(cluster.raw)["gpu-4"].qos is None
+
+
+def test_the_pod_of_a_partial_workload_runs_and_the_rejection_is_named():
+    cluster = Cluster(fail('The Job "" is invalid: no name'), respond("gpu-4"), respond("gpu-4", "substituted"))
+    assert cluster.check("gpu-4", owner=JOB | {"metadata": {}}).exit_status == 0
+    assert admission.read_admissions(cluster.raw)["gpu-4"].remarks[-1].endswith("partial manifest: no name")
+
+
+def test_no_response_is_no_rejection_of_a_workload():
+    with pytest.raises(CommandError):
+        Cluster(UNREACHABLE).check("gpu-4", owner=JOB)
 
 
 def test_the_original_is_judged_before_the_substituted_pod():

@@ -1,0 +1,41 @@
+"""Select the object around a pod template that an API server can judge, such as a Deployment."""
+
+import json
+
+from lab.core.model import JSON
+from lab.manifest.workloads import Object, Workload, drop_nulls, get_group, get_mapping, list_mappings
+
+_GROUPS = ("", "apps", "batch", "extensions")
+"""Those of Kubernetes itself. The lab's API server has no custom resources."""
+_SELECTING_KINDS = ("Deployment", "StatefulSet", "DaemonSet", "ReplicaSet")
+_KINDS = (*_SELECTING_KINDS, "ReplicationController", "Job", "CronJob")
+
+
+def select_owner(workload: Workload) -> JSON | None:
+    """Return the workload's object as kubectl would send it, or None if only its pod can be judged.
+
+    An object from a cluster was accepted there, and has fields that a new one must not set.
+    """
+    owner = workload.owner
+    is_known = owner.get("kind") in _KINDS and "apiVersion" in owner and get_group(owner) in _GROUPS
+    metadata = get_mapping(owner, "metadata")
+    is_stored = metadata.get("uid") or metadata.get("resourceVersion")
+    if not is_known or is_stored or owner is not workload.item.value:
+        return None
+    # The round trip turns dates back into strings.
+    plain = json.loads(json.dumps(owner, default=str))
+    return dict(drop_nulls(plain))
+
+
+def is_partial(owner: Object) -> bool:
+    """Return whether an object lacks a name, a selector or an image, which a tool such as Kustomize may add."""
+    metadata = get_mapping(owner, "metadata")
+    if not (metadata.get("name") or metadata.get("generateName")):
+        return True
+    spec = get_mapping(owner, "spec")
+    if owner["kind"] in _SELECTING_KINDS and not spec.get("selector"):
+        return True
+    spec = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
+    pod = get_mapping(get_mapping(spec, "template"), "spec")
+    containers = list_mappings(pod, "initContainers") + list_mappings(pod, "containers")
+    return not all(container.get("image") for container in containers)
