@@ -74,6 +74,13 @@ def test_hosts():
     assert find_hosts([{"args": args}], []) == ["api.prod.svc", "db", "redis"]
 
 
+@pytest.mark.parametrize(
+    "host", ["db-$i.db.shop.svc", "db-${i}.db.shop.svc", "db-$(INDEX).db", 'db-"$i".db.shop.svc', "db.$NAMESPACE.svc"]
+)
+def test_a_host_with_a_variable_is_named_as_written(host):
+    assert find_hosts([{"args": [f"wget http://{host}:80/$path"]}], []) == [host]
+
+
 @pytest.mark.parametrize("value", ["not 12345!", 12345])
 def test_a_malformed_secret_is_not_quoted(value):
     with pytest.raises(UsageError, match=r"^Secret login: data.key is not (?!.*12345)"):

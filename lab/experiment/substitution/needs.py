@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any
 
 from lab.core.model import JSON
@@ -18,6 +18,9 @@ REFERENCES = {
 }
 _NAME = r"([a-z][a-z0-9.-]{0,252})"
 _HOST = re.compile(rf"://(?:[^/@\s]*@)?+{_NAME}|\b{_NAME}(?<=\.svc)\b|(?:^|=){_NAME}:\d{{2,5}}$|HOST={_NAME}$")
+_VARIABLE = r"(?:\$\{[^{}\s]{1,99}\}|\$\([^()/]{1,99}\)|\$\w+)"
+_WORD = re.compile(rf'(?:"{_VARIABLE}"|{_VARIABLE}|[\w.-])+')
+"""A name with the variables in it, such as ``db-$i.db``."""
 
 
 def find_references(value: Any) -> Iterator[tuple[str, str, JSON]]:
@@ -38,8 +41,8 @@ def get_referenced_name(reference: JSON) -> Any:
     return reference.get("name", reference.get("secretName"))
 
 
-def find_hosts(containers: list[JSON], config_maps: list[JSON]) -> list[str]:
-    """Return what looks like a host name in commands, variables and ConfigMaps."""
+def find_hosts(containers: list[JSON], config_maps: list[JSON], provided: Collection[str] = ()) -> list[str]:
+    """Return what looks like a host name in commands, variables and ConfigMaps, and is not ``provided``."""
     texts = []
     for config_map in config_maps:
         data = config_map.get("data") or {}
@@ -52,7 +55,11 @@ def find_hosts(containers: list[JSON], config_maps: list[JSON]) -> list[str]:
             texts.append(f"{name}={value}")
     hosts = set()
     for text in texts:
-        for groups in _HOST.findall(text):
-            # Only the group of the alternative that matched is not empty.
-            hosts.add("".join(groups))
-    return sorted(hosts - {"localhost"})
+        templates = [word for word in _WORD.finditer(text) if "$" in word[0]]
+        for match in _HOST.finditer(text):
+            # Only the group of the alternative that matched is set.
+            group = match.lastindex or 0
+            if match[group] != "localhost" and match[group] not in provided:
+                around = (word[0] for word in templates if word.start() <= match.start(group) < word.end())
+                hosts.add(next(around, match[group]))
+    return sorted(hosts)

@@ -79,7 +79,7 @@ def _list_missing_hosts(draft: Draft, container: JSON) -> list[str]:
     provided = list(draft.hosts)
     for alias in draft.spec.get("hostAliases", ()):
         provided += alias.get("hostnames", ())
-    return [host for host in find_hosts([container], config_maps) if host not in provided]
+    return find_hosts([container], config_maps, provided)
 
 
 NEEDS = (
@@ -114,7 +114,7 @@ NEEDS = (
     Substitution(
         id="hosts",
         name="Services and DNS",
-        reason="no Service and pod in the input provide these hosts, so the pod cannot reach them",
+        reason="no Service and pod in the input provide these hosts as written, so the pod may not reach them",
         decides=decisions.HOSTS,
         edit=_list_hosts,
         concerns=lambda draft, container: bool(_list_missing_hosts(draft, container)),
