@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from lab.core.model import JSON
+from lab.manifest.workloads import Object, list_mappings
 from lab.rules import messages
 
 _CONTAINER_PATH = re.compile(r"spec\.\w*[cC]ontainers\{(.*)\}")
@@ -51,6 +52,8 @@ class ApiEvent:
     """False if that probe errored, which the kubelet then ignores."""
     killing_probe: Probe | None = None
     failed_hook: Hook | None = None
+    is_combined: bool = False
+    """Whether it stands for similar events of any container of its pod. It names the container of the first."""
 
 
 def parse_api_events(text: str) -> list[ApiEvent]:
@@ -74,6 +77,7 @@ def read_event(item: JSON) -> ApiEvent:
         time=time,
         message=item.get("message", ""),
         failed_hook=_FAILED_HOOKS.get(item["reason"]),
+        is_combined=item.get("message", "").startswith(messages.COMBINED),
     )
     if event.reason == "Killing" and (match := messages.PROBE_KILL.search(event.message)):
         return replace(event, killing_probe=Probe(match[1]))
@@ -90,6 +94,19 @@ def _add_failed_probe(event: ApiEvent) -> ApiEvent:
         return event
     message = _EXEC_WRAPPER.sub("", message).strip(": \n")
     return replace(event, failed_probe=Probe(match[1].lower()), could_run=could_run, message=message)
+
+
+def attribute_failures(events: Iterable[ApiEvent], specs: Mapping[str, Object]) -> list[ApiEvent]:
+    """Give a combined probe failure to the only container with such a probe, or to none. ``specs`` are by UID."""
+    attributed = []
+    for event in events:
+        if event.is_combined and event.failed_probe and event.uid in specs:
+            spec = specs[event.uid]
+            containers = list_mappings(spec, "initContainers") + list_mappings(spec, "containers")
+            names = [item["name"] for item in containers if item.get(f"{event.failed_probe}Probe")]
+            event = replace(event, container=names[0] if len(names) == 1 else "")
+        attributed.append(event)
+    return attributed
 
 
 def list_probe_failures(events: Iterable[ApiEvent]) -> list[ApiEvent]:

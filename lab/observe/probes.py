@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import enum
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.manifest.workloads import Object, get_mapping
@@ -14,7 +14,7 @@ from lab.observe.timeline import Event, Kind
 LAG_S = 2
 """The times of events are rounded down to seconds, and the kubelet needs a moment to send one."""
 EVENT_BURST = 25
-"""After so many events about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
+"""After so many warnings about a pod, the kubelet sends one in five minutes (client-go's ``defaultSpamBurst``)."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -26,6 +26,7 @@ class Schedule:
     timeout_s: int
     threshold: int
     is_command: bool
+    successes: int = 1
 
     def compute_time_s(self, runs: int) -> int:
         """Return the longest time until so many further results are reported."""
@@ -43,6 +44,7 @@ def read_schedule(container: Object, probe: Probe) -> Schedule | None:
         timeout_s=spec.get("timeoutSeconds") or 1,
         threshold=spec.get("failureThreshold") or 3,
         is_command="exec" in spec,
+        successes=spec.get("successThreshold") or 1,
     )
 
 
@@ -79,6 +81,8 @@ class Life:
     ready_s: float | None
     end_s: float
     has_dropped_events: bool
+    pod_events: Sequence[Event] = ()
+    """The events of its pod that name no container."""
 
 
 def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> list[OpenProbe]:
@@ -100,7 +104,20 @@ def find_open_probes(container: Object, events: Sequence[Event], life: Life) -> 
     # Its failures are normal until it first passes.
     if readiness and life.ready_s and (failed_s := _find_last_failure(Probe.READINESS, events, life.ready_s + 1, life)):
         found.append(_judge(Probe.READINESS, readiness, ProbeState.FAILING, failed_s, life))
-    return [item for item in found if item]
+    own = [item for item in found if item]
+    failing = [item.probe for item in own if item.state is ProbeState.FAILING]
+    shared = [item for item in _find_shared_failures(container, life) if item.probe not in failing]
+    return own + shared
+
+
+def _find_shared_failures(container: Object, life: Life) -> Iterator[OpenProbe]:
+    """A failure that names no container may be that of any container with such a probe."""
+    for probe in (Probe.LIVENESS, Probe.READINESS):
+        schedule = read_schedule(container, probe)
+        since_s = life.ready_s + 1 if probe is Probe.READINESS and life.ready_s else life.started_s
+        failed_s = _find_last_failure(probe, life.pod_events, since_s, life)
+        if schedule and failed_s and (item := _judge(probe, schedule, ProbeState.UNCLEAR, failed_s, life)):
+            yield item
 
 
 def _find_last_failure(probe: Probe, events: Sequence[Event], since_s: float, life: Life) -> float | None:

@@ -12,7 +12,7 @@ from lab.core.model import JSON
 from lab.kubernetes.kubectl import Kubectl, parse_object
 from lab.kubernetes.status import NOT_CREATED, ContainerStatus, StateDetails, read_status
 from lab.manifest.workloads import get_mapping, list_mappings
-from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, read_event
+from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, read_event
 from lab.rules.messages import MISSING_SYSCTL, RUNTIME_FAULTS
 from lab.rules.quantities import parse_memory_bytes
 from lab.rules.statuses import (
@@ -191,6 +191,7 @@ def _explain_failure_event(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | Non
 def explain_unready(pod: JSON, events: Sequence[ApiEvent]) -> Stuck | None:
     """Return the newest failure of a startup or readiness probe of a container that is not ready."""
     containers = read_status(pod).containers
+    events = attribute_failures(events, {pod["metadata"]["uid"]: pod.get("spec", {})})
     for failure in reversed(list_probe_failures(events)):
         if failure.uid != pod["metadata"]["uid"] or failure.failed_probe is Probe.LIVENESS:
             continue
