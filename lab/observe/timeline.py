@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from lab.core.model import Raw
 from lab.kubernetes.status import ContainerStatus, strip_runtime
-from lab.observe.events import ApiEvent, Hook, Probe, list_probe_failures, parse_api_events
+from lab.observe.events import ApiEvent, Hook, Probe, attribute_failures, list_probe_failures, parse_api_events
 from lab.observe.kubelet_log import LIFECYCLE_MARKS, MARKS, STOP_MARKS, EvictionEvent, parse_events
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.rules import messages
@@ -469,7 +469,7 @@ def _read_conditions(pod: ListedPod, first_start_s: float | None) -> Iterator[Ca
 
 
 def _read_api_events(text: str, pods: Sequence[ListedPod]) -> Iterator[Candidate]:
-    items = parse_api_events(text)
+    items = attribute_failures(parse_api_events(text), {pod.uid: pod.spec for pod in pods})
     for pod in pods:
         own = [item for item in items if item.uid == pod.uid]
         yield from _infer_probe_kills(pod, own)
