@@ -284,7 +284,8 @@ class _Window:
             started_s=parse_time(running.started_at if running else None) or self.start_s,
             ready_s=parse_time(ready.last_transition_time) if pod.status.is_ready else None,
             end_s=self.end_s,
-            has_dropped_events=sum(event.count for event in self._api_events if event.uid == pod.uid) >= EVENT_BURST,
+            has_dropped_events=sum(event.count for event in self._select_warnings(pod)) >= EVENT_BURST,
+            pod_events=[event for event in self._events if event.uid == pod.uid and not event.container],
         )
         probes = []
         for item in find_open_probes(container.spec, events, life):
