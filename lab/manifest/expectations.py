@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import enum
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.manifest.helm_hooks import find_install_hook
-from lab.manifest.workloads import Object, Workload, get_mapping, is_built_in
+from lab.manifest.workloads import SERVICE, Object, Workload, get_mapping, is_built_in
 
 DEFAULT_BACKOFF_LIMIT = 6
 DEFAULT_PROGRESS_DEADLINE_S = 600
@@ -23,6 +24,18 @@ _BORROWED_FIELDS = (*_NUMBERS, "suspend", "paused", *_POLICIES)
 """Custom workloads, such as an Argo Rollout, have these too, but the lab does not know their controllers."""
 
 
+class Peers(enum.Enum):
+    """How the pods of a workload relate to each other."""
+
+    NONE = enum.auto()
+    DISCOVERED = enum.auto()
+    """They are alike, and a headless Service lets them find each other."""
+    NAMED = enum.auto()
+    """Each has its own name, and they start together."""
+    ORDERED = enum.auto()
+    """Each has its own name, and the second starts once the first is ready."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Expectations:
     """The default is a bare pod, of which nothing is expected."""
@@ -36,6 +49,9 @@ class Expectations:
     backoff_limit: int | None = None
     """None unless it alone decides when a Job has failed."""
     min_ready_s: int = 0
+    pods: int = 1
+    """How many pods exist at once. The lab runs the first."""
+    peers: Peers = Peers.NONE
     unapplied: tuple[str, ...] = ()
     """The fields of the workload that could change the outcome."""
 
@@ -47,6 +63,30 @@ class Expectations:
 
 def read_expectations(workload: Workload) -> Expectations:
     """Read the fields around a pod template. A malformed number is named as not applied."""
+    expected = _read_fields(workload)
+    if workload.parallel_pods < 2:
+        return expected
+    return replace(expected, pods=workload.parallel_pods, peers=_find_peers(workload))
+
+
+def _find_peers(workload: Workload) -> Peers:
+    spec = get_mapping(workload.owner, "spec")
+    if workload.kind == "StatefulSet":
+        return Peers.NAMED if spec.get("podManagementPolicy") == "Parallel" else Peers.ORDERED
+    job = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec
+    if job.get("completionMode") == "Indexed":
+        return Peers.NAMED
+    labels = get_mapping(workload.metadata, "labels")
+    for service in workload.get_context(SERVICE):
+        settings = get_mapping(service, "spec")
+        selector = get_mapping(settings, "selector")
+        is_selected = selector and all(labels.get(key) == value for key, value in selector.items())
+        if is_selected and settings.get("clusterIP") == "None":
+            return Peers.DISCOVERED
+    return Peers.NONE
+
+
+def _read_fields(workload: Workload) -> Expectations:
     is_hook = bool(find_install_hook(workload))
     spec = get_mapping(workload.owner, "spec")
     if spec is workload.spec:

@@ -17,6 +17,7 @@ from lab.observe import memory
 from lab.observe.memory import Growth, Sample, Thrashing
 from lab.observe.pods import ListedPod, parse_pod_list
 from lab.observe.traffic import Traffic, is_idle, parse_traffic
+from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
 from lab.stages.watch.observation import Usage, WatchedPod
 from lab.stages.watch.parser import parse
@@ -199,8 +200,9 @@ def parse_round(raw: Raw) -> Round:
     watched = parse(raw)
     record = json.loads(raw.get(ROUND_FILE, "{}"))
     stored = parse_pod_list(raw["pods-1.json"], "pods-1.json")
+    admissions = read_admissions(raw)
     return Round(
-        pods=watched.runs[0],
+        pods={name: replace(pod, admission=admissions.get(name)) for name, pod in watched.runs[0].items()},
         stored={pod.name: pod for pod in stored if pod.is_measured},
         samples=memory.parse_samples(raw[SAMPLES_FILE]),
         duration_s=record.get("duration_s", watched.duration_s),

@@ -13,9 +13,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
-from lab.manifest.expectations import Expectations
+from lab.manifest.expectations import Expectations, Peers
+from lab.manifest.workloads import Object, list_mappings
 from lab.observe.events import Hook, Probe
-from lab.observe.probes import OpenProbe, ProbeState
+from lab.observe.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule
 from lab.observe.starvation import Starvation
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
@@ -52,10 +53,12 @@ class Cause(enum.Enum):
     ERROR_EXIT = enum.auto()
     RESTART_OF_ALL = enum.auto()
     RESTART = enum.auto()
+    INIT_RETRY = enum.auto()
     COMING_RESTART = enum.auto()
     BEING_KILLED = enum.auto()
     DEADLINE = enum.auto()
-    # These say what the controller of a Job makes of such a failure.
+    # These say what came of such a failure.
+    READY_AFTER_RETRY = enum.auto()
     JOB_FAILS = enum.auto()
     JOB_RETRIES = enum.auto()
     JOB_COMPLETES = enum.auto()
@@ -67,6 +70,7 @@ class Cause(enum.Enum):
     NO_LONGER_READY = enum.auto()
     FAILING_PROBE = enum.auto()
     KEPT_RUNNING = enum.auto()
+    OVER_QUOTA = enum.auto()
     # These say why the lab cannot tell.
     STARVED = enum.auto()
     UNCLEAR_STATE = enum.auto()
@@ -74,6 +78,9 @@ class Cause(enum.Enum):
     READINESS_GATE = enum.auto()
     UNFINISHED = enum.auto()
     NEAR_DEADLINE = enum.auto()
+    NO_PROBE_RESULT = enum.auto()
+    YOUNG_KUBELET = enum.auto()
+    MAY_NEED_PEERS = enum.auto()
     # These only qualify a verdict.
     PROBE_ERROR = enum.auto()
     PROBE_NOT_SEEN = enum.auto()
@@ -82,6 +89,29 @@ class Cause(enum.Enum):
     COMING_DEADLINE = enum.auto()
     UNAPPLIED_FIELDS = enum.auto()
     IGNORED_SUB_PATH = enum.auto()
+    DISTINCT_PODS = enum.auto()
+    STUCK_ROLLOUT = enum.auto()
+    PARTIAL_MANIFEST = enum.auto()
+
+
+_UP_TO_THE_PROGRAM = (
+    Cause.PROBE_KILL,
+    Cause.HOOK_KILL,
+    Cause.ERROR_EXIT,
+    Cause.RESTART,
+    Cause.COMING_RESTART,
+    Cause.BEING_KILLED,
+    Cause.DEADLINE,
+    Cause.JOB_FAILS,
+    Cause.JOB_RETRIES,
+    Cause.STILL_INITIALIZING,
+    Cause.NEVER_READY,
+    Cause.NO_LONGER_READY,
+    Cause.FAILING_PROBE,
+    Cause.KEPT_RUNNING,
+    Cause.UNFINISHED,
+)
+"""What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +126,9 @@ class Finding:
     needed_s: float | None = None
     """How long a watch has to last to decide it."""
     starvation: Starvation | None = None
+    schedule: Schedule | None = None
+    alone: Outcome | None = None
+    """What became of a pod without its peers."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,8 +160,22 @@ class Outcome:
 
 def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Outcome:
     """Return the outcome of a pod at the end of its watch."""
-    outcome = _find_verdict(pod, expected)
+    outcome = replace(_find_verdict(pod, expected), expectations=expected)
+    if _may_need_peers(pod, outcome):
+        outcome = _cannot_tell(Finding(Cause.MAY_NEED_PEERS, alone=outcome))
+    admission = pod.admission
+    # The pods of a Job take turns.
+    if admission and admission.admitted_pods is not None and not expected.is_job:
+        verdict = min(outcome.verdict, Verdict.NOT_READY)
+        findings = outcome.findings if outcome.verdict is verdict else ()
+        outcome = Outcome(verdict, (*findings, Finding(Cause.OVER_QUOTA)))
     reservations = list(outcome.reservations)
+    if outcome.is_good and expected.peers in (Peers.NAMED, Peers.ORDERED):
+        reservations.append(Finding(Cause.DISTINCT_PODS))
+    if outcome.is_good and admission and admission.is_rollout_stuck:
+        reservations.append(Finding(Cause.STUCK_ROLLOUT))
+    if outcome.is_good and admission and admission.owner_rejection:
+        reservations.append(Finding(Cause.PARTIAL_MANIFEST))
     if expected.unapplied:
         reservations.append(Finding(Cause.UNAPPLIED_FIELDS))
     if pod.ignored_sub_paths:
@@ -136,11 +183,20 @@ def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Outcome:
     return replace(outcome, reservations=tuple(reservations), expectations=expected)
 
 
+def _may_need_peers(pod: WatchedPod, outcome: Outcome) -> bool:
+    peers = outcome.expectations.peers
+    is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
+    if peers is Peers.NONE or is_alone_in_a_cluster or not outcome.findings:
+        return False
+    return all(finding.cause in _UP_TO_THE_PROGRAM for finding in outcome.findings)
+
+
 def _find_verdict(pod: WatchedPod, expected: Expectations) -> Outcome:
     if failures := tuple(_iter_failures(pod)):
-        return Outcome(Verdict.FAILED, (*failures, *_iter_job_reaction(pod, expected)))
+        return Outcome(Verdict.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
     for name, container in pod.containers.items():
-        if container.delay:
+        is_working = container.is_running and not (container.has_failed or container.was_signalled)
+        if container.delay and not (expected.must_complete and is_working):
             return _cannot_tell(Finding(Cause.STARVED, name, starvation=container.delay))
     if pod.problem:
         return Outcome(Verdict.NOT_READY if pod.is_problem_own else Verdict.UNKNOWN, (Finding(Cause.OBSTACLE),))
@@ -148,7 +204,7 @@ def _find_verdict(pod: WatchedPod, expected: Expectations) -> Outcome:
         return killing
     outcome = Outcome(Verdict.COMPLETED)
     if not _has_completed(pod):
-        outcome = _check_containers(pod, expected) or _check_probes(pod) or _check_readiness(pod, expected)
+        outcome = _check_containers(pod, expected) or _check_probes(pod, expected) or _check_readiness(pod, expected)
     overrun = _check_deadline(pod, expected)
     return overrun if overrun and overrun.verdict <= outcome.verdict else outcome
 
@@ -190,8 +246,23 @@ def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Ite
         yield Finding(Cause.START_ERROR, name)
     elif container.exit_code and not (probe_kill and container.delay):
         yield Finding(Cause.ERROR_EXIT, name)
+    elif container.kind == INIT and container.has_succeeded and list_error_codes(container):
+        yield Finding(Cause.INIT_RETRY, name)
     else:
         yield Finding(Cause.RESTART_OF_ALL if container.reason == REMOVED else Cause.RESTART, name)
+
+
+def list_error_codes(container: WatchedContainer) -> list[int]:
+    """Return the distinct codes with which its instances have failed."""
+    codes = [event.exit_code for event in container.events if event.kind is Kind.TERMINATED and event.exit_code]
+    return list(dict.fromkeys(codes))
+
+
+def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Finding]) -> Iterator[Finding]:
+    if expected.must_complete:
+        yield from _iter_job_reaction(pod, expected)
+    elif pod.status and pod.status.is_ready and all(failure.cause is Cause.INIT_RETRY for failure in failures):
+        yield Finding(Cause.READY_AFTER_RETRY)
 
 
 def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
@@ -256,7 +327,7 @@ def _check_deadline(pod: WatchedPod, expected: Expectations) -> Outcome | None:
     if end_s is None:
         return None
     own_s = end_s - pod.started_s
-    if own_s > expected.deadline_s + ROUNDING_S:
+    if own_s - _find_probe_slack_s(pod, expected) > expected.deadline_s + ROUNDING_S:
         if starvation := _find_slowdown(pod):
             return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=own_s, starvation=starvation))
         return Outcome(Verdict.FAILED, (Finding(Cause.DEADLINE, elapsed_s=own_s),))
@@ -267,6 +338,22 @@ def _check_deadline(pod: WatchedPod, expected: Expectations) -> Outcome | None:
     if total_s > expected.deadline_s:
         return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=total_s))
     return None
+
+
+def _find_probe_slack_s(pod: WatchedPod, expected: Expectations) -> int:
+    """Return by how much a young kubelet may have delayed the pod's readiness, if no probe has failed."""
+    if expected.is_job or any(event.kind is Kind.PROBE_FAILED for event in pod.events):
+        return 0
+    periods = []
+    for name in pod.containers:
+        schedules = [read_schedule(_get_spec(pod, name), probe) for probe in (Probe.STARTUP, Probe.READINESS)]
+        periods += [schedule.period_s for schedule in schedules if schedule]
+    return max(periods, default=0)
+
+
+def _get_spec(pod: WatchedPod, name: str) -> Object:
+    containers = list_mappings(pod.spec, "initContainers") + list_mappings(pod.spec, "containers")
+    return next((container for container in containers if container["name"] == name), {})
 
 
 def _find_slowdown(pod: WatchedPod) -> Starvation | None:
@@ -287,17 +374,53 @@ def _check_containers(pod: WatchedPod, expected: Expectations) -> Outcome | None
             return _cannot_tell(Finding(Cause.UNCLEAR_STATE, name))
         if container.kind == INIT:
             return Outcome(Verdict.NOT_READY, (Finding(Cause.STILL_INITIALIZING, name),))
-        if not expected.must_complete and not _list_completed(pod):
+        must_be_ready = not expected.must_complete and not _list_completed(pod)
+        if silent := _find_silent_probe(pod, name):
+            holds_back_others = container.kind == SIDECAR and silent.probe is Probe.STARTUP
+            if must_be_ready or holds_back_others:
+                return _cannot_tell(silent)
+        if must_be_ready:
             cause = Cause.NO_LONGER_READY if pod.find_first_s(Kind.UNREADY) else Cause.NEVER_READY
             return Outcome(Verdict.NOT_READY, (Finding(cause, name),))
     return None
+
+
+def _find_silent_probe(pod: WatchedPod, name: str) -> Finding | None:
+    """Return the probe that a running container waits for, unless it has failed.
+
+    A kubelet runs a plain readiness probe as soon as the container runs. Only one that is younger than the period
+    first sleeps for a random part of it: see ``run`` in pkg/kubelet/prober/worker.go.
+    """
+    container = pod.containers[name]
+    spec = _get_spec(pod, name)
+    startup = read_schedule(spec, Probe.STARTUP)
+    has_started = container.status is not None and container.status.started
+    probe = Probe.STARTUP if startup and not has_started else Probe.READINESS
+    schedule = read_schedule(spec, probe)
+    kinds = (Kind.PROBE_FAILED, Kind.PROBE_ERROR)
+    failed = {
+        event.container for event in (*pod.events, *container.events) if event.kind in kinds and event.probe is probe
+    }
+    if schedule is None or name in failed or pod.find_first_s(Kind.UNREADY):
+        return None
+    if "" in failed:
+        return Finding(Cause.UNCLEAR_PROBE, name, probe=probe)
+    start = container.find(Kind.STARTED)
+    running_s = pod.end_s - (start.time_s or pod.end_s) if start else 0
+    is_plain = not startup and not schedule.delay_s and schedule.successes == 1
+    cause = Cause.YOUNG_KUBELET if is_plain and LAG_S < running_s < schedule.period_s else Cause.NO_PROBE_RESULT
+    needed_s = schedule.delay_s + schedule.compute_time_s(schedule.successes)
+    return Finding(cause, name, probe=probe, needed_s=needed_s, schedule=schedule)
 
 
 def _list_completed(pod: WatchedPod) -> list[str]:
     return [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.has_succeeded]
 
 
-def _check_probes(pod: WatchedPod) -> Outcome | None:
+def _check_probes(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+    """A Job may complete before a failing probe has any effect."""
+    if expected.must_complete:
+        return None
     failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
     if own := tuple(finding for finding in failing if not finding.starvation):
         return Outcome(Verdict.NOT_READY, own)
@@ -325,7 +448,10 @@ def _check_readiness(pod: WatchedPod, expected: Expectations) -> Outcome:
     if running and _list_completed(pod):
         return Outcome(Verdict.NOT_READY, tuple(Finding(Cause.KEPT_RUNNING, name) for name in running))
     if running and expected.must_complete:
-        return _cannot_tell(Finding(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s)))
+        unfinished = Finding(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
+        failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
+        threats = [finding for finding in failing if finding.probe is Probe.LIVENESS and not finding.starvation]
+        return Outcome(Verdict.UNKNOWN, (unfinished, *threats))
     if running and pod.status and pod.status.is_ready:
         return Outcome(Verdict.READY, reservations=tuple(_list_reservations(pod, expected)))
     if running and pod.spec.get("readinessGates"):

@@ -7,10 +7,12 @@ from typing import assert_never
 
 from lab.core.formatting import count
 from lab.observe.timeline import Kind, Limit
-from lab.rules.expected import REGULAR_CONTAINER
+from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.stages.watch.outcome import Cause, Finding, Outcome, Verdict, decide
+from lab.stages.watch.outcome import Cause, Finding, Outcome, Verdict, decide, list_error_codes
 
+_COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
+"""Their sentences have the number of pods."""
 _WITHOUT_FINDING = {
     Verdict.READY: "ready",
     Verdict.COMPLETED: "completed",
@@ -30,28 +32,44 @@ def format_memory(usage: Usage) -> str:
 def describe_outcome(pod: WatchedPod, outcome: Outcome | None = None) -> str:
     """Say in one sentence, without its subject, what became of a pod. By default, it is judged as a bare pod."""
     outcome = outcome or decide(pod)
-    clauses = []
-    for name, findings in itertools.groupby(outcome.findings, lambda finding: finding.container):
-        clauses += _describe_findings(pod, outcome, name, list(findings))
-    text = "; ".join(clause.rstrip(". ") for clause in clauses[:-1])
-    text = f"{text}; {clauses[-1]}".removeprefix("; ") if clauses else _WITHOUT_FINDING[outcome.verdict]
+    text = _describe_verdict(pod, outcome)
+    is_counted = any(finding.cause in _COUNTING_PODS for finding in (*outcome.findings, *outcome.reservations))
+    if outcome.expectations.pods > 1 and pod.started_s and not is_counted:
+        text = f"{text.rstrip('. ')} ({_count_pods(outcome)} ran)"
     if not outcome.reservations:
         return text
     reservations = "; ".join(_describe(pod, outcome, finding) for finding in outcome.reservations)
     return f"{text.rstrip('. ')}, but {reservations}"
 
 
+def _count_pods(outcome: Outcome, number: int | None = 1) -> str:
+    return f"{number} of {count(outcome.expectations.pods, 'pod')}"
+
+
+def _describe_verdict(pod: WatchedPod, outcome: Outcome) -> str:
+    clauses = []
+    for name, findings in itertools.groupby(outcome.findings, lambda finding: finding.container):
+        clauses += _describe_findings(pod, outcome, name, list(findings))
+    text = "; ".join(clause.rstrip(". ") for clause in clauses[:-1])
+    return f"{text}; {clauses[-1]}".removeprefix("; ") if clauses else _WITHOUT_FINDING[outcome.verdict]
+
+
 def _describe_findings(pod: WatchedPod, outcome: Outcome, name: str, findings: list[Finding]) -> list[str]:
     """The failures of one container share a subject."""
     if name and outcome.verdict is Verdict.FAILED:
         faults = [_describe_fault(pod, pod.containers[name], finding) for finding in findings]
-        return [f"container {name} {' and '.join(faults)}"]
+        noun = "init container" if pod.containers[name].kind == INIT else "container"
+        return [f"{noun} {name} {' and '.join(faults)}"]
     return [_describe(pod, outcome, finding) for finding in findings]
 
 
 def _describe_fault(pod: WatchedPod, container: WatchedContainer, finding: Finding) -> str:
     if finding.cause is Cause.OOM_KILL:
         return _describe_oom_kill(pod, container, finding.limit)
+    if finding.cause is Cause.INIT_RETRY:
+        codes = " or ".join(map(str, list_error_codes(container)))
+        times = "once" if container.restarts == 1 else f"{container.restarts} times"
+        return f"exited with code {codes} {times}"
     start_error = "the runtime timed out" if container.has_timed_out else "its command could not be run"
     return {
         Cause.PROBE_KILL: f"was killed after its {finding.probe} probe failed",
@@ -103,6 +121,23 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             return _describe_kept_running(pod, outcome, name)
         case Cause.DEADLINE | Cause.NEAR_DEADLINE:
             return _describe_deadline(outcome, finding)
+        case Cause.READY_AFTER_RETRY:
+            return "the pod is ready"
+        case Cause.OVER_QUOTA:
+            assert pod.admission is not None
+            return f"not ready: its quota admits only {_count_pods(outcome, pod.admission.admitted_pods)}"
+        case Cause.MAY_NEED_PEERS:
+            assert finding.alone is not None
+            alone = _describe_verdict(pod, finding.alone)
+            return f"cannot tell: only {_count_pods(outcome)} ran, and it may need its peers (alone: {alone})"
+        case Cause.DISTINCT_PODS:
+            return f"only {_count_pods(outcome)} ran, and the others may behave differently"
+        case Cause.STUCK_ROLLOUT:
+            return "its quota will stop the next rollout"
+        case Cause.PARTIAL_MANIFEST:
+            return "the API server rejects its manifest as it is"
+        case Cause.YOUNG_KUBELET | Cause.NO_PROBE_RESULT:
+            return _describe_silent_probe(finding)
         case Cause.JOB_FAILS:
             return f"with backoffLimit {expected.backoff_limit}, the Job fails"
         case Cause.JOB_RETRIES:
@@ -111,7 +146,8 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             return "the Job completes all the same"
         case Cause.STARVED:
             assert finding.starvation is not None
-            return f"cannot tell whether container {name} {_ask(container)}, because {finding.starvation.summarize()}"
+            question = _ask(container, outcome)
+            return f"cannot tell whether container {name} {question}, because {finding.starvation.summarize()}"
         case Cause.UNCLEAR_STATE:
             return f"cannot tell: the state of container {name} is {container.describe_state() or 'not reported'}"
         case Cause.UNCLEAR_PROBE:
@@ -140,9 +176,21 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             return f"container {name} {_describe_fault(pod, container, finding)}"
 
 
-def _ask(container: WatchedContainer) -> str:
+def _describe_silent_probe(finding: Finding) -> str:
+    schedule = finding.schedule
+    assert schedule is not None
+    subject = f"cannot tell: the {finding.probe} probe of container {finding.container}"
+    if finding.cause is Cause.YOUNG_KUBELET:
+        return f"{subject} has not run yet, as the lab's kubelet is younger than its period of {schedule.period_s} s"
+    delay = f"an initial delay of {schedule.delay_s} s and " if schedule.delay_s else ""
+    return f"{subject} has no result yet, with {delay}a period of {schedule.period_s} s"
+
+
+def _ask(container: WatchedContainer, outcome: Outcome) -> str:
     if container.has_timed_out:
         return "starts"
+    if outcome.expectations.must_complete and not container.has_failed:
+        return "completes"
     return "passes its probes" if container.has_failed or container.ready else "becomes ready"
 
 
