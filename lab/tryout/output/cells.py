@@ -40,6 +40,9 @@ _LABELS = {
     Cause.KEPT_RUNNING: "still runs",
     Cause.STARVED: "cannot tell",
     Cause.UNCLEAR_STATE: "cannot tell",
+    Cause.INIT_RETRY: "retried",
+    Cause.NO_PROBE_RESULT: "cannot tell",
+    Cause.YOUNG_KUBELET: "cannot tell",
 }
 
 
