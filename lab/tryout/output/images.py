@@ -20,7 +20,7 @@ from lab.stages.watch import stage
 from lab.stages.watch.observation import WatchedContainer
 from lab.terminal import console
 from lab.terminal.why_tree import list_caveats
-from lab.tryout.output import advice, cells, conditions, logs, quotas
+from lab.tryout.output import advice, all_pods, cells, conditions, logs, quotas
 from lab.tryout.output.advice import Answer
 from lab.tryout.output.cells import Measurement
 from lab.tryout.output.table import Line, format_table
@@ -62,6 +62,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     conditions.show_changes(titles, runs)
     for line in [*notes, Line(""), *table]:
         console.show_line(line.text, line.style)
+    all_pods.show(workloads, list(rounds.values()))
     answers = [answer for section in sections for answer in section.answers.values()]
     return combine_exit_codes([answer.outcome.exit_code for answer in answers])
 
