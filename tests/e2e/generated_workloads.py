@@ -1,4 +1,4 @@
-"""Workloads from a seed: kinds, restart policies, init containers, sidecars, probes, hooks, deadlines and exits."""
+"""Workloads from a seed: kinds, replicas, quotas, mistakes, init containers, probes, hooks, deadlines and exits."""
 
 import random
 
@@ -10,13 +10,15 @@ FAILS_ONCE = "mkdir /state/once && exit 5; "
 OOM = "dd if=/dev/zero of=/dev/null bs=64M count=1"
 OPEN = {"tcpSocket": {"port": 8080}, "timeoutSeconds": 5}
 CLOSED = {"tcpSocket": {"port": 81}}
+QUOTA = "example.com/pods"
+"""The annotation with the number of pods that the workload's namespace allows."""
 SERVERS = ("Pod", "Deployment", "StatefulSet", "DaemonSet")
 
 
 def build_container(name, script, **fields):
     command = ["sh", "-c", script] if script else ["/absent"]
     mounts = [{"name": "state", "mountPath": "/state"}]
-    resources = {"requests": {"cpu": "50m", "memory": "32Mi"}, "limits": {"memory": "32Mi"}}
+    resources = {"requests": {"cpu": "20m", "memory": "32Mi"}, "limits": {"memory": "32Mi"}}
     fixed = {"image": IMAGE, "imagePullPolicy": "Never", "volumeMounts": mounts, "resources": resources}
     return {"name": name, "command": command, **fixed, **fields}
 
@@ -35,6 +37,9 @@ def build_server(rng):
             {"readinessProbe": OPEN | {"periodSeconds": 2, "initialDelaySeconds": 4}},
             {"livenessProbe": OPEN | {"periodSeconds": 5, "initialDelaySeconds": 5}},
             {"livenessProbe": CLOSED | {"initialDelaySeconds": 600}},
+            # These may first run after the lab's watch.
+            {"readinessProbe": {"exec": {"command": ["true"]}, "timeoutSeconds": 5, "periodSeconds": 45}},
+            {"readinessProbe": OPEN | {"periodSeconds": 2, "initialDelaySeconds": 40}},
             {"startupProbe": OPEN | {"periodSeconds": 2, "failureThreshold": 30}, "livenessProbe": OPEN},
         ],
         [
@@ -51,7 +56,8 @@ def build_server(rng):
 
 def build_task(rng):
     script = choose(rng, ["sleep 3", "sleep 14"], ["exit 4", FAILS_ONCE + "true", OOM, ""], 0.25)
-    return build_container("app", script)
+    probes = rng.choice([{}, {}, {"readinessProbe": CLOSED}, {"livenessProbe": CLOSED | {"failureThreshold": 30}}])
+    return build_container("app", script, **probes)
 
 
 def build_spec(rng, *, is_task):
@@ -61,7 +67,7 @@ def build_spec(rng, *, is_task):
         if not is_task or hook == "false":
             app["lifecycle"] = {"postStart": {"exec": {"command": [hook]}}}
     spec = {"containers": [app], "initContainers": [], "volumes": [{"name": "state", "emptyDir": {}}]}
-    if script := choose(rng, [None, None, "true"], ["exit 2", IDLE]):
+    if script := choose(rng, [None, None, "true"], ["exit 2", IDLE, FAILS_ONCE + "true", FAILS_ONCE + "true"], 0.18):
         spec["initContainers"].append(build_container("setup", script))
     if script := choose(rng, [None, None, IDLE], ["sleep 1; exit 6"], 0.05):
         spec["initContainers"].append(build_container("sidecar", script, restartPolicy="Always"))
@@ -84,6 +90,12 @@ def build_workload(rng, name):
     template = {"metadata": {"labels": {"app": name}}, "spec": spec}
     if kind in SERVERS:
         fields = {"selector": {"matchLabels": {"app": name}}, "minReadySeconds": rng.choice([0, 0, 5])}
+        if kind != "DaemonSet":
+            fields["replicas"] = rng.choice([1, 2, 3])
+            if rng.random() < 0.4:
+                metadata |= {"namespace": name, "annotations": {QUOTA: str(rng.choice([1, 2, 3]))}}
+        if kind == "StatefulSet":
+            fields["podManagementPolicy"] = "Parallel"
         return {"apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": fields | {"template": template}}
     job = {"template": template, "backoffLimit": rng.choice([0, 1, 2])}
     if deadline_s := rng.choice([None, 300, 8]):
@@ -93,6 +105,38 @@ def build_workload(rng, name):
     return {"apiVersion": "batch/v1", "kind": kind, "metadata": metadata, "spec": job}
 
 
+def add_mistake(rng, workload):
+    """Make the workload invalid, while its pod stays valid."""
+    spec = workload["spec"]
+    if workload["kind"] == "CronJob":
+        spec["schedule"] = "every night"
+    elif workload["kind"] == "Job":
+        del spec["template"]["spec"]["restartPolicy"]
+    elif workload["kind"] != "Pod" and rng.random() < 0.5:
+        spec["selector"] = {"matchLabels": {"app": "other"}}
+    elif workload["kind"] != "Pod":
+        spec["template"]["spec"]["restartPolicy"] = "OnFailure"
+
+
+def list_context(workload):
+    """Return the objects to apply before a workload."""
+    pods = workload["metadata"].get("annotations", {}).get(QUOTA)
+    if pods is None:
+        return []
+    name = workload["metadata"]["namespace"]
+    quota = {"metadata": {"name": "pods", "namespace": name}, "spec": {"hard": {"pods": pods}}}
+    return [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}},
+        {"apiVersion": "v1", "kind": "ResourceQuota", **quota},
+    ]
+
+
 def generate(seed, count):
     rng = random.Random(seed)
-    return {f"w{number}": build_workload(rng, f"w{number}") for number in range(1, count + 1)}
+    workloads = {}
+    for number in range(1, count + 1):
+        workload = build_workload(rng, f"w{number}")
+        if rng.random() < 0.12:
+            add_mistake(rng, workload)
+        workloads[f"w{number}"] = workload
+    return workloads

@@ -20,7 +20,7 @@ from lab.stages.watch.outcome import Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.tryout.rounds import parse_round
 from tests.conftest import NEWEST
-from tests.e2e.generated_workloads import generate
+from tests.e2e.generated_workloads import generate, list_context
 from tests.engines import Engine
 from tests.kubernetes.kept import build_pod, keep_cluster
 from tests.manifest_helper import load_workloads
@@ -50,7 +50,12 @@ def ask_the_lab(names, folder, cache, artifacts):
     """Return the verdict and the sentence for each workload."""
     folder.mkdir()
     manifest = folder / "workloads.json"
-    manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [WORKLOADS[name] for name in names]}))
+    items = []
+    for name in names:
+        workload = WORKLOADS[name]
+        # Without a namespace, it would be placed in that of another workload's quota.
+        items += [*list_context(workload), workload | {"metadata": {"namespace": "default"} | workload["metadata"]}]
+    manifest.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
     flags = [f"--duration={WATCH_S}", f"--versions={NEWEST}", "--node-cpus=2", f"--results={folder / 'results'}"]
     environment = {**os.environ, "LAB_CACHE": str(cache), "LAB_ARTIFACTS": str(artifacts), "COLUMNS": "80"}
     argv = [sys.executable, "-m", "lab", "try", str(manifest), "--real-images", *flags]
@@ -71,19 +76,30 @@ def ask_the_lab(names, folder, cache, artifacts):
 
 def ask_the_cluster(names, cluster):
     """Return whether the news about each workload is good."""
-    cluster.apply(*(WORKLOADS[name] for name in names))
-    for name in names:
-        if WORKLOADS[name]["kind"] == "CronJob":
-            cluster.kubectl("create", "job", name, f"--from=cronjob/{name}")
+    accepted = [name for name in names if submit(WORKLOADS[name], cluster)]
     time.sleep(ORACLE_S)
-    objects = json.loads(cluster.kubectl("get", "pods,jobs", "-o", "json"))["items"]
-    news = {name: is_good(name, objects, cluster) for name in names}
-    cluster.kubectl("delete", "pods,jobs,cronjobs,deployments,statefulsets,daemonsets", "--all")
+    objects = json.loads(cluster.kubectl("get", "pods,jobs", "-A", "-o", "json"))["items"]
+    news = {name: name in accepted and is_good(name, objects, cluster) for name in names}
+    cluster.kubectl("delete", "cronjobs,jobs,deployments,statefulsets,daemonsets,pods", "-A", "-l", "app")
     return news
 
 
+def submit(workload, cluster):
+    """Return whether the API server accepts a workload."""
+    if context := list_context(workload):
+        cluster.apply(*context)
+    result = cluster.try_kubectl("apply", "-f", "-", stdin=json.dumps(workload))
+    if result.returncode:
+        assert "is invalid" in result.stderr
+        return False
+    if workload["kind"] == "CronJob":
+        name = workload["metadata"]["name"]
+        cluster.kubectl("create", "job", name, f"--from=cronjob/{name}")
+    return True
+
+
 def is_good(name, objects, cluster):
-    pods = [obj for obj in objects if obj["kind"] == "Pod" and obj["metadata"]["labels"]["app"] == name]
+    pods = [obj for obj in objects if obj["kind"] == "Pod" and obj["metadata"]["labels"].get("app") == name]
     for pod in pods:
         statuses = pod["status"].get("initContainerStatuses", []) + pod["status"].get("containerStatuses", [])
         if any(status["restartCount"] for status in statuses):
@@ -94,7 +110,8 @@ def is_good(name, objects, cluster):
     if kind in ("Job", "CronJob"):
         (job,) = [obj for obj in objects if obj["kind"] == "Job" and obj["metadata"]["name"] == name]
         return has_condition(job, "Complete")
-    return cluster.try_kubectl("rollout", "status", f"{kind}/{name}", "--timeout=2s").returncode == 0
+    namespace = WORKLOADS[name]["metadata"].get("namespace", "default")
+    return cluster.try_kubectl("rollout", "status", f"{kind}/{name}", "-n", namespace, "--timeout=2s").returncode == 0
 
 
 def has_condition(obj, name):
@@ -118,5 +135,5 @@ def test_the_lab_never_contradicts_the_controllers(cache, artifacts, tmp_path):
         print(name, WORKLOADS[name]["kind"], "good" if news[name] else "bad", outcome.verdict.name, sentence)
     decided = {name: outcome for name, (outcome, _) in answers.items() if outcome.verdict is not Verdict.UNKNOWN}
     assert [name for name, outcome in decided.items() if outcome.is_good != news[name]] == []
-    assert len(decided) >= 0.9 * len(WORKLOADS)
-    assert 8 <= sum(news.values()) <= 32
+    assert len(decided) >= 0.7 * len(WORKLOADS)
+    assert 0.2 <= sum(news.values()) / len(WORKLOADS) <= 0.8
