@@ -16,7 +16,7 @@ from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.limits.trials import Target, read_trial
-from lab.tryout.output import advice, answer, images
+from lab.tryout.output import advice, all_pods, answer, images
 from lab.tryout.rounds import parse_round
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -265,3 +265,14 @@ def test_a_peak_is_never_below_a_sample():
     key = (WATCH.stored[pod].uid, "client")
     late = replace(WATCH.samples[key][-1], used_mib=300.04)
     assert replace(WATCH, samples={key: [late]}).read_usage(pod, "client").peak_mib == 300.1
+
+
+def test_only_a_pod_that_may_need_its_peers_gets_the_commands_for_all_pods(capsys):
+    alone = WORKLOADS["wrong-port"]
+    spec = {"replicas": 3, "podManagementPolicy": "Parallel"}
+    member = replace(alone, kind="StatefulSet", owner={**alone.owner, "spec": spec})
+
+    all_pods.show([alone], [WATCH])
+    assert capsys.readouterr().out == ""
+    all_pods.show([member], [WATCH])
+    assert f"{all_pods.DELETE_MEASURED} && kubectl apply -f " in capsys.readouterr().out
