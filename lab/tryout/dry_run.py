@@ -83,7 +83,10 @@ def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
     """Print the API server's warnings, and return the class and its reason."""
     if rejection := _submit_owner(workload, cluster):
         return "rejected", rejection
-    result = cluster.dry_run(_place(build_pod(workload), workload, cluster))
+    pod = _place(build_pod(workload), workload, cluster)
+    # The lab's name for the pod, such as db-1, may be that of a StatefulSet's pod in the cluster.
+    pod["metadata"]["generateName"] = f"{pod['metadata'].pop('name')}-"
+    result = cluster.dry_run(pod)
     stderr = result.stderr.decode(errors="replace")
     for warning in list_warnings(stderr):
         console.show(printable(f"{workload.title}: API server warning: {warning}"), "yellow")

@@ -28,6 +28,7 @@ def test_only_an_invalid_workload_is_rejected(monkeypatch, capsys, error, kinds,
         submitted.append(obj["kind"])
         if obj["kind"] == "Job":
             return CompletedProcess((), 1, b"", error.encode())
+        assert obj["metadata"] == {"generateName": "hello-1-", "labels": obj["metadata"]["labels"]}
         return CompletedProcess((), 0, json.dumps(obj | {"status": {"qosClass": "BestEffort"}}).encode(), b"")
 
     monkeypatch.setattr(dry_run, "ClusterReader", lambda *args, flags: SimpleNamespace(flags=flags, dry_run=respond))
