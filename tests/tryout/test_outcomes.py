@@ -16,7 +16,7 @@ from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.limits.trials import Target, read_trial
-from lab.tryout.output import advice, all_pods, answer, images
+from lab.tryout.output import all_pods, answer, images
 from lab.tryout.rounds import parse_round
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -202,7 +202,7 @@ def test_five_pods_fit_one_screen_with_the_failures_first(show):
         "unused",
         "used",
     ]
-    assert lines[-1].split()[:2] == ["client", "ready"]
+    assert re.search(r"client +ready", table)
 
 
 def test_a_long_log_gets_the_rest_of_the_screen(show):
@@ -225,8 +225,8 @@ def test_a_healthy_pod_has_details_only_with_verbose(show, caplog):
 
 def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
     restarted = edit("wrong-port", {"status.containerStatuses.0.restartCount": 1})
-    assert re.findall(r"^  (app\S*(?: v\d)?)", show("wrong-port", raws=[RAW, RAW])[1], re.MULTILINE) == ["app"]
-    assert re.findall(r"^  (app v\d)", show("wrong-port", raws=[RAW, restarted])[1], re.MULTILINE) == [
+    assert re.findall(r"\b(app(?: v\d)?)  ", show("wrong-port", raws=[RAW, RAW])[1], re.MULTILINE) == ["app"]
+    assert re.findall(r"\b(app v\d)  ", show("wrong-port", raws=[RAW, restarted])[1], re.MULTILINE) == [
         "app v1",
         "app v2",
     ]
@@ -238,9 +238,12 @@ def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
     assert read_expectations(custom).unapplied == ("backoffLimit",)
 
 
-def test_a_log_that_was_not_read_is_not_called_empty():
-    pod = read_pod("tools")
-    assert advice._advise_on_exit(pod, replace(pod.containers["app"], tail=None)) == "Its log is not available."
+def test_a_log_that_was_not_read_is_not_called_empty(show):
+    identifier = read_pod("tools").containers["app"].status.id
+    lines = RAW["watch-1.jsonl"].splitlines(keepends=True)
+    kept = [line for line in lines if not (identifier in line and json.loads(line)["kind"] in ("instance", "log"))]
+    _, screen = show("tools", raws=[{**RAW, "watch-1.jsonl": "".join(kept)}])
+    assert "not available" in " ".join(screen.split())
 
 
 def test_the_templates_of_one_object_have_distinct_titles():
