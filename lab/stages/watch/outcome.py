@@ -58,7 +58,7 @@ class Cause(enum.Enum):
     BEING_KILLED = enum.auto()
     DEADLINE = enum.auto()
     # These say what came of such a failure.
-    READY_AFTER_RETRY = enum.auto()
+    AFTER_RETRY = enum.auto()
     JOB_FAILS = enum.auto()
     JOB_RETRIES = enum.auto()
     JOB_COMPLETES = enum.auto()
@@ -261,8 +261,8 @@ def list_error_codes(container: WatchedContainer) -> list[int]:
 def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Finding]) -> Iterator[Finding]:
     if expected.must_complete:
         yield from _iter_job_reaction(pod, expected)
-    elif pod.status and pod.status.is_ready and all(failure.cause is Cause.INIT_RETRY for failure in failures):
-        yield Finding(Cause.READY_AFTER_RETRY)
+    elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
+        yield Finding(Cause.AFTER_RETRY)
 
 
 def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:

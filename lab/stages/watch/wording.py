@@ -121,8 +121,10 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
             return _describe_kept_running(pod, outcome, name)
         case Cause.DEADLINE | Cause.NEAR_DEADLINE:
             return _describe_deadline(outcome, finding)
-        case Cause.READY_AFTER_RETRY:
-            return "the pod is ready"
+        case Cause.AFTER_RETRY:
+            if pod.status and pod.status.phase == "Succeeded":
+                return "the pod has completed"
+            return "the pod is ready" if pod.status and pod.status.is_ready else "the pod is not ready"
         case Cause.OVER_QUOTA:
             assert pod.admission is not None
             return f"not ready: its quota admits only {_count_pods(outcome, pod.admission.admitted_pods)}"

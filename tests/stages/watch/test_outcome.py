@@ -153,13 +153,17 @@ def test_a_job_may_complete_before_its_failing_probe_kills_it():
     assert list_causes(pod, JOB) == [Cause.UNFINISHED, Cause.FAILING_PROBE]
 
 
-def test_an_init_container_that_failed_once_is_described_as_that():
-    pod = read_pod(OUTCOMES, "used")
+@pytest.mark.parametrize(
+    ("raw", "name", "state"),
+    [(OUTCOMES, "used", "is ready"), (OUTCOMES, "late", "has completed"), (WATCH, "never-ready", "is not ready")],
+)
+def test_an_init_container_that_failed_once_is_described_as_that(raw, name, state):
+    pod = read_pod(raw, name)
     (finished,) = read_pod(OUTCOMES, "late").containers.values()
     failure = Event(kind=Kind.TERMINATED, time_s=1, pod="", uid="", exit_code=5)
     setup = replace(finished, kind=INIT, restarts=1, events=[failure, *finished.events])
     pod = replace(pod, containers={"setup": setup, **pod.containers})
-    assert answer(pod, Expectations()) == (1, "init container setup exited with code 5 once; the pod is ready")
+    assert answer(pod, Expectations()) == (1, f"init container setup exited with code 5 once; the pod {state}")
 
 
 @pytest.mark.parametrize(("kind", "is_dropping"), [("Normal", False), ("Warning", True)])
