@@ -226,7 +226,7 @@ def test_a_healthy_pod_has_details_only_with_verbose(show, caplog):
 def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
     restarted = edit("wrong-port", {"status.containerStatuses.0.restartCount": 1})
     assert re.findall(r"\b(app(?: v\d)?)  ", show("wrong-port", raws=[RAW, RAW])[1], re.MULTILINE) == ["app"]
-    assert re.findall(r"\b(app v\d)  ", show("wrong-port", raws=[RAW, restarted])[1], re.MULTILINE) == [
+    assert re.findall(r"\bapp v\d", show("wrong-port", raws=[RAW, restarted])[1], re.MULTILINE) == [
         "app v1",
         "app v2",
     ]
