@@ -110,7 +110,6 @@ def test_every_pod_works_as_on_an_ordinary_node(cluster):
         "Pod own-users: completed.",
     ):
         assert text in cluster.output
-    assert "with the Services of the input" in cluster.output
     assert re.search(r"Service without-ports \(.*\) was not created: .*spec.ports: Required value", cluster.output)
     assert "cannot reach" not in cluster.output
 

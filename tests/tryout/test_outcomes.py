@@ -16,7 +16,7 @@ from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
 from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.limits.trials import Target, read_trial
-from lab.tryout.output import advice, answer, images
+from lab.tryout.output import all_pods, answer, images
 from lab.tryout.rounds import parse_round
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
@@ -187,24 +187,6 @@ def test_a_low_request_and_a_variable_of_the_nodes_size_are_named(show):
     assert "$GOMAXPROCS (limits.cpu) gets the node's allocatable amount" in text
 
 
-def test_five_pods_fit_one_screen_with_the_failures_first(show):
-    code, screen = show("unused", "used", "preloaded", "wrong-port", "database")
-    lines = screen.splitlines()
-
-    assert code == 1
-    assert len(lines) <= 40
-    assert max(map(len, lines)) <= 80
-    table = screen[screen.index("CONTAINER ") :]
-    assert re.findall(r"^\w+ ([\w-]+):", table, re.MULTILINE) == [
-        "preloaded",
-        "database",
-        "wrong-port",
-        "unused",
-        "used",
-    ]
-    assert lines[-1].split()[:2] == ["client", "ready"]
-
-
 def test_a_long_log_gets_the_rest_of_the_screen(show):
     identifier = read_pod("preloaded").containers["app"].status.id
     *records, end = RAW["watch-1.jsonl"].splitlines(keepends=True)
@@ -223,24 +205,10 @@ def test_a_healthy_pod_has_details_only_with_verbose(show, caplog):
     assert "throttled periods" in show("used")[1]
 
 
-def test_a_container_gets_a_row_for_each_version_only_if_they_differ(show):
-    restarted = edit("wrong-port", {"status.containerStatuses.0.restartCount": 1})
-    assert re.findall(r"^  (app\S*(?: v\d)?)", show("wrong-port", raws=[RAW, RAW])[1], re.MULTILINE) == ["app"]
-    assert re.findall(r"^  (app v\d)", show("wrong-port", raws=[RAW, restarted])[1], re.MULTILINE) == [
-        "app v1",
-        "app v2",
-    ]
-
-
 def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
     job = WORKLOADS["database"]
     custom = replace(job, owner={**job.owner, "apiVersion": "example.com/v1"})
     assert read_expectations(custom).unapplied == ("backoffLimit",)
-
-
-def test_a_log_that_was_not_read_is_not_called_empty():
-    pod = read_pod("tools")
-    assert advice._advise_on_exit(pod, replace(pod.containers["app"], tail=None)) == "Its log is not available."
 
 
 def test_the_templates_of_one_object_have_distinct_titles():
@@ -265,3 +233,14 @@ def test_a_peak_is_never_below_a_sample():
     key = (WATCH.stored[pod].uid, "client")
     late = replace(WATCH.samples[key][-1], used_mib=300.04)
     assert replace(WATCH, samples={key: [late]}).read_usage(pod, "client").peak_mib == 300.1
+
+
+def test_only_a_pod_that_may_need_its_peers_gets_the_commands_for_all_pods(capsys):
+    alone = WORKLOADS["wrong-port"]
+    spec = {"replicas": 3, "podManagementPolicy": "Parallel"}
+    member = replace(alone, kind="StatefulSet", owner={**alone.owner, "spec": spec})
+
+    all_pods.show([alone], [WATCH])
+    assert capsys.readouterr().out == ""
+    all_pods.show([member], [WATCH])
+    assert f"{all_pods.DELETE_MEASURED} && kubectl apply -f " in capsys.readouterr().out

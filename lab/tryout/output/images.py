@@ -22,7 +22,7 @@ from lab.stages.watch import stage
 from lab.stages.watch.outcome import Cause, Finding, Verdict
 from lab.terminal import console
 from lab.terminal.why_tree import list_caveats
-from lab.tryout.output import advice, cells, conditions, events, logs, quotas, shutdown
+from lab.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
 from lab.tryout.output.advice import Answer
 from lab.tryout.output.cells import Measurement
 from lab.tryout.output.logs import Log
@@ -82,6 +82,7 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     conditions.show_changes(titles, runs)
     conditions.show_node(runs, max(watch.watched_s for watch in rounds.values()))
     _show_lines(notes)
+    all_pods.show(workloads, list(rounds.values()))
     answers = [answer for section in sections for answer in section.answers.values()]
     return combine_exit_codes([answer.outcome.exit_code for answer in answers])
 
