@@ -28,11 +28,16 @@ def select_owner(workload: Workload) -> JSON | None:
 
 
 def is_partial(owner: Object) -> bool:
-    """Return whether an object lacks a name, a selector or an image, which a tool such as Kustomize may add."""
+    """Return whether an object lacks what a tool such as Kustomize or envsubst may add.
+
+    That is a name, a selector, an image, or the value of a variable in its name, labels or replicas.
+    """
     metadata = get_mapping(owner, "metadata")
     if not (metadata.get("name") or metadata.get("generateName")):
         return True
     spec = get_mapping(owner, "spec")
+    if "$" in json.dumps([metadata.get("name"), metadata.get("labels"), spec.get("replicas"), spec.get("selector")]):
+        return True
     if owner["kind"] in _SELECTING_KINDS and not spec.get("selector"):
         return True
     spec = get_mapping(get_mapping(spec, "jobTemplate"), "spec") or spec

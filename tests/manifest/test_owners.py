@@ -53,6 +53,8 @@ def test_of_other_objects_only_the_pod_is_judged(load, obj):
         {"metadata": {}},
         {"spec": {"template": TEMPLATE}},
         {"spec": SPEC | {"selector": {}}},
+        {"metadata": {"name": "${APP}"}},
+        {"spec": SPEC | {"replicas": "${REPLICAS}"}},
         {"spec": SPEC | {"template": {"spec": {"containers": [{"name": "app"}]}}}},
     ],
 )

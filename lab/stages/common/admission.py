@@ -46,7 +46,7 @@ def check(kubectl: Kubectl, pod: Substituted, case: Case, save: Callable[[str], 
     name = pod.pod["metadata"]["name"]
     owner = _submit_owner(kubectl, case.owner, case.home or case.namespace) if case.owner else None
     replicas = None
-    if case.owner and owner and owner.exit_status and not is_partial(case.owner):
+    if case.owner and owner and owner.exit_status and (NOT_SERVED in owner.stderr or not is_partial(case.owner)):
         original = owner
     else:
         original, replicas = _submit_original(kubectl, pod, case)

@@ -169,13 +169,13 @@ def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Outcome:
         verdict = min(outcome.verdict, Verdict.NOT_READY)
         findings = outcome.findings if outcome.verdict is verdict else ()
         outcome = Outcome(verdict, (*findings, Finding(Cause.OVER_QUOTA)))
+    if outcome.is_good and admission and admission.owner_rejection:
+        outcome = _cannot_tell(Finding(Cause.PARTIAL_MANIFEST))
     reservations = list(outcome.reservations)
     if outcome.is_good and expected.peers in (Peers.NAMED, Peers.ORDERED):
         reservations.append(Finding(Cause.DISTINCT_PODS))
     if outcome.is_good and admission and admission.is_rollout_stuck:
         reservations.append(Finding(Cause.STUCK_ROLLOUT))
-    if outcome.is_good and admission and admission.owner_rejection:
-        reservations.append(Finding(Cause.PARTIAL_MANIFEST))
     if expected.unapplied:
         reservations.append(Finding(Cause.UNAPPLIED_FIELDS))
     if pod.ignored_sub_paths:

@@ -137,7 +137,7 @@ def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
         case Cause.STUCK_ROLLOUT:
             return "its quota will stop the next rollout"
         case Cause.PARTIAL_MANIFEST:
-            return "the API server rejects its manifest as it is"
+            return "its pod did not fail, but the API server rejects the manifest as it is"
         case Cause.YOUNG_KUBELET | Cause.NO_PROBE_RESULT:
             return _describe_silent_probe(finding)
         case Cause.JOB_FAILS:

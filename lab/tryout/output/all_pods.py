@@ -29,6 +29,7 @@ def show(workloads: Sequence[Workload], rounds: Sequence[Round]) -> None:
     flags = " ".join(f"-f {file}" for file in files)
     console.show_line(printable(f"  {DELETE_MEASURED} && kubectl apply {flags}"), "")
     console.show_line("  kubectl get pods -A --watch", "")
+    console.show("Also apply their namespace and the objects that they need from other files.")
 
 
 def _needs_all_pods(workload: Workload, watch: Round) -> bool:

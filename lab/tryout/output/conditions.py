@@ -10,6 +10,7 @@ from lab.core.texts import printable
 from lab.experiment.substitution.table import list_applied
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.manifest.helm_hooks import PRE_INSTALL, find_install_hook
+from lab.manifest.owners import select_owner
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.stages.common.admission import Admission, read_admissions
@@ -33,12 +34,18 @@ def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
     if has_refused_replica(admission) and not console.is_verbose():
         # That a rollout cannot complete only follows from the refusal.
         admission = replace(admission, rollout="")
-    return [*_describe_hook(workload), *admission.remarks, *deciding]
+    return [*_describe_hook(workload), *_describe_unjudged(workload), *admission.remarks, *deciding]
 
 
 def has_refused_replica(admission: Admission | None) -> bool:
     """Return whether the API server admitted only some of a workload's replicas."""
     return bool(admission and admission.replicas and admission.replicas["rejection"])
+
+
+def _describe_unjudged(workload: Workload) -> list[str]:
+    if workload.kind == "Pod" or select_owner(workload):
+        return []
+    return [f"the API server judged only its pod, and not the {workload.kind} itself"]
 
 
 def _describe_hook(workload: Workload) -> list[str]:

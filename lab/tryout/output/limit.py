@@ -67,12 +67,27 @@ def show(workloads: Sequence[Workload], titles: Mapping[str, str], readings: Map
     quotas.show(workloads, [reading])
     jobs = {make_pod_name(workload) for workload in workloads if read_expectations(workload).must_complete}
     _show_notes(search, titles, reading, jobs)
+    for sentence in describe_partial_loads(workloads):
+        console.show(printable(sentence), "yellow")
     codes = []
     for workload in workloads:
         name = make_pod_name(workload)
         console.show("")
         codes.append(_show_answer(search, name, printable(titles[name]), workload, jobs))
     return combine_exit_codes(codes)
+
+
+def describe_partial_loads(workloads: Sequence[Workload]) -> list[str]:
+    """Name the Jobs of which only one of several pods ran, if there is another workload that they may load."""
+    sentences = []
+    for workload in workloads:
+        expected = read_expectations(workload)
+        pods = expected.pods * expected.turns
+        if expected.is_job and pods > 1 and len(workloads) > 1:
+            sentences.append(
+                f"Only one pod of {workload.title} ran: the limits below cover only its share of the load."
+            )
+    return sentences
 
 
 def _show_notes(search: Search, titles: Mapping[str, str], reading: Reading, jobs: Set[str]) -> None:

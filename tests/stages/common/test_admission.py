@@ -138,6 +138,11 @@ def test_the_pod_of_a_partial_workload_runs_and_the_rejection_is_named():
     assert admission.read_admissions(cluster.raw)["gpu-4"].remarks[-1].endswith("partial manifest: no name")
 
 
+def test_being_partial_does_not_excuse_an_api_version_that_is_gone():
+    cluster = Cluster(fail(f"Error from server (NotFound): {admission.NOT_SERVED}"))
+    assert cluster.check("gpu-4", owner=JOB | {"metadata": {}}).exit_status
+
+
 def test_no_response_is_no_rejection_of_a_workload():
     with pytest.raises(CommandError):
         Cluster(UNREACHABLE).check("gpu-4", owner=JOB)

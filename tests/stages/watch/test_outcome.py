@@ -110,6 +110,7 @@ def test_a_quota_does_not_hide_a_failure_or_stop_a_job():
 def test_the_api_server_qualifies_a_ready_pod(fields, cause):
     pod = replace(read_pod(OUTCOMES, "used"), admission=replace(ACCEPTED, **fields))
     assert list_causes(pod, Expectations()) == [cause]
+    assert decide(pod, Expectations()).is_good == (cause is Cause.STUCK_ROLLOUT)
 
 
 def read_unprobed(**settings):

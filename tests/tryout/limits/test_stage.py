@@ -1,5 +1,6 @@
 """The whole search, from the manifests to the answer, on a simulated node."""
 
+import json
 import random
 from types import SimpleNamespace
 
@@ -15,6 +16,7 @@ from lab.tryout.limits import trials
 from lab.tryout.limits.search import MOST_ROUNDS
 from lab.tryout.limits.state import Standing
 from lab.tryout.output import limit
+from tests.manifest_helper import parse_workloads
 from tests.tryout.limits.simulated_node import (
     NO_LIMIT,
     Life,
@@ -435,6 +437,14 @@ def test_a_server_gets_a_limit_once_its_load_has_completed(answer):
     code, text = answer(make_loaded_server(exits(0, end_s=5)))
     assert code == 0
     assert "limits: {memory: 32Mi}" in text
+
+
+@pytest.mark.parametrize(("spec", "count"), [({}, 0), ({"parallelism": 4}, 1), ({"completions": 4}, 1)])
+def test_a_job_of_several_pods_is_named_as_a_partial_load(spec, count):
+    template = {"spec": {"restartPolicy": "Never", "containers": [{"name": "app", "image": "app"}]}}
+    job = {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "load"}, "spec": spec | {"template": template}}
+    workloads = make_loaded_server(exits(0)).workloads[:1] + parse_workloads(json.dumps(job), "job.json")
+    assert len(limit.describe_partial_loads(workloads)) == count
 
 
 def test_a_job_that_cannot_reach_a_server_is_not_its_load(answer):
