@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from functools import cached_property
 from pathlib import Path
@@ -72,5 +73,5 @@ def _check(pattern: str) -> None:
         raise UsageError(f"--exclude has an empty pattern: {advice}")
     try:
         _compile([pattern])
-    except ValueError:
+    except (ValueError, re.error):
         raise UsageError(f"--exclude {pattern!r} is not a valid pattern: {advice}") from None
