@@ -13,7 +13,8 @@ from lab.core.texts import UnreadableText, read_text
 from lab.manifest.yaml_values import load_limited
 from lab.scan.gitlab.patches import as_list
 
-_IMAGE = re.compile(r"gitlab-runner:[^\s\"']*?v(\d+\.\d+\.\d+)", re.ASCII)
+_IMAGE = re.compile(r"gitlab-runner:(?:[^\s\"']*?v)?(\d+\.\d+\.\d+)", re.ASCII)
+"""Without a `v`, a version must start the tag: in `alpine3.21.0` it is not the runner's."""
 _VERSION = re.compile(r"\d+\.\d+\.\d+", re.ASCII)
 _CHART = re.compile(r"(?:~> *(?=0\.\d+\.)|[~=v ]*)0\.(\d+)(?:\.(\d+))?(?:[.+-].*)?", re.ASCII)
 
