@@ -1,7 +1,9 @@
 """Print the input that `lab scan`, `lab why` and `lab try` could not read or did not evaluate."""
 
+import sys
 from collections.abc import Collection, Iterable
 
+from lab.core.formatting import wrap
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.read import Problem
 from lab.manifest.unevaluated import (
@@ -10,6 +12,7 @@ from lab.manifest.unevaluated import (
     format_count,
     format_groups,
     format_problems,
+    format_remedies,
     suggest_rendering,
 )
 from lab.terminal import console
@@ -18,7 +21,10 @@ from lab.terminal.progress import sanitize, write_stderr
 
 def show_unevaluated(entries: Iterable[Unevaluated], *, details: bool = False) -> None:
     """Print the entries by reason, with their commands."""
-    show_lists(format_groups(entries, details=details))
+    terminal = console.output()
+    # In a pipe, an entry stays on one line for grep.
+    width = terminal.width if terminal.is_terminal else sys.maxsize
+    show_lists(format_groups(entries, details=details, width=width))
 
 
 def show_lists(lines: Iterable[tuple[str, bool]]) -> None:
@@ -39,21 +45,31 @@ def show_problems(problems: Iterable[Problem], *, details: bool = False) -> None
             console.print_error(text)
 
 
-def show_last_line(
-    entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = (), suffix: str = ""
-) -> None:
-    """Count what was not evaluated or was left out, if there is anything."""
-    if text := format_last_line(entries, omissions, problems, suffix):
-        console.show_line(f"\n{text}")
+def show_summary(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem]) -> None:
+    """Print the errors, and a line for each kind of input that was not evaluated. Skipped files are only counted."""
+    show_problems(problem for problem in problems if not (problem.harmless and problem.file in omissions.unparsed))
+    if entries:
+        console.show("Not evaluated (--details lists them):", "yellow")
+    for remedy in format_remedies(entries):
+        _show_wrapped(remedy, "  ")
+    _show_wrapped(omissions.format_count())
 
 
-def format_last_line(
-    entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = (), suffix: str = ""
-) -> str:
+def show_last_line(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = ()) -> None:
+    """After the lists, count what was not evaluated or was left out, if there is anything."""
+    if text := format_last_line(entries, omissions, problems):
+        console.show("")
+        _show_wrapped(text)
+
+
+def _show_wrapped(text: str, indent: str = "") -> None:
+    for line in wrap(text, console.output().width, indent, hang=len(indent)):
+        console.show_line(line)
+
+
+def format_last_line(entries: Collection[Unevaluated], omissions: Omissions, problems: Iterable[Problem] = ()) -> str:
     """Return that line."""
-    unevaluated = format_count(entries, problems)
-    if unevaluated:
-        unevaluated += suffix + suggest_rendering(entries)
+    unevaluated = format_count(entries, problems) + suggest_rendering(entries)
     return f"{unevaluated} {omissions.format_count()}".strip()
 
 

@@ -8,15 +8,14 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
-from rich.console import Console
 from rich.text import Text
 
 from lab import __version__
-from lab.cli.accounting import format_last_line, show_last_line, show_problems, warn_about_unused_patterns
+from lab.cli import accounting
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
 from lab.manifest.exclusions import Exclusions
 from lab.terminal import console
-from lab.terminal.console import PIPED_COLUMNS, JsonOption
+from lab.terminal.console import JsonOption
 
 if TYPE_CHECKING:
     from lab.scan.answer import Report
@@ -51,7 +50,7 @@ def scan(
         typer.Option("--output", "-o", metavar="FORMAT", help="json, yaml, markdown, sarif or codequality."),
     ] = None,
     as_json: JsonOption = False,
-    details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and non-fixes.")] = False,
+    details: Annotated[bool, typer.Option("--details", help="Show effects, all fixes and all lists.")] = False,
     cluster_version: VersionOption = None,
     render: RenderOption = False,
     helm: Annotated[list[str] | None, typer.Option("--helm", help="Render and scan this chart. Repeatable.")] = None,
@@ -106,8 +105,14 @@ def scan(
 
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
-    warn_about_unused_patterns(exclusions)
-    _print(report, "json" if as_json else output, details=details)
+    accounting.warn_about_unused_patterns(exclusions)
+    if as_json:
+        output = "json"
+    if output:
+        _print_document(report, output)
+        _print_remarks(report, output, details=details)
+    else:
+        _print_text(report, details=details, has_lists=details or strict)
     exit_code = report.exit_code
     if exit_code == EXIT_OK and strict and report.unevaluated:
         exit_code = EXIT_FALSIFIED
@@ -122,28 +127,35 @@ def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> 
             scanner.add_chart(chart, files)
 
 
-def _print(report: Report, output: Format | None, *, details: bool) -> None:
-    if output is None:
-        _print_lines(report, details=details)
-    else:
-        _print_document(report, output)
-    show_problems(report.problems, details=details)
-    if output is None and (report.objects or report.unevaluated or report.omissions.format_count()):
-        show_last_line(report.unevaluated, report.omissions, report.problems)
-    elif output in ("sarif", "codequality"):
+def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
+    from lab.scan.terminal import render_lines, render_unused_values
+
+    terminal = console.output()
+    lines = list(render_lines(report, terminal.width, details=details))
+    lines += render_unused_values(report, terminal.width, details=details, has_lists=has_lists)
+    for line, style in lines:
+        terminal.print(Text(line, LINE_STYLES[style]), soft_wrap=True)
+    if not has_lists:
+        if report.hits and (report.unevaluated or report.omissions.format_count()):
+            console.show("")
+        accounting.show_summary(report.unevaluated, report.omissions, report.problems)
+        return
+    accounting.show_unevaluated(report.unevaluated, details=details)
+    if details:
+        accounting.show_lists(report.omissions.format_details())
+    accounting.show_problems(report.problems, details=details)
+    if report.objects or report.unevaluated or report.omissions.format_count():
+        accounting.show_last_line(report.unevaluated, report.omissions, report.problems)
+
+
+def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
+    """Print on standard error what a document has no place for."""
+    accounting.show_problems(report.problems, details=details)
+    if output in ("sarif", "codequality"):
         # SARIF has a place only for what was not evaluated, and Code Quality for nothing of this.
         unlisted = report.unevaluated if output == "codequality" else []
-        if text := format_last_line(unlisted, report.omissions):
+        if text := accounting.format_last_line(unlisted, report.omissions):
             typer.echo(text, err=True)
-
-
-def _print_lines(report: Report, *, details: bool) -> None:
-    from lab.scan.terminal import render_lines
-
-    terminal = Console(highlight=False, soft_wrap=True)
-    width = terminal.width if terminal.is_terminal else PIPED_COLUMNS
-    for line, style in render_lines(report, width, details=details):
-        terminal.print(Text(line, LINE_STYLES[style]))
 
 
 def _print_document(report: Report, output: Format) -> None:

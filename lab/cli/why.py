@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.cli.accounting import show_last_line, show_lists, show_problems, show_unevaluated, warn_about_unused_patterns
+from lab.cli import accounting
 from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
 from lab.cluster.client import ClusterReader
@@ -94,7 +94,7 @@ def why(
         selection = select_from_files(
             paths, namespace, name, render=render, minors=minors or list_known_minors(), exclusions=exclusions
         )
-        warn_about_unused_patterns(exclusions)
+        accounting.warn_about_unused_patterns(exclusions)
     minors = minors or selection.minors or list_known_minors()
     explainer = Explainer(minors, memory or selection.node_memory)
     report = None
@@ -104,7 +104,7 @@ def why(
         report = inspect_named_pod(selection, selection.pod, cluster.flags)
     if as_json:
         has_errors = _show_json(selection, explainer, report, name)
-        show_problems(selection.walker.problems, details=details)
+        accounting.show_problems(selection.walker.problems, details=details)
     else:
         has_errors = _show_text(selection, explainer, report, name, details=details, live=live)
     if has_errors or not all(problem.harmless for problem in selection.walker.problems):
@@ -160,18 +160,20 @@ def _show_text(
         has_errors = _show_table(records, explainer, live=live)
     unevaluated = selection.walker.unevaluated
     problems = selection.walker.problems
-    listed = list(unevaluated)
-    if records and not details:
-        # For one workload, the last line counts what concerns the others.
-        listed = [entry for entry in unevaluated if _concerns(entry, name)]
-    show_unevaluated(listed, details=details)
     omissions = selection.walker.omissions
+    if records and not details:
+        if name:
+            accounting.show_unevaluated(entry for entry in unevaluated if _concerns(entry, name))
+        if unevaluated or omissions.format_count():
+            console.show("")
+        accounting.show_summary(unevaluated, omissions, problems)
+        return has_errors
+    accounting.show_unevaluated(unevaluated, details=details)
     if details:
-        show_lists(omissions.format_details())
-    show_problems(problems, details=details)
+        accounting.show_lists(omissions.format_details())
+    accounting.show_problems(problems, details=details)
     if records or unevaluated or omissions.format_count():
-        hint = "" if len(listed) == len(unevaluated) else " Use --details to list them."
-        show_last_line(unevaluated, omissions, problems, hint)
+        accounting.show_last_line(unevaluated, omissions, problems)
     return has_errors
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
-from lab.core.formatting import group_pairs, wrap
+from lab.core.formatting import wrap
 from lab.core.texts import printable
 from lab.explain.diagnosis import LABELS, diagnose, format_mark
 from lab.explain.explanation import Explanation, format_versions
@@ -19,6 +19,7 @@ ERROR = "error"
 _HEADER = ("NAMESPACE", "WORKLOAD", "REPLICAS", "PROBLEM", "CLASS", "REASON", "LOCATION")
 _GAP = 2
 _INDENT = " " * 4
+_SHORTEST_LOCATION = 12
 
 
 class Summary(NamedTuple):
@@ -75,7 +76,7 @@ def _describe_incidents(record: PodRecord, explainer: Explainer) -> Iterator[str
 
 
 def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) -> Iterator[str]:
-    """Yield the lines of the table. Cells that do not fit continue below their row; nothing is truncated."""
+    """Yield the lines of the table. Cells that do not fit continue below their row; only a location is cut."""
     is_shown = dict.fromkeys(_HEADER, True)
     is_shown["NAMESPACE"] = any(record.namespace for record, _ in rows)
     is_shown["PROBLEM"] = any(record.incidents for record, _ in rows)
@@ -90,13 +91,11 @@ def format_table(rows: Sequence[WorkloadRow], width: int, *, has_files: bool) ->
         header = [header[index] for index in order]
         body = [[cells[index] for index in order] for cells in body]
     starts = _place_columns(header, body, width)
-    is_rendered = has_files and any(record.line is None for record, _ in rows)
-    if is_rendered and len(starts) < len(header):
-        yield from _format_by_source(header[:-1], [cells[:-1] for cells in body], rows, width)
-        return
-    yield from _format_row(header, starts, width)
+    yield from _format_row(header, starts, width, has_location=has_files)
     for cells, (_, summary) in zip(body, rows, strict=True):
-        yield from _format_entry(cells, summary, starts, width)
+        yield from _format_row(cells, starts, width, has_location=has_files)
+        for note in summary.notes:
+            yield from _wrap(printable(note), width)
 
 
 def _is_class_hidden(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> bool:
@@ -113,27 +112,6 @@ def _measure_usual_widths(header: Sequence[str], body: Sequence[Sequence[str]]) 
         ninetieth_percentile = sizes[len(sizes) * 9 // 10]
         widths.append(max(ninetieth_percentile, len(column[0])))
     return widths
-
-
-def _format_by_source(
-    header: Sequence[str], body: Sequence[Sequence[str]], rows: Sequence[WorkloadRow], width: int
-) -> Iterator[str]:
-    """Yield a table in which the paths of templates do not fit. Each chart or file is a heading instead."""
-    starts = _place_columns(header, body, width)
-    yield from _format_row(header[: len(starts)], starts, width)
-    sources = [record.file.partition("/templates/")[0] for record, _ in rows]
-    for source, indexes in group_pairs(zip(sources, range(len(rows)), strict=True)).items():
-        yield ""
-        yield f"{printable(source)}:"
-        for index in indexes:
-            _, summary = rows[index]
-            yield from _format_entry(body[index], summary, starts, width)
-
-
-def _format_entry(cells: Sequence[str], summary: Summary, starts: Sequence[int], width: int) -> Iterator[str]:
-    yield from _format_row(cells, starts, width)
-    for note in summary.notes:
-        yield from _wrap(printable(note), width)
 
 
 def _place_columns(header: Sequence[str], body: Sequence[Sequence[str]], width: int) -> list[int]:
@@ -157,13 +135,16 @@ def _measure_line(widths: Sequence[int]) -> int:
     return sum(widths) + _GAP * (len(widths) - 1)
 
 
-def _format_row(cells: Sequence[str], starts: Sequence[int], width: int) -> Iterator[str]:
+def _format_row(cells: Sequence[str], starts: Sequence[int], width: int, *, has_location: bool) -> Iterator[str]:
     """Yield the lines of a row. The first cell without a column begins a new line, as does any that does not fit."""
     line = cells[0]
     for index, cell in enumerate(cells[1:], 1):
         gap = _GAP
         if index < len(starts):
             gap = max(starts[index] - cell_len(line), _GAP)
+        if has_location and index == len(cells) - 1:
+            is_continued = line.startswith(_INDENT)
+            cell = _shorten(cell, width - (cell_len(line) + gap if is_continued else len(_INDENT)))
         extended = line + " " * gap + cell
         if index == len(starts) or cell_len(extended) > width:
             yield line
@@ -172,6 +153,16 @@ def _format_row(cells: Sequence[str], starts: Sequence[int], width: int) -> Iter
         else:
             line = extended
     yield line
+
+
+def _shorten(location: str, room: int) -> str:
+    """Fit a location into ``room`` columns. A chart stands for its template, and a path loses its start."""
+    if cell_len(location) <= room:
+        return location
+    place = location.partition("/templates/")[0]
+    if cell_len(place) <= room:
+        return place
+    return "…" + place[1 - max(room, _SHORTEST_LOCATION) :]
 
 
 def format_totals(rows: Sequence[WorkloadRow]) -> Iterator[str]:

@@ -90,11 +90,14 @@ class Ledger:
         if flags is None:
             return
         unit = self._find_unit(chart, is_chart=True)
-        if unit and unit.has_failed and "kubeVersion" in unit.error:
+        error = unit.error if unit and unit.has_failed else ""
+        is_lacking = bool(flags and _MISSING_DEPENDENCY.search(error))
+        if "kubeVersion" in error:
             flags = ["--kube-version=VERSION"]
-        elif unit and unit.has_failed and not (flags and _MISSING_DEPENDENCY.search(unit.error)):
+        elif error and not is_lacking:
             flags = ["--values=VALUES.yaml"]
-        self._add_unit(Unevaluated(UnevaluatedReason.CHART, self.format_rendering(chart, *flags), chart), unit)
+        command = self.format_rendering(chart, *flags)
+        self._add_unit(Unevaluated(UnevaluatedReason.CHART, command, chart, lacks_dependencies=is_lacking), unit)
 
     def add_kustomization(self, root: str) -> None:
         """Record a kustomization, unless it was built."""

@@ -95,7 +95,7 @@ class SourceText:
 
 @dataclass(frozen=True, slots=True)
 class Problem:
-    """A read error. It is ``harmless`` if the file is unrelated to Kubernetes, and then only reported."""
+    """A read error. It is ``harmless`` if it hides no pod, and then only reported."""
 
     file: str
     line: int | None

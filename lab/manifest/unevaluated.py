@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
 
-from lab.core.formatting import count
+from lab.core.formatting import count, group_pairs, wrap
 from lab.core.model import JSON
 from lab.core.texts import format_file_name, printable
 from lab.manifest.read import Problem
@@ -17,6 +18,7 @@ SHOWN = 10
 """The most entries of a group without --details."""
 FEW = 3
 """More entries than this get one line, if one command covers them all."""
+_LIVE = "check the cluster with --live"
 
 
 class UnevaluatedReason(Enum):
@@ -43,6 +45,23 @@ class UnevaluatedReason(Enum):
         self.cause = cause
 
 
+_REMEDIES = {
+    UnevaluatedReason.CHART: "see --details for the cause",
+    UnevaluatedReason.KUSTOMIZE: "see --details for the cause",
+    UnevaluatedReason.COMPONENT: "include each in a kustomization",
+    UnevaluatedReason.DISABLED: "render with values that switch each on",
+    UnevaluatedReason.REPOSITORY: "pass that repository, or use --live",
+    UnevaluatedReason.OVERRIDES: "render with the same settings, or use --live",
+    UnevaluatedReason.UNRENDERED: "render each, or use --live",
+    UnevaluatedReason.CODE: "use --live, or --exclude",
+    UnevaluatedReason.UNNAMED: "name each as an argument",
+    UnevaluatedReason.ARCHIVE: "unpack each",
+    UnevaluatedReason.FIELD: "correct each",
+    UnevaluatedReason.SCOPE: "give each the namespace of its pods",
+    UnevaluatedReason.ADMISSION: "use lab try, with --live for webhooks and policies",
+}
+
+
 @dataclass(frozen=True, slots=True)
 class Unevaluated:
     """A directory, file or object, and the command that gives the answer for it, if there is one."""
@@ -61,6 +80,7 @@ class Unevaluated:
     """One command that gives the answer for all entries with this reason."""
     subject: Title | None = None
     """The object, which ``title`` describes."""
+    lacks_dependencies: bool = False
 
     def __str__(self) -> str:
         location = f"{self.file}:{self.line}" if self.line else self.file
@@ -73,6 +93,15 @@ class Unevaluated:
         if not self.command:
             return printable(self.reason.cause)
         return printable(f"{self.reason.cause}: {self.command}")
+
+    @property
+    def remedy(self) -> str:
+        """A few words that hold for many entries."""
+        if self.is_renderable:
+            return "add --render"
+        if self.lacks_dependencies:
+            return "run helm dependency build"
+        return _REMEDIES.get(self.reason, _LIVE)
 
     def as_json(self) -> JSON:
         """Return the JSON representation."""
@@ -87,14 +116,17 @@ class Omissions:
     excluded: Collection[str] = ()
     tests: dict[str, None] = field(default_factory=dict)
     """Tests that mention pods. Nothing deploys those."""
+    unparsed: set[str] = field(default_factory=set)
+    """Files with a syntax error where there is no pod. Each has a harmless problem."""
 
     def format_count(self) -> str:
         """Return a sentence for each kind, if there is any."""
         sentences = []
         if self.excluded:
             sentences.append(f"Excluded: {count(len(self.excluded), 'path')}.")
-        if self.tests:
-            sentences.append(f"Skipped: {count(len(self.tests), 'test file')}.")
+        skipped = ((self.tests, "test file"), (self.unparsed, "unparsable file"))
+        if parts := [count(len(files), noun) for files, noun in skipped if files]:
+            sentences.append(f"Skipped: {', '.join(parts)}.")
         return " ".join(sentences)
 
     def format_details(self) -> Iterator[tuple[str, bool]]:
@@ -110,21 +142,30 @@ class Omissions:
         return {"excluded": list(map(format_file_name, self.excluded)), "skipped_tests": list(self.tests)}
 
 
-def format_groups(entries: Iterable[Unevaluated], *, details: bool = False) -> Iterator[tuple[str, bool]]:
+def format_remedies(entries: Iterable[Unevaluated]) -> Iterator[str]:
+    """Yield a line for each reason, with the number of its entries and what to do about them."""
+    for reason, members in _group_by_reason(entries):
+        remedies = dict.fromkeys(entry.remedy for entry in members)
+        yield f"{count(len(members), reason.noun)}: {'; '.join(remedies)}"
+
+
+def _group_by_reason(entries: Iterable[Unevaluated]) -> list[tuple[UnevaluatedReason, list[Unevaluated]]]:
+    groups = group_pairs((entry.reason, entry) for entry in entries)
+    return [(reason, groups[reason]) for reason in UnevaluatedReason if reason in groups]
+
+
+def format_groups(
+    entries: Iterable[Unevaluated], *, details: bool = False, width: int = sys.maxsize
+) -> Iterator[tuple[str, bool]]:
     """Yield lines that list the entries by reason, and whether each is a heading. Other lines must not be wrapped."""
-    groups: dict[UnevaluatedReason, list[Unevaluated]] = {reason: [] for reason in UnevaluatedReason}
-    for entry in entries:
-        groups[entry.reason].append(entry)
-    for reason, members in groups.items():
-        if not members:
-            continue
+    for reason, members in _group_by_reason(entries):
         yield "", False
         yield f"{reason.cause} ({len(members)}):", True
-        for line in _format_members(members, details=details):
+        for line in _format_members(members, width, details=details):
             yield line, False
 
 
-def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[str]:
+def _format_members(members: list[Unevaluated], width: int, *, details: bool) -> Iterator[str]:
     if members[0].for_all and len(members) > FEW and not details:
         nouns = Counter(f"{entry.subject.kind} object" if entry.subject else entry.reason.noun for entry in members)
         for noun, total in nouns.items():
@@ -135,9 +176,9 @@ def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[st
     is_shared = len(commands) == 1
     for entry in shown:
         if is_shared or not entry.command:
-            yield f"  {entry}"
+            yield from wrap(str(entry), width, "  ", hang=4)
         elif entry.line or entry.title or entry.error or entry.file not in entry.command:
-            yield f"  {entry}"
+            yield from wrap(str(entry), width, "  ", hang=4)
             yield f"    {printable(entry.command)}"
         else:
             yield f"  {printable(entry.command)}"
@@ -149,8 +190,7 @@ def _format_members(members: list[Unevaluated], *, details: bool) -> Iterator[st
 
 def format_count(entries: Iterable[Unevaluated], problems: Iterable[Problem] = ()) -> str:
     """Return a sentence that counts the entries and the files with errors; empty if there are none."""
-    nouns = Counter(entry.reason.noun for entry in entries)
-    parts = [count(nouns[reason.noun], reason.noun) for reason in UnevaluatedReason if nouns[reason.noun]]
+    parts = [count(len(members), reason.noun) for reason, members in _group_by_reason(entries)]
     if files := {problem.file for problem in problems if not problem.harmless}:
         parts.append(f"{count(len(files), 'input')} with errors")
     return f"Not evaluated: {', '.join(parts)}." if parts else ""

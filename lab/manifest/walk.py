@@ -43,7 +43,7 @@ _ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
 
 
 class Source(NamedTuple):
-    """The text of a file. Errors in it are harmless unless the user ``named`` it or it is about Kubernetes."""
+    """The text of a file. Errors in it are harmless unless the user ``named`` it or it may contain a pod."""
 
     text: str
     file: str
@@ -136,6 +136,8 @@ class Walker:
             text = read_text(path)
         except UnreadableText as error:
             self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
+            if not is_expected:
+                self.omissions.unparsed.add(file)
             return
         if path == "-" and (not text or text.isspace()):
             self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
@@ -238,11 +240,19 @@ class Walker:
 
     def add_error(self, problem: Problem, source: Source) -> None:
         """Record a syntax error. A template has one in most documents, so only its first is kept."""
+        document = problem.source.text if problem.source else source.text
+        is_relevant = fragments.RELEVANT.search(source.text) is not None
+        may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
+        problem = replace(problem, harmless=not (source.named or may_have_pod))
+        if problem.harmless and is_relevant and any(kind in document for kind in NAMESPACED_KINDS):
+            # It has no pod, but may change one.
+            self.ledger.add_file(source.file, UnevaluatedReason.UNRENDERED)
+        if problem.harmless:
+            self.omissions.unparsed.add(source.file)
         last = self.problems[-1] if self.problems else None
-        if problem.is_template and last and last.is_template and last.file == problem.file:
-            return
-        is_relevant = source.named or fragments.RELEVANT.search(source.text)
-        self.problems.append(replace(problem, harmless=not is_relevant))
+        is_repeated = last and last.is_template and (last.file, last.harmless) == (problem.file, problem.harmless)
+        if not (problem.is_template and is_repeated):
+            self.problems.append(problem)
 
     def is_chart_template(self, file: str) -> bool:
         """Return whether a file is a template that Helm has yet to render."""

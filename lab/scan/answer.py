@@ -196,16 +196,15 @@ class Report:
         """Group diagnoses by cause, largest group first."""
         return sorted(list_causes(diagnoses), key=lambda cause: -len(cause.diagnoses))
 
-    def format_headline(self) -> Line:
+    def format_headline(self) -> str:
         """Summarize the result. Without a finding, that includes what was not evaluated."""
-        text, style = self._summarize()
+        text, _ = self.summarize()
         if self.hits or not self.unevaluated:
-            return text, style
-        if style != "affected":
-            style = "possible"
-        return f"{text} {format_count(self.unevaluated)}", style
+            return text
+        return f"{text} {format_count(self.unevaluated)}"
 
-    def _summarize(self) -> Line:
+    def summarize(self) -> Line:
+        """Return the first sentence of the headline, and its style."""
         affected = [diagnosis for diagnosis in self.hits if diagnosis.affected]
         running = [diagnosis for diagnosis in affected if diagnosis.stored_wrong]
         if running:
@@ -286,9 +285,8 @@ class Report:
     def as_json(self) -> JSON:
         """Return the output of ``-o json``. ``findings`` and ``possible`` are legacy keys."""
         possible = sum(diagnosis.affected is None for diagnosis in self.diagnoses)
-        headline, _ = self.format_headline()
         return {
-            "answer": headline,
+            "answer": self.format_headline(),
             "cluster_version": None if self.minor is None else f"1.{self.minor}",
             "objects": self.objects,
             "pods": self.pods,

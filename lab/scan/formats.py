@@ -24,8 +24,7 @@ _SCHEMA = "https://docs.oasis-open.org/sarif/sarif/v2.1.0/errata01/os/schemas/sa
 
 def render_markdown(report: Report) -> str:
     """Render the report as a Markdown table."""
-    headline, _ = report.format_headline()
-    rows = [f"**{escape_literal(headline)}**"]
+    rows = [f"**{escape_literal(report.format_headline())}**"]
     listed = [*report.hits, *report.later_hits]
     if listed:
         rows += ["", "| where | what | has, or gets on 1.34-1.36 | should be | fix |", "|:--|:--|:--|:--|:--|"]
@@ -96,14 +95,14 @@ def render_sarif(report: Report, version: str) -> JSON:
     }
     errors = [_notify_of_problem(problem) for problem in report.problems]
     skipped = [_notify_of_unevaluated(entry) for entry in report.unevaluated]
-    invocation = {"executionSuccessful": not errors, "toolExecutionNotifications": errors + skipped}
+    invocation = {"executionSuccessful": not report.is_incomplete, "toolExecutionNotifications": errors + skipped}
     run = {"tool": {"driver": driver}, "invocations": [invocation], "results": results}
     return {"$schema": _SCHEMA, "version": "2.1.0", "runs": [run]}
 
 
 def _notify_of_problem(problem: Problem) -> JSON:
     return {
-        "level": "error",
+        "level": "note" if problem.harmless else "error",
         "message": {"text": printable(problem.text)},
         "locations": [_locate(problem.file, problem.line)],
     }

@@ -6,9 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from rich.cells import cell_len
 
-from lab.core.formatting import align, group_pairs, wrap
+from lab.core.formatting import align, count, group_pairs, wrap
 from lab.core.texts import printable
-from lab.manifest.unevaluated import SHOWN, format_groups
+from lab.manifest.unevaluated import SHOWN
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.advice import RUNNER_CHECK, RUNNER_PATCH, RUNNER_UPGRADE, needs_runner_upgrade, select_primary
 from lab.scan.answer import Cause, Line, Report, format_subject
@@ -36,7 +36,7 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
     if report.is_incomplete and not (report.objects or report.unevaluated):
         # Only the errors are printed.
         return
-    headline, style = report.format_headline()
+    headline, style = report.summarize()
     yield from _wrap(headline, width, style=style)
     for diagnosis in report.warnings:
         warning = f"warning: {diagnosis.where}  {format_subject(diagnosis)}: {diagnosis.warning}"
@@ -56,20 +56,16 @@ def render_lines(report: Report, width: int, *, details: bool) -> Iterator[Line]
         yield "", "plain"
         yield from _wrap(description, width)
         yield f"  {command}", "fix"
-    lines = list(format_groups(report.unevaluated, details=details))
-    if details:
-        lines += report.omissions.format_details()
-    for line, is_heading in lines:
-        if is_heading:
-            yield from _wrap(line, width, style="possible")
-        else:
-            yield line, "plain"
-    yield from _render_unused_values(report, width, details=details)
 
 
-def _render_unused_values(report: Report, width: int, *, details: bool) -> Iterator[Line]:
+def render_unused_values(report: Report, width: int, *, details: bool, has_lists: bool) -> Iterator[Line]:
+    """Yield the values files that no chart was rendered with, or only their number."""
     unused = report.unused_values
     if not unused:
+        return
+    if not has_lists:
+        text = f"Not used: {count(len(unused), 'values file')}; scan each with --helm CHART -f FILE."
+        yield from _wrap(text, width, style="possible")
         return
     yield "", "plain"
     yield from _wrap(f"These values files were not used ({len(unused)}):", width, style="possible")

@@ -66,7 +66,8 @@ def _show_heading(record: PodRecord) -> None:
     place = record.location
     if record.namespace:
         place = f"namespace {record.namespace}, {place}"
-    console.show_line(printable(place))
+    for line in wrap(printable(place), console.output().width):
+        console.show_line(line)
 
 
 def _show_classes(record: PodRecord, result: Explanation, *, details: bool) -> None:
@@ -175,15 +176,16 @@ def _format_advice(reason: Reason, *, details: bool) -> Iterator[str]:
     if written:
         steps.append("write:")
     if steps:
-        yield f"  To be {reason.higher}, {' and '.join(steps)}"
+        yield from wrap(f"To be {reason.higher}, {' and '.join(steps)}", console.output().width, "  ")
     for change in written:
-        yield f"    {change.title}: {_format_resources(change)}"
+        yield from _format_resources(change, f"{change.title}: ")
     if reason.budget and details:
         yield "  Or, to be Guaranteed, set pod-level resources next to `containers`:"
-        yield f"    {_format_resources(reason.budget)}"
+        yield from _format_resources(reason.budget)
 
 
-def _format_resources(change: ResourceChange) -> str:
+def _format_resources(change: ResourceChange, label: str = "") -> list[str]:
+    """Return YAML to paste: one line, or a block if that line is too long for the terminal."""
     entries = []
     for kind, value in change.whole.items():
         if isinstance(value, dict):
@@ -191,10 +193,13 @@ def _format_resources(change: ResourceChange) -> str:
             entries.append(f"{kind}: {_format_flow_mapping(quantities)}")
         else:
             entries.append(f"{kind}: {json.dumps(value)}")
-    text = f"resources: {_format_flow_mapping(entries)}"
-    if change.is_example:
-        text += "  # for example"
-    return text
+    comment = "  # for example" if change.is_example else ""
+    line = f"    {label}resources: {_format_flow_mapping(entries)}{comment}"
+    terminal = console.output()
+    if len(line) <= terminal.width or not terminal.is_terminal:
+        return [line]
+    heading = [f"    {label.rstrip()}"] if label else []
+    return [*heading, f"      resources:{comment}", *(f"        {entry}" for entry in entries)]
 
 
 def _format_flow_mapping(entries: Sequence[str]) -> str:
