@@ -168,7 +168,7 @@ def test_objects_that_may_create_pods_are_reported_with_a_command(name):
     for subcommand, key in (("scan", "not_evaluated"), ("why", "unexplained")):
         entries = [(entry["file"], entry["command"]) for entry in run_json(f"{subcommand} .")[key]]
         assert entries == [(name, command.replace("LAB", f"lab {subcommand}"))]
-        code, output = run(f"{subcommand} .")
+        code, output = run(f"{subcommand} . --details")
         assert (code, output.splitlines()[-1][:16]) == (0, "Not evaluated: 1")
     assert "Not evaluated" in run_json("scan .")["answer"]
     assert all(name in run(f"scan . -o {output}")[1] for output in ("markdown", "sarif"))
@@ -204,7 +204,7 @@ def test_unrelated_input_passes_a_strict_scan():
 def test_a_misspelt_or_misindented_field_is_named(text, named):
     write({"a.yaml": text})
 
-    assert all(named in run(f"{subcommand} a.yaml")[1] for subcommand in ("scan", "why"))
+    assert all(named in run(f"{subcommand} a.yaml --details")[1] for subcommand in ("scan", "why"))
     assert run("scan a.yaml --strict")[0]
 
 
@@ -232,7 +232,7 @@ def test_long_lists_are_grouped():
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")
-        assert (code, output.splitlines()[-1]) == (2, "Not evaluated: 40 templates, 40 inputs with errors.")
+        assert (code, output.splitlines()[-1]) == (2, "  40 templates: render each, or use --live")
         assert len(output.splitlines()) < 35
         assert all(f"39{suffix}" in run(f"{subcommand} . --details")[1] for suffix in (".yaml", ".j2"))
 

@@ -90,7 +90,7 @@ def test_a_template_in_a_directory_is_listed_and_a_broken_manifest_is_an_error(s
     write({"web.yaml": pod(), "hack/t.yaml": pod(spec=action)})
 
     code, output = run(f"{subcommand} .")
-    assert (code, output.splitlines()[-1]) == (0, "Not evaluated: 1 template.")
+    assert (code, output.splitlines()[-1]) == (0, "  1 template: render each, or use --live")
     assert run(f"{subcommand} hack/t.yaml")[0] == 2
     write({"hack/t.yaml": pod(metadata='annotations: {a: "{{ b }}"}') + "   args: [\n"})
     assert run(f"{subcommand} .")[0] == 2

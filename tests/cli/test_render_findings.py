@@ -315,14 +315,15 @@ def test_an_unnamed_template_has_the_name_of_the_object_around_it():
     assert [entry["pod"] for entry in run_json("why .")["pods"]] == ["Job tuning"]
 
 
-def test_a_narrow_table_of_charts_has_them_as_headings(calls):
+def test_a_narrow_table_names_the_chart_below_its_row(calls):
     for name in ("first", "second"):
         write(chart(f"charts-with-a-long-path/{name}", web=pod(f"release-name-{name}")))
     rows = table.summarize_all(select_from_files(["."], None, None, render=True).records, Explainer((37,), None))
 
-    header, _, heading, row, *_ = table.format_table(rows, 80, has_files=True)
+    header, _, row, location, *_ = table.format_table(rows, 80, has_files=True)
     assert header.split() == ["WORKLOAD", "REPLICAS", "CLASS", "REASON"]
-    assert (heading, row.split()[:4]) == ("charts-with-a-long-path/first:", ["Pod", "first", "1", "BestEffort"])
+    assert row.split()[:4] == ["Pod", "first", "1", "BestEffort"]
+    assert location.strip().startswith("charts-with-a-long-path/first")
     assert len(run_json("why . --render --name first")["pods"]) == 1
 
 

@@ -118,7 +118,7 @@ def test_the_table_fits_without_losing_text(monkeypatch, width):
     monkeypatch.chdir(ROOT)
     records = select_from_files(["tests/charts.yaml"], None, None).records
     rows = table.summarize_all(records, inventory.Explainer((36, 37), None))
-    narrow, wide = (list(table.format_table(rows, size, has_files=True)) for size in (width, 1000))
+    narrow, wide = (list(table.format_table(rows, size, has_files=False)) for size in (width, 1000))
     assert max(map(len, narrow)) <= width
     assert " ".join(narrow).split() == " ".join(wide).split()
     assert "varies BestEffort on 1.36, Burstable on 1.37" in " ".join(" ".join(wide).split())

@@ -43,7 +43,7 @@ def job_pod(resources):
 @pytest.mark.parametrize("config", [RUNNER, ENABLED + patch("hostname: a"), ENABLED + patch("resources: {limits: {}}")])
 def test_a_safe_patch_is_recommended_and_works(config):
     assert RECOMMENDATION in advice(scan(config))
-    assert scan(config + render_runner_patch()).format_headline()[0].startswith("Not affected")
+    assert scan(config + render_runner_patch()).format_headline().startswith("Not affected")
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_a_job_pod_does_not_show_that_the_patch_is_safe():
 )
 def test_deleted_values_are_named(settings, source):
     report = scan(RUNNER + settings + render_runner_patch())
-    assert report.format_headline()[0].startswith("WARNING")
+    assert report.format_headline().startswith("WARNING")
     assert source in report.warnings[0].warning
     assert not scan(RUNNER + settings + render_runner_patch().replace("= true", "= false")).warnings
 
