@@ -4,14 +4,19 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+import threading
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 import pytest
 import yaml
 
 from lab.cluster import client as live
+from tests.cli.test_accounting import EMPTY_BLOCK, pod, run, write
 
 ROOT = Path(__file__).resolve().parents[2]
 TEXT = "".join((ROOT / "docs" / page).read_text() for page in ("reference/scan.md", "how-to/scan-in-ci.md"))
@@ -48,6 +53,7 @@ def read_job(system):
         [steps] = [block["jobs"]["scan"]["steps"] for block in blocks() if "jobs" in block]
         commands = [step["run"] for step in steps if "run" in step]
         [report] = [step["with"]["sarif_file"] for step in steps if "with" in step]
+    assert "sh ci/build-charts.sh" in commands[:-2]
     return [command for command in commands if command.startswith("lab ")], report
 
 
@@ -65,3 +71,40 @@ def test_a_ci_job_passes_only_without_findings_and_always_has_a_report(tmp_path,
 
     assert result.returncode == code
     assert ("BestEffort" in str(findings)) == (code == 1)
+
+
+@pytest.fixture
+def chart_repository(tmp_path, monkeypatch):
+    """Serve the affected chart `db`, and return the URL. Helm gets an empty configuration."""
+    monkeypatch.chdir(tmp_path)
+    for name in ("CONFIG", "CACHE", "DATA"):
+        monkeypatch.setenv(f"HELM_{name}_HOME", str(tmp_path / name))
+    affected = pod(spec=EMPTY_BLOCK) + "    resources: {requests: {cpu: 1}}\n"
+    write({"db/Chart.yaml": "{apiVersion: v2, name: db, version: 1.0.0}", "db/templates/pod.yaml": affected})
+    subprocess.run(["sh", "-ec", "helm package db -d served; helm repo index served"], check=True, timeout=60)
+    handler = partial(SimpleHTTPRequestHandler, directory=tmp_path / "served")
+    with ThreadingHTTPServer(("127.0.0.1", 0), handler) as server:
+        threading.Thread(target=server.serve_forever).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
+
+
+@pytest.mark.skipif(shutil.which("helm") is None, reason="helm is not on PATH")
+def test_the_script_of_the_jobs_builds_locked_and_unlocked_dependencies(chart_repository):
+    urls = {"locked": chart_repository, "unlocked": chart_repository, "gone": f"{chart_repository}/gone"}
+    for name, url in urls.items():
+        dependency = f"- name: db\n  version: '>= 1.0.0'\n  repository: {url}\n"
+        write(
+            {f"clone/{name}/Chart.yaml": f"apiVersion: v2\nname: {name}\nversion: 1.0.0\ndependencies:\n{dependency}"}
+        )
+    subprocess.run(["helm", "dependency", "update", "clone/locked"], check=True, timeout=60)
+    shutil.rmtree("clone/locked/charts")
+    assert "3 Helm charts: run helm dependency build" in run("scan clone --render")[1]
+    [script] = re.findall(r"^```sh\n(.*?Chart\.lock.*?)^```", TEXT[TEXT.index("# Scan a repo") :], re.M | re.S)
+
+    subprocess.run(["sh", "-c", script], cwd="clone", check=True, timeout=60)
+
+    code, output = run("scan clone --render")
+    assert code == 1
+    assert "2 of 2 pod specs" in output
+    assert "1 Helm chart: run helm dependency build" in output
