@@ -69,7 +69,7 @@ def test_a_template_that_may_contain_a_pod_is_listed_with_its_switch(calls, work
     assert run(line)[0] == 0
     assert run(f"{line} --strict")[0] == 1
     assert run(f"{line} --strict --exclude worker.yaml")[0] == 0
-    assert "app/templates/worker.yaml (switched on by worker=true)" in run("why . --render")[1]
+    assert "app/templates/worker.yaml (switched on by worker=true)" in run("why . --render --details")[1]
 
 
 @pytest.mark.parametrize(
@@ -143,7 +143,7 @@ def test_the_templates_of_nested_archives_are_accounted_for(calls, line):
 def test_a_damaged_archive_is_listed(calls):
     write({**chart("app", web=HEALTHY), "app/charts/sub.tgz": "no archive"})
 
-    assert "app/charts/sub.tgz: the lab cannot read it" in run("scan . --render")[1]
+    assert "app/charts/sub.tgz: the lab cannot read it" in run("scan . --render --details")[1]
 
 
 @pytest.mark.parametrize("reader", ['.Files.Get "conf/job.yaml"', '.Files.Get (printf "conf/%s" .name)'])

@@ -2,10 +2,12 @@
 
 import json
 import sys
+from functools import partial
 
 import pytest
 from rich.console import Console
 
+from lab.cli.main import main
 from lab.terminal import console
 from tests.cli.test_accounting import RELEASE, folder, limits, pod, run, run_json, write  # noqa: F401
 
@@ -14,15 +16,17 @@ LONG = "clusters/production/europe/applications/payments/gateway"
 
 
 @pytest.fixture
-def narrow(monkeypatch):
+def narrow(monkeypatch, capsys):
     """Return a function that runs a command in a terminal of 80 columns, and returns the lines."""
 
-    def open_terminal():
-        monkeypatch.setattr(sys.stdout, "isatty", lambda: True, raising=False)
-        return Console(width=80, height=24, force_terminal=True, color_system=None, highlight=False)
+    def run_in_terminal(line):
+        monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
+        main(line.split())
+        return capsys.readouterr().out.splitlines()
 
-    monkeypatch.setattr(console, "output", open_terminal)
-    return lambda line: run(line)[1].splitlines()
+    terminal = partial(Console, width=80, height=24, force_terminal=True, color_system=None)
+    monkeypatch.setattr(console, "output", terminal)
+    return run_in_terminal
 
 
 def test_a_passing_scan_has_one_line_for_each_kind_of_input():

@@ -144,7 +144,7 @@ def test_a_failure_has_the_reason_of_the_tool_and_its_files_are_read(calls):
     assert list_skipped("scan . --render") == [("bad", "a value is required"), ("empty", "helm rendered no object")]
     assert list_findings("scan . --render") == [("bad/templates/web.yaml", 5, "yes")]
     for line in ("scan .", "why .", "scan . -o sarif", "scan . -o markdown"):
-        output = run(f"{line} --render")[1]
+        output = run(f"{line} --render --details")[1]
         assert "bad: a value is required" in output
         assert "Try --render" not in output
 
@@ -169,7 +169,7 @@ def test_missing_tools_are_named(monkeypatch):
 def test_the_flag_is_suggested(subcommand):
     write(chart("app"))
 
-    assert run(f"{subcommand} .")[1].count("Try --render.") == 1
+    assert run(f"{subcommand} .")[1].count(" --render") == 1
 
 
 @pytest.mark.parametrize("metadata", ["", "namespace: '{{ .Release.Namespace }}'"])
@@ -334,7 +334,7 @@ def test_an_unused_component_has_no_command(flags):
     write({"c/a.yaml": pod(), f"c/{K}": f"{{kind: Component, resources: [a.yaml], patches: [{{patch: '{patch}'}}]}}"})
 
     for subcommand in ("scan", "why"):
-        output = run(f"{subcommand} . {flags}")[1]
+        output = run(f"{subcommand} . {flags} --details")[1]
         assert output.endswith("Not evaluated: 1 unused component.\n")
         assert "kubectl kustomize" not in output
         assert "Use:" not in output

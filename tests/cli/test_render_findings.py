@@ -136,7 +136,7 @@ def test_rendering_loses_no_finding_and_invents_none(calls, seed):
 def test_not_affected_names_the_default_values_and_the_unused_ones(calls):
     write({**chart("app", web=HEALTHY), "app/values.yaml": "", "app/values-prod.yaml": "a: 1", "app/ci/a.yaml": "a: 1"})
 
-    for line in ("scan app/templates --render --strict", "scan --helm app"):
+    for line in ("scan app/templates --render --strict", "scan --helm app --details"):
         code, output = run(line)
         assert code == 0
         assert output.startswith("Not affected: 1 pod spec in 1 object, with only the default values of 1 chart.")
@@ -290,7 +290,7 @@ def test_the_command_for_a_release_has_its_namespace(files, command):
 def test_many_releases_get_one_line():
     write({f"{name}.yaml": RELEASE % name for name in "abcd"})
 
-    assert "  4 HelmRelease objects (--details): lab scan --live\n" in run("scan .")[1]
+    assert "  4 HelmRelease objects (--details): lab scan --live\n" in run("scan . --strict")[1]
     assert "d.yaml" in run("scan . --details")[1]
 
 

@@ -183,8 +183,8 @@ def test_an_unreadable_file_does_not_affect_the_rest_of_a_folder(tmp_path, capsy
     output = capsys.readouterr()
     assert "BestEffort, because" in output.out
     assert [f"{name}.yaml" in output.err for name in "abcd"] == [False, True, True, False]
-    assert "Not evaluated: 1 template, 2 inputs with errors." in output.out
-    assert f"skipped: {tmp_path / 'mkdocs.yml'}" in output.err
+    assert "1 template: render" in output.out
+    assert "Skipped: 1 unparsable file." in output.out
 
 
 KUBECTL = """\
