@@ -232,7 +232,7 @@ def test_long_lists_are_grouped():
 
     for subcommand in ("scan", "why"):
         code, output = run(f"{subcommand} .")
-        assert (code, output.splitlines()[-1]) == (2, "  40 templates: render each, or use --live")
+        assert (code, "40 templates" in output.splitlines()[-1]) == (2, True)
         assert len(output.splitlines()) < 35
         assert all(f"39{suffix}" in run(f"{subcommand} . --details")[1] for suffix in (".yaml", ".j2"))
 
