@@ -106,5 +106,5 @@ def test_the_script_of_the_jobs_builds_locked_and_unlocked_dependencies(chart_re
 
     code, output = run("scan clone --render")
     assert code == 1
-    assert "2 of 2 pod specs" in output
+    assert "2 of 2 pod specs" in " ".join(output.split())
     assert "1 Helm chart: run helm dependency build" in output
