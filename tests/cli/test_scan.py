@@ -184,7 +184,7 @@ def test_scan_imports_no_package_of_the_run_extra(tmp_path):
 
 
 def test_output_formats(run, tmp_path):
-    write(tmp_path, x_yaml=POD, y_yaml="a: [\n")
+    write(tmp_path, x_yaml=POD, y_yaml="containers: [\n")
     out = {form: run(".", "-o", form)[1] for form in ("json", "yaml", "markdown", "sarif", "codequality")}
 
     data = json.loads(out["json"])
