@@ -25,7 +25,6 @@ REMOTE_BASE = re.compile(
 )
 """Kustomize fetches a resource that starts like this, even if a directory has that name."""
 _DECIDING = {"resources", "overhead", "runtimeClassName", "limits", "hard", "$patch"}
-_SELECTORS = {"labels": "labelSelector", "annotations": "annotationSelector"}
 _CONTAINERS = {"containers", "initContainers"}
 _PARENTS = {"", "spec", "template", "jobTemplate", "namespace", *_CONTAINERS}
 _HARMLESS_TRANSFORMER = re.compile(r"(?:Annotations|ImageTag|Label|Prefix|Suffix|PrefixSuffix)Transformer")
@@ -44,20 +43,6 @@ class PatchTarget(NamedTuple):
         return name in self.name or _matches(self.name, name)
 
 
-class Patch(NamedTuple):
-    """A patch in ``file``. It applies to its ``target``, or else to the objects that it names as ``own``."""
-
-    file: str
-    target: PatchTarget | None
-    own: tuple[PatchTarget, ...]
-    is_inline: bool
-    entry_path: tuple[str, int]
-    """Where the kustomization lists it."""
-    namespace: str = ""
-    selectors: tuple[tuple[str, str], ...] = ()
-    """The target's selectors, each after the key of the metadata that it applies to."""
-
-
 class Inclusion(NamedTuple):
     """How a file ends up in ``root``: an outermost kustomization, or else the file itself."""
 
@@ -71,14 +56,11 @@ class Kustomization:
     """A kustomization. ``parts`` are its own file, its patches and the other files that only make sense with it."""
 
     namespace: str | None = None
-    prefix: str = ""
-    suffix: str = ""
     resources: list[str] = field(default_factory=list)
     components: list[str] = field(default_factory=list)
     parts: set[str] = field(default_factory=set)
     patches: set[PatchTarget] = field(default_factory=set)
     """The targets of the patches that may change resources."""
-    all_patches: list[Patch] = field(default_factory=list)
     flags: set[str] = field(default_factory=set)
     """The flags of ``kubectl kustomize`` without which the build fails."""
     has_generators: bool = False
@@ -131,6 +113,16 @@ class Kustomizations:
             return [Inclusion(self._outputs[file])]
         inclusions = self._inclusions.get(identify_file(file)) if self._inclusions else None
         return list(inclusions) if inclusions else [Inclusion(file)]
+
+    def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
+        """Return a root that includes a file, was not built, and may add requests to an object in it."""
+        if file in self._outputs:
+            return None
+        for inclusion in self.find_inclusions(file):
+            is_patched = any(patch.matches(kind, name) or patch.kind == "LimitRange" for patch in inclusion.patches)
+            if is_patched or (inclusion.root in self.incomplete and not self.is_component(inclusion.root)):
+                return inclusion.root
+        return None
 
     def list_roots(self, folder: str) -> list[str]:
         """Return the outermost kustomizations that include the one in a directory, or else that one."""
@@ -284,8 +276,6 @@ class _Loader:
         self._value = value
         self._entry = Kustomization(
             namespace=str(value["namespace"]) if value.get("namespace") else None,
-            prefix=str(value.get("namePrefix") or ""),
-            suffix=str(value.get("nameSuffix") or ""),
             parts={self._file},
             is_component=value.get("kind") == "Component",
         )
@@ -294,28 +284,18 @@ class _Loader:
         self._entry.resources = self._resolve_list("resources") + self._resolve_list("bases")
         self._entry.components = self._resolve_list("components")
         for key in ("patches", "patchesStrategicMerge", "patchesJson6902"):
-            for index, patch in enumerate(_get_list(self._value, key)):
-                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch}, (key, index))
+            for patch in _get_list(self._value, key):
+                self._add_patch(patch if isinstance(patch, dict) else {"patch": patch})
         self._add_replacements()
         self._add_transformers()
         self._add_generators()
         return self._entry
 
-    def _add_patch(self, patch: Object, entry_path: tuple[str, int]) -> None:
-        source = patch.get("path") or patch.get("patch")
-        objects = self._expand(source)
-        selector = get_mapping(patch, "target")
-        target = _read_target(selector) if selector else None
-        own = tuple(_read_target({**get_mapping(obj, "metadata"), "kind": obj.get("kind")}) for obj in objects)
-        for obj, own_target in zip(objects, own, strict=True):
+    def _add_patch(self, patch: Object) -> None:
+        for obj in self._expand(patch.get("path") or patch.get("patch")):
             if _is_deciding(obj):
-                self._entry.patches.add(target or own_target)
-        path = self._resolve(source)
-        is_inline = not os.path.isfile(path)
-        file = self._file if is_inline else path
-        selectors = tuple((key, str(selector[name])) for key, name in _SELECTORS.items() if selector.get(name))
-        namespace = str(selector.get("namespace") or "")
-        self._entry.all_patches.append(Patch(file, target, own, is_inline, entry_path, namespace, selectors))
+                own = {**get_mapping(obj, "metadata"), "kind": obj.get("kind")}
+                self._entry.patches.add(_read_target(get_mapping(patch, "target") or own))
 
     def _add_replacements(self) -> None:
         for source in list_mappings(self._value, "replacements"):
