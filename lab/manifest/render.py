@@ -7,11 +7,12 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
+from itertools import chain
 from pathlib import Path
 
 from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
-from lab.manifest import charts, helm, lineage, tools
+from lab.manifest import builds, charts, helm, tools
 from lab.manifest.fragments import has_sign_of_pods
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
@@ -39,6 +40,8 @@ class Unit:
     """The rendered objects, by the file that they are attributed to."""
     by_source: dict[str, list[RenderedText]] = field(default_factory=dict)
     """The output of a chart, by the name that helm gives to its template."""
+    namespaces: set[str] = field(default_factory=set)
+    """The namespaces in the output of a kustomization."""
 
     @property
     def argument(self) -> str:
@@ -66,7 +69,8 @@ class Rendering:
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
         included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
         overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
-        _render([unit for unit in self.units + overlays if unit.commands], known_charts)
+        _render([unit for unit in self.units if unit.commands and unit.is_chart], known_charts)
+        _build([unit for unit in self.units + overlays if unit.commands and not unit.is_chart])
         # An included overlay need not be complete. If it is not, it is only a base of the others.
         self.units += [unit for unit in overlays if unit.outputs]
         self._bases = [unit for unit in included.values() if not unit.outputs]
@@ -91,8 +95,19 @@ class Rendering:
             if unit.outputs:
                 used |= unit.sources
             else:
-                still_needed |= unit.sources
+                still_needed |= unit.sources - self._identify_built_parts(unit)
         return used - still_needed
+
+    def _identify_built_parts(self, failed: Unit) -> set[object]:
+        """Return the files of a failed kustomization that one inside it has built for the same namespace."""
+        built: set[object] = set()
+        for unit in self.units:
+            if not (unit.outputs and unit.sources < failed.sources):
+                continue
+            inclusions = chain.from_iterable(map(self._kustomizations.find_inclusions, unit.workload_files))
+            if all(entry.namespace in (None, *unit.namespaces) for entry in inclusions if entry.root == failed.root):
+                built |= unit.sources
+        return built
 
     def find_unit(self, root: str, *, is_chart: bool) -> Unit | None:
         """Return the chart or kustomization in a directory, if it is one of those to render."""
@@ -118,10 +133,6 @@ class Rendering:
         """Return the kustomizations that were built from a file."""
         key = identify_file(file)
         return [unit for unit in self.units if unit.outputs and key in unit.sources]
-
-    def trace(self, unit: Unit) -> list[lineage.Contribution]:
-        """Return the resources and patches of a kustomization, with the names that their objects get."""
-        return lineage.trace(unit.root, self._kustomizations.load)
 
     def is_generator_input(self, file: str) -> bool:
         """Return whether the builds read a file neither as a resource nor as a patch."""
@@ -238,9 +249,28 @@ def _plan_kustomization(root: str, kustomizations: Kustomizations) -> Unit:
     if references.obstacles:
         unit.error = tools.shorten_paths(references.obstacles[0])
     else:
-        # A relative path such as github.com/a/b would be cloned.
-        unit.commands = {(): ["kubectl", "kustomize", os.path.realpath(root)]}
+        unit.commands = {(): builds.format_command(root)}
     return unit
+
+
+def _build(units: Sequence[Unit]) -> None:
+    """Build kustomizations. An object that nested ones repeat stays only in the output of the outermost."""
+    outer = {unit.root: [other.root for other in units if unit.sources < other.sources] for unit in units}
+    nested = {root for inner, roots in outer.items() if roots for root in (inner, *roots)}
+    results = builds.build_all(list(outer), nested)
+    objects = {root: builds.split_objects(result.output) for root, result in results.items()}
+    for unit in units:
+        result = results[unit.root]
+        if not result.output.strip():
+            unit.error = result.error or "kubectl rendered no object"
+            unit.has_failed = result.has_run
+            continue
+        own = objects[unit.root]
+        unit.namespaces = {obj.namespace for obj in own}
+        for root in outer[unit.root]:
+            own = builds.drop_repeated(own, objects[root])
+        file = _name_file(unit.root, find_file_name(unit.root) or NAMES[0])
+        unit.outputs = {file: [RenderedText("---\n".join(obj.text for obj in own))] if own else []}
 
 
 def _defines_pods(file: str) -> bool:
@@ -263,17 +293,13 @@ def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
         by_minors = {minors: next(results) for minors in unit.commands}
         errors = {minors: result.error for minors, result in by_minors.items() if result.error}
         outputs = {minors: result.output for minors, result in by_minors.items() if not result.error}
-        if unit.is_chart:
-            unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
-            for source, texts in unit.by_source.items():
-                unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
-        elif outputs and outputs[()].strip():
-            name = find_file_name(unit.root) or NAMES[0]
-            unit.outputs = {_name_file(unit.root, name): [RenderedText(outputs[()])]}
+        unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
+        for source, texts in unit.by_source.items():
+            unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
         if errors:
             unit.error = helm.describe_failure(errors, len(by_minors))
         elif not unit.outputs:
-            unit.error = f"{'helm' if unit.is_chart else 'kubectl'} rendered no object"
+            unit.error = "helm rendered no object"
         unit.has_failed = bool(unit.error) and all(result.has_run for result in by_minors.values())
 
 

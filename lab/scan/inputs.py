@@ -283,16 +283,13 @@ class Scan:
         rendering = self._walker.rendering
         if rendering is None:
             return
-        from lab.scan import carryover, sources
+        from lab.scan import carryover, markers, sources
 
-        builds = sources.BuildSources(self._plain, rendering)
         diagnoses = []
-        for diagnosis in self.report.diagnoses:
+        for diagnosis in markers.locate_in_builds(self.report.diagnoses, self._plain, rendering):
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.is_chart:
                 diagnosis = sources.locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
-            elif unit:
-                diagnosis = builds.locate(diagnosis, unit)
             diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self.report.minor))
         self.report.diagnoses = [*diagnoses, *carryover.carry_over(self._plain, diagnoses, rendering)]
 
