@@ -32,7 +32,7 @@ class FluxTargets:
 
 
 def format_query(obj: Object, deployed_to: set[str]) -> str:
-    """Return the command that prints what a release has installed, or nothing if its namespace is not known.
+    """Return the command that prints the objects and hooks of a release, or nothing if its namespace is not known.
 
     ``deployed_to`` has the namespaces that kustomizations give to the object.
     """
@@ -49,4 +49,5 @@ def format_query(obj: Object, deployed_to: set[str]) -> str:
         namespace = target or namespace
     if not namespace or "${" in f"{name}{namespace}":
         return ""
-    return shlex.join(["helm", "get", "manifest", str(name), "-n", str(namespace)])
+    release = shlex.join([str(name), "-n", str(namespace)])
+    return f"(helm get manifest {release} && helm get hooks {release})"

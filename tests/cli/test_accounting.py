@@ -145,7 +145,7 @@ UNEVALUATED = {
     "k": ({f"k/{K}": "helmCharts: [{name: a}]"}, "kubectl kustomize --enable-helm k | LAB -"),
     "outer": ({f"k/{K}": "helmCharts: [{name: a}]", f"outer/{K}": "resources: [../k]"}, "kubectl kustomize --enable-helm outer | LAB -"),
     "remote": ({f"remote/{K}": "resources: ['https://example.test/a']"}, "kubectl kustomize remote | LAB -"),
-    "release.yaml": ({"release.yaml": RELEASE}, "helm get manifest db -n x | LAB -"),
+    "release.yaml": ({"release.yaml": RELEASE}, "(helm get manifest db -n x && helm get hooks db -n x) | LAB -"),
     "argo.yaml": ({"argo.yaml": APPLICATION % "elsewhere"}, "LAB --live"),
     "db.yaml": ({"db.yaml": "apiVersion: a.io/v1\nkind: Cluster\nspec: {instances: 3}"}, "LAB --live"),
     "main.tf": ({"main.tf": 'resource "a" "b" {\n  containers = []\n}'}, "LAB --live"),

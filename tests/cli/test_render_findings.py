@@ -277,8 +277,11 @@ FLUX = "{apiVersion: kustomize.toolkit.fluxcd.io/v1, kind: Kustomization, spec: 
     ("files", "command"),
     [
         ({}, "lab scan --live"),
-        ({"z.yaml": FLUX}, "helm get manifest wiki -n docs | lab scan -"),
-        ({f"app/{K}": "{namespace: x, resources: [a.yaml]}"}, "helm get manifest wiki -n x | lab scan -"),
+        ({"z.yaml": FLUX}, "(helm get manifest wiki -n docs && helm get hooks wiki -n docs) | lab scan -"),
+        (
+            {f"app/{K}": "{namespace: x, resources: [a.yaml]}"},
+            "(helm get manifest wiki -n x && helm get hooks wiki -n x) | lab scan -",
+        ),
     ],
 )
 def test_the_command_for_a_release_has_its_namespace(files, command):
