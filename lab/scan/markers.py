@@ -27,7 +27,7 @@ from lab.manifest.workloads import Workload, get_mapping, get_namespace
 from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
 
 _BLOCK = re.compile(
-    rb"""\b(?:resources|value)["']?[ ]*:(?:\s|\#[^\n]*\n)*?
+    rb"""\b(?:resources|value)["']?[ ]*:(?:\s|\#[^\n]*(?=\n))*?
     (?: (?P<empty>\{)(?=\s*\})
       | (?: (?P<flow>\{)\s* | (?P<indent>\n[ ]+) ) (?=["']?(?:requests|limits|claims)\b) )""",
     re.VERBOSE,
