@@ -1,10 +1,11 @@
-"""Tell whether a source of Argo CD or Flux is a directory of the input.
+"""Tell whether a source of Argo CD or Flux is a directory of the input, and is deployed as it is written.
 
 Its path alone proves nothing, because every repository has ``.``, and many have ``deploy``.
 """
 
 from __future__ import annotations
 
+import functools
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -13,15 +14,13 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.core.texts import UnreadableText, read_text
-from lab.manifest.workloads import Object, get_mapping, get_namespace, is_built_in
+from lab.manifest import neutral_keys
+from lab.manifest.workloads import Object, get_group, get_mapping, get_namespace, is_built_in
 
 _REMOTE = re.compile(r'^\[remote [^\]]*\](?:\n(?!\[).*)*?\n\s*url\s*=\s*"?([^"\n]+)', re.MULTILINE)
 _NOT_DIRECTORIES = ("chart", "ref", "directories", "files")
 """With these keys and no path, a repository provides a chart, values or the parameters of a generator."""
-_OVERRIDES = {
-    "helm": ("values", "valuesObject", "valueFiles", "parameters", "fileParameters"),
-    "kustomize": ("patches", "components"),
-}
+_VARIABLE = re.compile(r"\{\{|\$\{")
 _ADDRESS = re.compile(r"(?:[\w+]+://)?(?:[^/]*@)?([^:/]+)(?::\d+/|[:/])(.+)")
 
 
@@ -31,8 +30,9 @@ class GitSource(NamedTuple):
     path: str
     url: str = ""
     reference: tuple[str, str, str | None] | None = None
-    has_overrides: bool = False
-    """Whether Argo CD renders it with values, patches or a plugin of its own."""
+    settings: frozenset[str] = frozenset()
+    """Its keys that may change the objects, such as ``patches``."""
+    components: tuple[str, ...] = ()
 
 
 class Repositories:
@@ -41,11 +41,52 @@ class Repositories:
     def __init__(self, paths: Sequence[str]) -> None:
         self._roots = [Path(path).resolve() for path in paths if os.path.isdir(path)]
         self._urls: dict[tuple[str, str], list[tuple[str | None, str]]] = {}
+        self._sources: list[tuple[GitSource, str]] = []
+        self._list_deployed = functools.cache(_list_deployed)
 
     def add(self, obj: Object) -> None:
-        """Record a GitRepository."""
+        """Record a GitRepository. One that includes other repositories is not known to be any clone."""
         key = (str(obj.get("kind")), str(get_mapping(obj, "metadata").get("name")))
-        self._urls.setdefault(key, []).append((get_namespace(obj), str(get_mapping(obj, "spec").get("url"))))
+        spec = get_mapping(obj, "spec")
+        url = "" if neutral_keys.find_others(spec, neutral_keys.GIT_REPOSITORY) else str(spec.get("url"))
+        self._urls.setdefault(key, []).append((get_namespace(obj), url))
+
+    def add_sources(self, obj: Object, file: str) -> list[GitSource]:
+        """Record and return the directories that an object deploys."""
+        sources = list(_list_sources(obj))
+        self._sources += [(source, file) for source in sources]
+        return sources
+
+    def find_customizer(self, file: str) -> str | None:
+        """Return the file of a source that may deploy a file with further requests.
+
+        The URL is not compared, because the input may be a fork or an export of that repository.
+        """
+        path = Path(file).resolve()
+        for source, origin in self._sources:
+            # Variables only fill in the requests that a pod already has.
+            if not is_customized(source._replace(settings=source.settings - {"postBuild"}), origin):
+                continue
+            if _VARIABLE.search(source.path):
+                return origin
+            for folder in self._list_folders(source, origin):
+                if path.is_relative_to(folder) or str(path) in self._list_deployed(folder):
+                    return origin
+        return None
+
+    def is_component(self, folder: str) -> bool:
+        """Return whether a source names a directory as one of its components."""
+        for source, origin in self._sources:
+            paths = [base / name for name in source.components for base in self._list_folders(source, origin)]
+            if Path(folder).resolve() in map(Path.resolve, paths):
+                return True
+        return False
+
+    def _list_folders(self, source: GitSource, file: str) -> list[Path]:
+        """Return what a path may mean. Outside of a clone, any directory above the file may be the root."""
+        clone = _find_clone(file)
+        roots = [clone] if clone else [*Path(file).resolve().parents, *self._roots]
+        return [_find_folder(source, root) for root in roots]
 
     def is_in_input(self, source: GitSource, file: str) -> bool:
         """Return whether a source that ``file`` names is a directory of the input, in the clone that has the file."""
@@ -67,11 +108,13 @@ class Repositories:
         return [url for other, url in defined if None in (namespace, other) or other == namespace]
 
 
-def list_sources(obj: Object) -> Iterator[GitSource]:
-    """Yield the directories that an object deploys."""
-    if is_built_in(obj):
+def _list_sources(obj: Object) -> Iterator[GitSource]:
+    if is_built_in(obj) or obj.get("kind") == "CustomResourceDefinition":
         return
     spec = get_mapping(obj, "spec")
+    is_argo = get_group(obj) == "argoproj.io"
+    shared = neutral_keys.find_in_application(spec, obj.get("kind")) if is_argo else frozenset()
+    has_repository = False
     # Flux deploys the root of the repository by default.
     pending: list[Any] = [{"path": ".", **spec} if obj.get("kind") == "Kustomization" else spec]
     while pending:
@@ -80,30 +123,40 @@ def list_sources(obj: Object) -> Iterator[GitSource]:
             pending += node
         elif isinstance(node, dict):
             if "repoURL" in node and ("path" in node or node.keys().isdisjoint(_NOT_DIRECTORIES)):
-                yield GitSource(
-                    str(node.get("path", ".")), url=str(node["repoURL"]), has_overrides=_has_overrides(node)
-                )
+                has_repository = True
+                settings = shared | neutral_keys.find_in_source(node)
+                components = _list_components(get_mapping(node, "kustomize"))
+                yield GitSource(str(node.get("path", ".")), str(node["repoURL"]), None, settings, components)
             elif "path" in node and "sourceRef" in node:
-                yield GitSource(str(node["path"]), reference=_read_reference(node, obj))
+                settings = neutral_keys.find_others(node, neutral_keys.FLUX_KUSTOMIZATION)
+                yield GitSource(str(node["path"]), "", _read_reference(node, obj), settings, _list_components(node))
             pending += node.values()
+    if "templatePatch" in shared and not has_repository:
+        yield GitSource(".", settings=shared)
+
+
+def _list_components(settings: Object) -> tuple[str, ...]:
+    components = settings.get("components")
+    return tuple(str(name).replace("\0", "") for name in components) if isinstance(components, list) else ()
+
+
+def _list_deployed(folder: Path) -> set[str]:
+    """Return the files that the kustomization in a directory includes."""
+    from lab.manifest.references import References
+
+    return References(str(folder)).files if os.path.isdir(folder) else set()
 
 
 def is_customized(source: GitSource, file: str) -> bool:
-    """Return whether Argo CD has its own settings for a source, in the ``file`` that names it or in its directory."""
+    """Return whether a source has settings of its own, in the ``file`` that names it or in its directory."""
     clone = _find_clone(file)
-    if source.has_overrides or source.reference or clone is None:
-        return source.has_overrides
+    if source.settings or source.reference or clone is None:
+        return bool(source.settings)
     return any(_find_folder(source, clone).glob(".argocd-source*.yaml"))
 
 
 def _find_folder(source: GitSource, clone: Path) -> Path:
     return Path(os.path.normpath(clone / source.path.lstrip("/")))
-
-
-def _has_overrides(source: Object) -> bool:
-    settings = [get_mapping(source, tool).get(key) for tool, keys in _OVERRIDES.items() for key in keys]
-    has_plugin = source.get("plugin") is not None
-    return has_plugin or any(setting and setting not in (["values.yaml"], ["./values.yaml"]) for setting in settings)
 
 
 def _read_reference(node: Object, obj: Object) -> tuple[str, str, str | None]:

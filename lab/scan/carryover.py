@@ -10,11 +10,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.manifest.render import Rendering
-from lab.rules.cgroups import BEST_EFFORT
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis, adjust_to_cluster
-from lab.scan.effects import BEST_EFFORT_EFFECTS
-from lab.scan.facts import EMPTY_BLOCK
-from lab.scan.templates import REMOVE_BLOCK
+from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
+from lab.scan.unapplied import doubt, is_finding, lacks_only_requests
 
 _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 
@@ -22,29 +19,20 @@ _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 def doubt_defaults(diagnosis: ScanDiagnosis, rendering: Rendering, minor: int | None) -> ScanDiagnosis:
     """Make an empty block in a chart's output a possible finding if it is harmless only for lack of requests."""
     unit = rendering.find_origin(diagnosis.file)
-    requests_nothing = diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT
-    if unit is None or not unit.is_chart or not requests_nothing or _is_finding(diagnosis):
+    if unit is None or not unit.is_chart or not lacks_only_requests(diagnosis):
         return diagnosis
     note = f"the default values request nothing, but any that do make it affected; {_OWN_VALUES}"
-    doubted = replace(
-        diagnosis,
-        affected=None,
-        classes={},
-        note=note.format(chart=unit.argument),
-        effects=BEST_EFFORT_EFFECTS,
-        fixes=(REMOVE_BLOCK,),
-    )
-    return adjust_to_cluster(doubted, minor)
+    return doubt(diagnosis, note.format(chart=unit.argument), minor)
 
 
 def carry_over(
     plain: Sequence[ScanDiagnosis], rendered: Sequence[ScanDiagnosis], rendering: Rendering
 ) -> Iterator[ScanDiagnosis]:
     """Yield the findings of the plain scan that have to stay, as possible ones."""
-    findings = [diagnosis for diagnosis in rendered if _is_finding(diagnosis)]
+    findings = [diagnosis for diagnosis in rendered if is_finding(diagnosis)]
     places = {(finding.location, finding.path) for finding in findings}
     sources = {source for finding in findings for source in finding.sources}
-    remaining = [item for item in plain if _is_finding(item) and (item.location, item.path) not in places]
+    remaining = [item for item in plain if is_finding(item) and (item.location, item.path) not in places]
     remaining = [item for item in remaining if item.location not in sources]
     written = Counter(diagnosis.file for diagnosis in remaining)
     for diagnosis in remaining:
@@ -59,10 +47,6 @@ def carry_over(
         if note:
             is_current = diagnosis.affected is not False
             yield replace(diagnosis, affected=None if is_current else False, depends=not is_current, note=note)
-
-
-def _is_finding(diagnosis: ScanDiagnosis) -> bool:
-    return diagnosis.affected is not False or diagnosis.after_upgrade or bool(diagnosis.warning)
 
 
 def _explain_in_chart(
