@@ -29,7 +29,7 @@ class UnevaluatedReason(Enum):
     RELEASE = "Helm release", "Helm releases must be rendered"
     CUSTOM = "custom resource", "A controller creates or changes the pods"
     REPOSITORY = "remote source", "Argo CD or Flux deploys these from a repository that is not known to be the input"
-    OVERRIDES = "customized source", "Argo CD renders these with values, patches or a plugin of their own"
+    OVERRIDES = "customized source", "Argo CD or Flux changes these with settings of their own"
     UNRENDERED = "template", "Values, patches and templates must be rendered, or their pods inspected"
     CODE = "source file", "Source code mentions pods; inspect them, or leave the files out with --exclude"
     UNNAMED = "path", "Hidden or linked directories and files with other extensions are read only if named"

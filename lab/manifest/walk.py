@@ -30,7 +30,7 @@ from lab.manifest.read import (
     is_special_file,
     read,
 )
-from lab.manifest.repositories import GitSource, Repositories, is_customized, list_sources
+from lab.manifest.repositories import GitSource, Repositories, is_customized
 from lab.manifest.scope import Placement, Scopes
 from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
@@ -183,6 +183,13 @@ class Walker:
                 self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
             elif any(is_customized(source, item.file) for source in sources):
                 self.ledger.add_object(item, UnevaluatedReason.OVERRIDES)
+        for entry in list(self.ledger.entries):
+            if entry.reason is UnevaluatedReason.COMPONENT and self._repositories.is_component(entry.file):
+                del self.ledger.entries[entry]
+
+    def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
+        """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
+        return self._kustomizations.find_unapplied(file, kind, name) or self._repositories.find_customizer(file)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
         return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
@@ -318,6 +325,7 @@ class Walker:
         if is_evaluated or not whole:
             for path, message in unknown:
                 self.ledger.add_field(item, item.line(path), message)
+        sources = self._repositories.add_sources(obj, item.file)
         if kind in fragments.HELM_RELEASE_KINDS:
             self.ledger.add_release(item)
         elif not is_context and not unknown:
@@ -325,7 +333,7 @@ class Walker:
             is_fragment = has_patches or (not matches and fragments.mentions_pods(obj))
             if is_fragment:
                 self._skip_fragment(item, is_rendered=is_rendered, is_evaluated=is_evaluated)
-            if (is_evaluated or not is_fragment) and (sources := list(list_sources(obj))):
+            if (is_evaluated or not is_fragment) and sources:
                 self._sources.append((item, sources))
         if whole or is_context:
             self._skip_patching_kustomizations(item, kind)

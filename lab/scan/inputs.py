@@ -42,6 +42,7 @@ from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
 from lab.scan.terraform import find_runner_version, split_heredocs
+from lab.scan.unapplied import doubt_unapplied
 
 if TYPE_CHECKING:
     from lab.cluster.client import ClusterReader
@@ -101,7 +102,7 @@ class Scan:
                 plain = Scan(namespace, templates, version, files, exclusions=exclusions, known_charts=shared)
                 for unit in rendering.list_charts():
                     plain._add_packed_templates(unit.root)
-                self._plain = plain.finish().diagnoses
+                self._plain = plain.finish(is_final=False).diagnoses
 
     def _note_default_values(self, chart: str) -> None:
         files = charts.list_other_values(chart)
@@ -248,7 +249,7 @@ class Scan:
             owners = cluster.get_owners(item.value)
             self._add_item(item, context, live=True, owners=owners)
 
-    def finish(self) -> Report:
+    def finish(self, *, is_final: bool = True) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
         for diagnosis in self._diagnose_runners():
             self._add(diagnosis)
@@ -256,6 +257,10 @@ class Scan:
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, ScanDiagnosis)]
         self._locate_named_findings()
         self._keep_plain_findings()
+        if is_final:
+            self.report.diagnoses = [
+                doubt_unapplied(entry, self._walker, self.report.minor) for entry in self.report.diagnoses
+            ]
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
         if self.report.diagnoses and self._walker.scopes.objects:
