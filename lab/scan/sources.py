@@ -16,13 +16,8 @@ from lab.manifest.kustomize import Patch, PatchTarget
 from lab.manifest.lineage import Contribution
 from lab.manifest.read import Item, read
 from lab.manifest.render import Rendering, Unit
-from lab.manifest.templates.coverage import ChartTemplates
-from lab.manifest.templates.documents import Document, split_documents
-from lab.manifest.templates.expansion import Line
 from lab.manifest.workloads import Object, get_mapping, get_namespace
 from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
-from lab.scan.facts import EMPTY_BLOCK
-from lab.scan.templates import diagnose_expanded
 
 _NAME = re.compile(r"[\w.-]+")
 _WILDCARDS = re.compile(r"[\w.*-]+")
@@ -32,28 +27,6 @@ _Match = tuple[SourceLine, bool | None]
 """A line, and whether it applies to an object. None means that this is unknown."""
 _Index = dict[tuple[object, object, object], Object]
 """Metadata, by the kind, name and namespace that its object has in the output."""
-
-
-def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
-    """Add the blocks that may render empty in the document that it comes from, if only one document can be that."""
-    template = templates.by_source.get(finding.template)
-    if template is None or finding.reason != EMPTY_BLOCK:
-        return finding
-    origins = _find_documents(finding, [templates.expand(template)])
-    origins = origins or _find_documents(finding, templates.expand_read_files(template))
-    if len(origins) != 1:
-        return finding
-    [(lines, document)] = origins
-    blocks = [entry.diagnosis.location for entry in diagnose_expanded(lines) if document.has_line(entry.position)]
-    return replace(finding, sources=tuple(dict.fromkeys(blocks)))
-
-
-def _find_documents(finding: ScanDiagnosis, texts: Sequence[list[Line]]) -> list[tuple[list[Line], Document]]:
-    origins = []
-    for lines in texts:
-        documents = split_documents(lines)
-        origins += [(lines, entry) for entry in documents if entry.may_render(finding.kind or "", finding.name or "")]
-    return origins
 
 
 class BuildSources:
