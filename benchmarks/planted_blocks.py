@@ -95,9 +95,11 @@ def plant_patch(kustomization: Path) -> None:
     kustomization.write_text(yaml.safe_dump(settings))
 
 
-def list_plants(folder: Path, unevaluated: set[str]):
+def list_plants(folder: Path):
     """Yield the kind and the file of each plant, and a function that puts it into a copy of the folder."""
-    pods = run_lab(folder, "why")[1]["pods"]
+    report = run_lab(folder, "why")[1]
+    pods = report["pods"]
+    unevaluated = {entry["file"] for entry in report["not_evaluated"]}
     rendered = sorted({pod["location"]["file"] for pod in pods})
     templates = []
     for names in (rendered, sorted(unevaluated)):
@@ -122,7 +124,7 @@ def main(source: Path) -> int:
     unchanged = scan(folder, unevaluated)
     print(f"the unchanged repository: {unchanged}")
     answers = Counter()
-    for kind, name, plant in list_plants(folder, unevaluated):
+    for kind, name, plant in list_plants(folder):
         with tempfile.TemporaryDirectory() as parent:
             copy = Path(shutil.copytree(folder, Path(parent, "copy"), symlinks=True))
             plant(copy)

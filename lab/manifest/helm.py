@@ -121,18 +121,23 @@ class NamedOutput(NamedTuple):
 
     by_source: dict[str, list[RenderedText]]
     refusal: str
+    minors: Minors
+    """The newest versions that helm has rendered for."""
 
 
-def render_named(chart: str, values: Sequence[ValuesFile], minors: Minors, namespace: str | None) -> NamedOutput:
-    """Render a chart for ``--helm``, with the user's plugins and repositories, or raise UsageError."""
-    groups = group_minors(chart, minors)
+def render_named(
+    chart: str, values: Sequence[ValuesFile], minors: Minors, namespace: str | None, copy: str | None = None
+) -> NamedOutput:
+    """Render a chart or its ``copy`` for ``--helm``, with the user's plugins and repositories, or raise UsageError."""
+    path = copy or chart
+    groups = group_minors(path, minors)
     # Helm or a plugin may fetch a file that is not on this machine.
     if any(not os.path.exists(file.path) or _mentions_version(file.path) for file in values):
         groups = [(minor,) for minor in minors]
     flags = [f"--values={file.path}" for file in values]
     if namespace:
         flags.append(f"--namespace={namespace}")
-    commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", chart] for group in groups]
+    commands = [["helm", "template", *flags, format_version_flag(group), "--", "release", path] for group in groups]
     results = dict(zip(groups, tools.run_all(commands, is_isolated=False), strict=True))
     errors = {group: _restore_names(result.error, values) for group, result in results.items() if result.error}
     outputs = {group: result.output for group, result in results.items() if not result.error}
@@ -144,7 +149,7 @@ def render_named(chart: str, values: Sequence[ValuesFile], minors: Minors, names
             message += "; name your version with --cluster-version"
         raise UsageError(message)
     refusal = describe_failure(errors, len(groups)) if errors else ""
-    return NamedOutput(group_pairs(merge_versions(outputs)), refusal)
+    return NamedOutput(group_pairs(merge_versions(outputs)), refusal, max(outputs))
 
 
 def _restore_names(message: str, values: Sequence[ValuesFile]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -17,6 +17,7 @@ from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
 from lab.manifest.scope import Located, Placement
+from lab.manifest.templates import local_dependencies
 from lab.manifest.workloads import get_namespace
 
 
@@ -27,7 +28,7 @@ class Unit:
     root: str
     is_chart: bool
     commands: dict[helm.Minors, list[str]] = field(default_factory=dict)
-    """By the versions that they render for. A kustomization has one, for no version."""
+    """By the versions that they render for. A kustomization has one, for no version. A chart keeps those that work."""
     error: str = ""
     has_failed: bool = False
     """Whether the error is that of the tool, so that the same command would fail again."""
@@ -62,7 +63,7 @@ class Rendering:
         self._namespace = namespace
         files = [os.path.normpath(file) for file in files if file != "-"]
         selected = _select_charts(files, known_charts)
-        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS) for chart in selected]
+        self.units = [_plan_chart(chart, namespace, minors or helm.AFFECTED_MINORS, known_charts) for chart in selected]
         self.units += [_plan_kustomization(root, kustomizations) for root in _select_roots(files, kustomizations)]
         included = {folder: _plan_kustomization(folder, kustomizations) for folder in kustomizations.list_included()}
         overlays = [unit for folder, unit in included.items() if kustomizations.is_overlay(folder)]
@@ -215,7 +216,7 @@ def _select_roots(files: Sequence[str], kustomizations: Kustomizations) -> list[
     return list(dict.fromkeys([*kustomizations.roots, *roots]))
 
 
-def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors) -> Unit:
+def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors, known_charts: charts.Charts) -> Unit:
     command = ["helm", "template", os.path.abspath(chart)]
     if namespace:
         command.append(f"--namespace={namespace}")
@@ -224,7 +225,9 @@ def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors) -> Unit:
             command.append("--skip-schema-validation")
     except OSError as error:
         return Unit(chart, is_chart=True, error=f"its subcharts cannot be read: {error.strerror}")
-    commands = {group: [*command, helm.format_version_flag(group)] for group in helm.group_minors(chart, minors)}
+    folders = [part.location.file for part, _ in known_charts.open(chart).chart.walk() if part.is_linked]
+    groups = max((helm.group_minors(folder, minors) for folder in (chart, *folders)), key=len)
+    commands = {group: [*command, helm.format_version_flag(group)] for group in groups}
     return Unit(chart, is_chart=True, commands=commands)
 
 
@@ -257,13 +260,25 @@ def _is_plain_workload(file: str) -> bool:
     return False
 
 
+def list_commands(unit: Unit, known_charts: charts.Charts, stack: ExitStack) -> list[list[str]]:
+    """Return the commands of a unit. They may name a temporary copy, which lasts as long as ``stack``."""
+    commands = list(unit.commands.values())
+    if unit.is_chart and (copy := stack.enter_context(local_dependencies.complete(known_charts.open(unit.root).chart))):
+        # The schema of a dependency may refer to a URL.
+        return [[*command[:2], copy, *command[3:], "--skip-schema-validation"] for command in commands]
+    return commands
+
+
 def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
-    results = iter(tools.run_all([command for unit in units for command in unit.commands.values()]))
+    with ExitStack() as stack:
+        commands = [command for unit in units for command in list_commands(unit, known_charts, stack)]
+        results = iter(tools.run_all(commands))
     for unit in units:
         by_minors = {minors: next(results) for minors in unit.commands}
         errors = {minors: result.error for minors, result in by_minors.items() if result.error}
         outputs = {minors: result.output for minors, result in by_minors.items() if not result.error}
         if unit.is_chart:
+            unit.commands = {minors: unit.commands[minors] for minors in outputs}
             unit.by_source = group_pairs(helm.merge_versions(outputs, is_partial=bool(errors)))
             for source, texts in unit.by_source.items():
                 unit.outputs.setdefault(_attribute(unit.root, source, known_charts), []).extend(texts)
@@ -280,7 +295,7 @@ def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
 def _attribute(chart: str, source: str, known_charts: charts.Charts) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
     template = known_charts.open(chart).by_source.get(source)
-    if template and not template.location.member and source.endswith(MANIFEST_SUFFIXES):
+    if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):
         return template.location.name
     return _name_file(chart, charts.CHART_FILE)
 

@@ -48,8 +48,13 @@ class ToolResult(NamedTuple):
     has_run: bool = True
 
 
-def run_all(commands: Sequence[Sequence[str]], *, is_isolated: bool = True) -> list[ToolResult]:
-    """Return the results of commands, in their order. If ``is_isolated``, they get no plugins and no cluster."""
+def run_all(
+    commands: Sequence[Sequence[str]], *, is_isolated: bool = True, may_blame_helm: bool = True
+) -> list[ToolResult]:
+    """Return the results of commands, in their order. If ``is_isolated``, they get no plugins and no cluster.
+
+    With ``may_blame_helm``, an error of helm costs one more call, which asks for its version.
+    """
     surroundings = _isolate() if is_isolated else nullcontext(dict(os.environ))
     with interrupt_on_signal(), surroundings as environment:
         runner = _Runner(environment)
@@ -57,7 +62,7 @@ def run_all(commands: Sequence[Sequence[str]], *, is_isolated: bool = True) -> l
         try:
             futures = [pool.submit(runner.run, command) for command in commands]
             results = [wait_for_result(future) for future in futures]
-            return _blame_old_helm(commands, results, runner)
+            return _blame_old_helm(commands, results, runner) if may_blame_helm else results
         finally:
             runner.stop()
             pool.shutdown(cancel_futures=True)

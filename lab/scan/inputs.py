@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from functools import partial
 from itertools import zip_longest
@@ -37,7 +37,7 @@ from lab.rules.validation import find_field_errors
 from lab.scan.answer import Report
 from lab.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.scan.cure import POLICY
-from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis, SourceLine, adjust_to_cluster, diagnose, format_title
+from lab.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster, diagnose, format_title
 from lab.scan.facts import is_running
 from lab.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
 from lab.scan.gitlab.context import Place, RunnerContext
@@ -45,9 +45,9 @@ from lab.scan.terraform import find_runner_version, split_heredocs
 
 if TYPE_CHECKING:
     from lab.cluster.client import ClusterReader
-    from lab.manifest.templates.coverage import ChartTemplates, Template
     from lab.manifest.values_files import ValuesFile
     from lab.scan.named_charts import NamedChart
+    from lab.scan.other_values import OtherValues
 
 _CERTAINTY = {False: 0, None: 1, True: 2}
 
@@ -76,8 +76,8 @@ class Scan:
             minor=minor, namespace=namespace, problems=self._walker.problems, omissions=self._walker.omissions
         )
         self._templates = templates
-        self._blocks: set[SourceLine] = set()
-        """The blocks of templates that have a diagnosis. Several templates may include one."""
+        self._reached: set[tuple[str, str]] = set()
+        """The file and the member of each template that other values have rendered."""
         self._gitlab = RunnerContext()
         self._trials = Trials(self._walker.scopes)
         self._cluster_ranges: dict[str, list[Object]] = {}
@@ -99,8 +99,6 @@ class Scan:
                 files = [path for path in paths if os.path.isdir(path) or os.path.isfile(path)]
                 shared = self._walker.charts
                 plain = Scan(namespace, templates, version, files, exclusions=exclusions, known_charts=shared)
-                for unit in rendering.list_charts():
-                    plain._add_packed_templates(unit.root)
                 self._plain = plain.finish().diagnoses
 
     def _note_default_values(self, chart: str) -> None:
@@ -111,7 +109,6 @@ class Scan:
         """Scan a file's content. See :class:`lab.manifest.walk.Source`."""
         name = file.lower()
         is_terraform = name.endswith(TERRAFORM)
-        self._add_included_blocks(file)
         is_part = name.endswith(PARTIAL_SUFFIXES) and not may_configure_runners(text, file)
         if is_terraform:
             texts = self._split_terraform(text, file)
@@ -172,56 +169,26 @@ class Scan:
         else:
             self._walker.skip_template_text(problem.source.text, source.file)
 
-    def _add_included_blocks(self, file: str) -> None:
-        """Scan an unrendered template of a chart together with what it includes."""
-        if "templates" not in file or not self._walker.is_chart_template(file):
-            return
-        templates = self._walker.charts.open(self._walker.charts.find(os.path.dirname(file)) or ".")
-        template = templates.find(file)
-        if template is None or not templates.may_have_resources(template):
-            return
-        if {line.location for line in templates.expand(template)} - {template.location}:
-            self._add_suspects(templates, template)
-
-    def _add_packed_templates(self, chart: str) -> None:
-        from lab.manifest.templates.accounting import list_excluded
-
-        templates = self._walker.charts.open(chart)
-        excluded = list_excluded(templates, self._walker.exclusions)
-        for source, template in templates.by_source.items():
-            if template.location.member and source not in excluded and self._walker.is_listed(template.location.file):
-                self._add_suspects(templates, template)
-
-    def _add_suspects(self, templates: ChartTemplates, template: Template) -> None:
-        from lab.scan.templates import diagnose_expanded
-
-        for suspect in diagnose_expanded(templates.expand(template)):
-            self._add_block(suspect.diagnosis)
-
     def _reads_template(self, file: str) -> bool:
         return self._templates or self._walker.is_chart_template(file)
 
     def add_chart(self, chart: str, values: Sequence[ValuesFile]) -> None:
-        """Render a Helm chart and scan the output, and the templates that have none."""
+        """Render a Helm chart and scan the output."""
         from lab.manifest import helm
         from lab.scan.named_charts import NamedChart
 
         minors = helm.AFFECTED_MINORS if self.report.minor is None else (self.report.minor,)
-        output = helm.render_named(chart, values, minors, self.namespace)
-        if output.refusal:
-            self.report.problems.append(Problem(chart, None, output.refusal, harmless=True))
+        named = NamedChart(chart, values, minors, self.namespace, self._walker.exclusions)
+        if named.output.refusal:
+            self.report.problems.append(Problem(chart, None, named.output.refusal, harmless=True))
         if not values:
             self._note_default_values(chart)
-        named = NamedChart(chart, output, values, self._walker.exclusions)
         file = f"{HELM}{chart}"
         self._named_charts[file] = named
         self._walker.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
             self._walker.ledger.add(entry)
-        for diagnosis in named.list_suspects():
-            if diagnosis.location not in self._blocks:
-                self._add(diagnosis)
 
     def add_cluster(self, cluster: ClusterReader) -> None:
         """Scan the pods and workloads of a cluster."""
@@ -256,6 +223,7 @@ class Scan:
         self.report.diagnoses = [entry for entry in self._results if isinstance(entry, ScanDiagnosis)]
         self._locate_named_findings()
         self._keep_plain_findings()
+        self._try_other_values()
         self.report.runners = len(self._gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
         if self.report.diagnoses and self._walker.scopes.objects:
@@ -268,7 +236,7 @@ class Scan:
     def _locate_named_findings(self) -> None:
         if not self._named_charts:
             return
-        from lab.scan.sources import locate_in_chart
+        from lab.scan.templates import locate_in_chart
 
         for index, diagnosis in enumerate(self.report.diagnoses):
             if named := self._named_charts.get(diagnosis.file):
@@ -284,22 +252,72 @@ class Scan:
         if rendering is None:
             return
         from lab.scan import carryover, sources
+        from lab.scan.templates import locate_in_chart
 
         builds = sources.BuildSources(self._plain, rendering)
         diagnoses = []
         for diagnosis in self.report.diagnoses:
             unit = rendering.find_origin(diagnosis.file)
             if unit and unit.is_chart:
-                diagnosis = sources.locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
+                diagnosis = locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
             elif unit:
                 diagnosis = builds.locate(diagnosis, unit)
             diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self.report.minor))
         self.report.diagnoses = [*diagnoses, *carryover.carry_over(self._plain, diagnoses, rendering)]
 
+    def _try_other_values(self) -> None:
+        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
+        if not self._named_charts and not (self._walker.rendering and self._walker.rendering.list_charts()):
+            return
+        from lab.scan.other_values import try_all
+
+        with ExitStack() as stack:
+            trials = dict(self._prepare_trials(stack))
+            try_all(list(trials))
+            for chart, files in trials.items():
+                self._add_trial_findings(chart, files)
+        templates = {entry.location for chart in trials for entry in chart.templates.by_source.values()}
+        unreached = {location for chart in trials for location in chart.list_unreached()}
+        self._reached = {(location.name, location.member) for location in templates - unreached}
+
+    def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
+        """Yield the trials of each chart without values of the user, and the files that its output is read as."""
+        from lab.manifest.render import list_commands
+        from lab.manifest.templates.accounting import list_excluded
+        from lab.scan.other_values import OtherValues
+
+        for file, named in self._named_charts.items():
+            if not named.has_values:
+                yield named.prepare_trials(stack), [file]
+        rendering = self._walker.rendering
+        if rendering is None:
+            return
+        for unit in rendering.list_charts():
+            templates = self._walker.charts.open(unit.root)
+            excluded = list_excluded(templates, self._walker.exclusions)
+            if not self._walker.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+                sources = templates.by_source.items()
+                excluded |= {name for name, entry in sources if not self._walker.is_listed(entry.location.file)}
+            command = list_commands(unit, self._walker.charts, stack)[-1]
+            yield OtherValues(templates, command, unit.by_source, excluded, self.namespace), unit.outputs
+
+    def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
+        from lab.scan.templates import diagnose_chart
+
+        known = [entry for entry in self.report.diagnoses if entry.file in files and entry.template]
+        findings = chart.list_findings(known, self._walker.exclusions)
+        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
+        kept = [entry for entry in self.report.diagnoses if _is_decided(entry) or entry.location not in replaced]
+        decided = {entry.location for entry in kept if entry.line}
+        added = [adjust_to_cluster(entry, self.report.minor) for entry in findings if entry.location not in decided]
+        self.report.diagnoses = kept + added
+
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""
         if entry.reason is UnevaluatedReason.ADMISSION or self._gitlab.has_evaluated(entry):
             return False
+        if entry.reason is UnevaluatedReason.DISABLED:
+            return (entry.file, entry.title) not in self._reached
         if entry.reason is UnevaluatedReason.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
         if entry.reason is UnevaluatedReason.CHART:
@@ -475,13 +493,8 @@ class Scan:
             if inside:
                 self._add(replace(hit, namespace=namespace, inside=inside))
             else:
-                self._add_block(replace(hit, namespace=namespace))
-
-    def _add_block(self, diagnosis: ScanDiagnosis) -> None:
-        if diagnosis.location not in self._blocks:
-            self._blocks.add(diagnosis.location)
-            note = f"{diagnosis.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
-            self._add(replace(diagnosis, note=note))
+                note = f"{hit.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
+                self._add(replace(hit, namespace=namespace, note=note))
 
     def _add(self, diagnosis: ScanDiagnosis) -> None:
         cured = self.report.cured and diagnosis.file == "cluster"
@@ -509,6 +522,12 @@ def _select_affected(variants: Sequence[Workload]) -> Workload:
             if diagnosis and diagnosis.affected:
                 return variant
     return variants[-1]
+
+
+def _is_decided(diagnosis: ScanDiagnosis) -> bool:
+    """Return whether a diagnosis is about helm's output, or needs no rendering."""
+    is_possible = diagnosis.affected is None or diagnosis.depends or diagnosis.reason == TEMPLATE
+    return bool(diagnosis.template) or not is_possible
 
 
 def _is_written(workload: Workload) -> bool:

@@ -28,7 +28,8 @@ def define(name, text):
 
 
 def write_chart(worker, helpers="", **files):
-    write({**chart("app", web=HEALTHY, worker=only_if(".Values.worker", worker)), "app/values.yaml": "worker: false"})
+    """The lab does not try another number, so no rendering reaches the worker."""
+    write({**chart("app", web=HEALTHY, worker=only_if(".Values.worker", worker)), "app/values.yaml": "worker: 0"})
     write({"app/templates/_helpers.tpl": helpers, **files})
 
 
@@ -62,14 +63,14 @@ def pack(files):
         "apiVersion: v1\nkind: ConfigMap\ndata:\n  job: |\n    containers: []\n",
     ],
 )
-def test_a_template_that_may_contain_a_pod_is_listed_with_its_switch(calls, worker, line):
+def test_a_template_that_may_contain_a_pod_is_listed(calls, worker, line):
     write_chart(worker)
 
-    assert list_disabled(line) == [("app/templates/worker.yaml", "switched on by worker=true")]
+    assert list_disabled(line) == [("app/templates/worker.yaml", "")]
     assert run(line)[0] == 0
     assert run(f"{line} --strict")[0] == 1
     assert run(f"{line} --strict --exclude worker.yaml")[0] == 0
-    assert "app/templates/worker.yaml (switched on by worker=true)" in run("why . --render")[1]
+    assert "app/templates/worker.yaml" in run("why . --render")[1]
 
 
 @pytest.mark.parametrize(
@@ -77,13 +78,13 @@ def test_a_template_that_may_contain_a_pod_is_listed_with_its_switch(calls, work
     [
         SERVICE,
         SERVICE + '  labels: {{- include "unknown" . | nindent 4 }}\n',
-        '{{ include "service" . }}\n',
+        define("pod", HEALTHY),
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: {{ .Values.kind }}\n",
         '{{/* a\nkind: Pod\n*/}}\n{{ $a := 1 }}\n{{ fail "no" }}\n',
     ],
 )
 def test_a_template_that_cannot_contain_a_pod_passes(calls, worker):
-    write_chart(worker, define("service", SERVICE))
+    write_chart(worker)
 
     assert [run(f"{line} --strict")[0] for line in LINES] == [0, 0]
 
@@ -91,8 +92,9 @@ def test_a_template_that_cannot_contain_a_pod_passes(calls, worker):
 def test_a_disabled_pod_beside_a_rendered_object_is_listed(calls):
     write(chart("app", web=HEALTHY + "---\n" + only_if(".Values.worker", HEALTHY)))
 
-    assert list_disabled("scan . --render") == [("app/templates/web.yaml", "switched on by worker")]
-    write({"app/values.yaml": "worker: true"})
+    write({"app/values.yaml": "worker: 0"})
+    assert list_disabled("scan . --render") == [("app/templates/web.yaml", "")]
+    write({"app/values.yaml": "worker: false"})
     assert list_disabled("scan . --render") == []
 
 
@@ -102,12 +104,10 @@ def test_a_disabled_pod_beside_a_rendered_object_is_listed(calls):
     [
         (HEAD + EMPTY_BLOCK + '  {{- include "a" . | nindent 2 }}\n', define("a", CONTAINERS), ("worker.yaml", 6)),
         (HEAD + EMPTY_BLOCK + "  {{- toYaml .Values.spec | nindent 2 }}\n", "", ("worker.yaml", 6)),
-        (HEALTHY + '  resources: {{- include "a" .Values.r | nindent 4 }}\n', define("a", "{{ toYaml . }}\n"), ("worker.yaml", 10)),
-        (HEALTHY + '  {{- include "a" . | nindent 2 }}\n', define("a", "resources: {}\n"), ("_helpers.tpl", 2)),
-        (HEALTHY + '{{ include "a" . | indent 2 }}\n', define("a", '{{ include "b" . }}\n') + define("b", "resources: {}\n"), ("_helpers.tpl", 5)),
+        ('{{ include "a" . }}\n', define("a", AFFECTED), ("_helpers.tpl", 6)),
     ],
 )  # fmt: skip
-def test_a_block_is_found_through_an_include(calls, worker, helpers, place, line):
+def test_the_lines_of_a_template_that_no_rendering_reaches_are_checked(calls, worker, helpers, place, line):
     write_chart(worker, helpers)
 
     assert list_findings(line) == [(f"app/templates/{place[0]}", place[1], "possible")]
@@ -128,13 +128,13 @@ def test_the_values_of_the_user_decide_what_is_disabled(calls):
 
 @pytest.mark.parametrize("line", LINES)
 def test_the_templates_of_nested_archives_are_accounted_for(calls, line):
-    inner = pack({**chart("db", primary=AFFECTED), "db/values.yaml": "enabled: false"})
+    inner = pack({**chart("db", primary=AFFECTED), "db/values.yaml": "enabled: 0"})
     metadata = "{name: sub, dependencies: [{name: db, alias: store, condition: store.enabled}]}"
     write({**chart("app", web=HEALTHY), "app/charts/.keep": ""})
     Path("app/charts/sub.tgz").write_bytes(pack({"sub/Chart.yaml": metadata, "sub/charts/db.tgz": inner}))
 
     member = "sub/charts/db.tgz/db/templates/primary.yaml"
-    assert list_disabled(line) == [("app/charts/sub.tgz", f"{member}, switched on by sub.store.enabled=true")]
+    assert list_disabled(line) == [("app/charts/sub.tgz", member)]
     assert list_findings(line) == [("app/charts/sub.tgz", None, "possible")]
     assert f"app/charts/sub.tgz ({member}:5)" in run(line)[1]
     assert run(f"{line} --strict --exclude primary.yaml")[0] == 0
@@ -182,14 +182,15 @@ def test_standard_input_is_neither_empty_nor_used_twice(calls, monkeypatch):
 def test_the_templates_of_a_chart_on_a_server_are_accounted_for(tmp_path, monkeypatch):
     for name in ("HELM_CACHE_HOME", "HELM_CONFIG_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    Path("app.tgz").write_bytes(pack(chart("app", web=HEALTHY, worker=only_if(".Values.worker", HEALTHY))))
+    templates = {"worker": only_if(".Values.worker", HEALTHY), "job": only_if("false", HEALTHY)}
+    Path("app.tgz").write_bytes(pack(chart("app", web=HEALTHY, **templates)))
     with HTTPServer(("127.0.0.1", 0), partial(SimpleHTTPRequestHandler, directory=".")) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         address = f"http://127.0.0.1:{server.server_port}/app.tgz"
         disabled = list_disabled(f"scan --helm {address}")
         server.shutdown()
 
-    assert disabled == [(address, "app/templates/worker.yaml, switched on by worker")]
+    assert disabled == [(address, "app/templates/job.yaml")]
 
 
 def block(name):
@@ -210,7 +211,7 @@ def block(name):
 def test_other_output_of_its_file_does_not_hide_a_disabled_pod(template):
     write({**chart("app", web=HEALTHY, worker=template), "app/values.yaml": "{worker: false, queues: [a, b]}"})
 
-    assert list_disabled("scan --helm app") == [("app/templates/worker.yaml", "switched on by worker=true")]
+    assert list_disabled("scan --helm app -f app/values.yaml") == [("app/templates/worker.yaml", "")]
     assert run("scan --helm app")[0] == 1
 
 
@@ -221,10 +222,8 @@ def test_neither_an_ignored_file_nor_a_validation_is_a_template(calls):
     assert list_disabled("scan . --render") == []
 
 
-LOOP = "{{- range .Values.pods }}\n{{- if .on }}\n---\n%s{{- end }}\n{{- end }}\n"
 FROM_FILES = '{{- range .Values.files }}\n---\n{{ tpl ($.Files.Get (printf "pods/%s.yaml" .)) $ }}\n{{- end }}\n'
-FROM_VALUES = "  resources: {{ toJson .Values.r }}\n"
-VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], files: [a], r: {limits: {cpu: 1}}}'
+VALUES = "{files: [a], r: {limits: {cpu: 1}}}"
 
 
 @needs_helm
@@ -232,7 +231,6 @@ VALUES = '{pods: [{"on": true, r: {limits: {cpu: 1}}}, {"on": false, r: {}}], fi
     ("template", "place"),
     [
         (HEALTHY + "{{- if .Values.more }}\n  resources: {}\n{{- end }}\n", ("app/templates/web.yaml", 10)),
-        (LOOP % (HEALTHY + "  resources: {{ toJson .r }}\n"), ("app/templates/web.yaml", 12)),
         (
             HEALTHY + "{{- if .Values.r }}{{ else if .Values.files }}\n  resources: {}\n{{- end }}\n",
             ("app/templates/web.yaml", 10),
@@ -255,13 +253,3 @@ def test_a_block_that_the_default_values_render_is_no_further_finding(condition)
     write(chart("app", web=only_if(condition, AFFECTED)) | {"app/values.yaml": VALUES})
 
     assert [answer for *_, answer in list_findings("scan --helm app")] == ["yes"]
-
-
-@needs_helm
-@pytest.mark.parametrize(
-    "template", [only_if(".Values.files", HEALTHY + FROM_VALUES), HEALTHY + only_if(".Values.files", FROM_VALUES)]
-)
-def test_a_block_that_the_default_values_fill_is_evaluated(template):
-    write(chart("app", web=template) | {"app/values.yaml": VALUES})
-
-    assert run("scan --helm app --strict")[0] == 0

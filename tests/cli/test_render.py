@@ -34,11 +34,14 @@ if (chart / "fails").exists():
 minor = int(re.search(r"--kube-version=1.(\\d+)", " ".join(sys.argv))[1])
 values = (chart / "values.yaml").read_text() if (chart / "values.yaml").exists() else ""
 values += "".join(Path(flag[9:]).read_text() for flag in sys.argv if flag.startswith("--values="))
+values += "".join(flag[6:].replace("=", ": ") + "\\n" for flag in sys.argv if flag.startswith("--set="))
 def decide(match):
     version = re.search(r">=1.(\\d+)", match[1])
     return match[2] if (minor >= int(version[1]) if version else f"{match[1][8:]}: true" in values) else ""
 for template in sorted(chart.glob("**/templates/[!_]*")):
     text = re.sub(r"(?s){{- if (.*?) }}\\n(.*?){{- end }}\\n", decide, template.read_text())
+    if "REFUSED" in text:
+        sys.exit("Error: refused")
     for document in filter(str.strip, text.split("---\\n")):
         print(f"---\\n# Source: name/{template.relative_to(chart)}")
         print(document.replace("{{ .Release.Namespace }}", "default"))

@@ -42,8 +42,8 @@ def list_commands(line):
     ("templates", "note"),
     [
         ({"web": pod(spec=EMPTY_BLOCK)}, "the default values request nothing"),
-        ({"web": HEALTHY, "worker": only_if(".Values.worker", AFFECTED)}, "has no output of its own"),
-        ({"web": pod(spec=only_if(".Values.block", EMPTY_BLOCK))}, "not affected with the default values"),
+        ({"web": HEALTHY, "worker": only_if(".Values.worker", AFFECTED)}, "helm renders it with --set worker=true;"),
+        ({"web": pod(spec=only_if(".Values.block", EMPTY_BLOCK))}, "--set block=true, and any request"),
     ],
     ids=["no requests", "disabled component", "disabled block"],
 )

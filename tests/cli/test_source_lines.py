@@ -143,11 +143,11 @@ def test_the_line_of_another_object_in_the_template_is_not_blamed():
 
 
 @needs_helm
-def test_a_line_in_a_file_with_a_computed_name_is_one_finding():
+def test_a_block_in_an_included_file_is_one_finding_at_the_template():
     loop = '{{- range $path, $_ := .Files.Glob "pods/*" }}\n---\n{{ tpl ($.Files.Get $path) $ }}\n{{- end }}\n'
     write({**chart("app", web=loop), "app/pods/a.yaml": templated("a", "a"), "app/values.yaml": "a: {}"})
 
-    assert list_results() == [("app/pods/a.yaml", 6, "error")]
+    assert list_results() == [("app/templates/web.yaml", None, "error")]
 
 
 @needs_kubectl

@@ -8,9 +8,9 @@ from lab.manifest.templates.actions import join_actions
 from lab.manifest.templates.chart import Chart, Location
 from lab.manifest.templates.coverage import ChartTemplates
 from lab.manifest.templates.switches import Switches
-from lab.scan.templates import diagnose_expanded
+from lab.scan.templates import diagnose_chart
 
-VALUES = {"on": True, "off": False, "mode": "web", "list": []}
+VALUES = b"{up: true, down: false, mode: web, list: [], a: {b.c: false}, r: {limits: {cpu: 1}}}"
 PIECES = [
     *["{{ if .Values.on }}", "{{- else }}", "{{ end -}}", "{{ range $a := .Values.list }}", "{{ if (eq (not", "{{", "}}"],
     *['{{ define "a" -}}', '{{ define "b" }}', '{{ include "a" . | nindent 2 }}', '{{ template "b" }}', "{{/*", "*/}}"],
@@ -26,17 +26,22 @@ def open_chart(**templates):
 @pytest.mark.parametrize(
     ("scopes", "settings"),
     [
-        (["if .Values.off"], ["off=true"]),
-        (["if and .Values.on $.Values.off"], ["off=true"]),
-        (["if not .Values.on"], ["on=false"]),
-        (["else if .Values.on"], ["on=false"]),
-        (['if or (eq .Values.mode "job") .Values.off'], ["mode=job"]),
-        (["if .Values.on", "range $name, $value := .Values.list"], ["list"]),
-        (['if include "a" .', "if .Values.off"], []),
+        (["if and .Values.up $.Values.down"], ("down=true",)),
+        (["if not .Values.up"], ("up=false",)),
+        (["else if .Values.up"], ("up=false",)),
+        (['if or (eq .Values.mode "job") (eq "x" .Values.new)'], ("mode=job", "new=x")),
+        (['if ne .Values.mode "job"', "range $name, $value := .Values.list", "with .Values.new"], ()),
+        (["if .Values.new", "if .Values.new.enabled"], ("new.enabled=true",)),
     ],
 )
-def test_the_switch_is_named_where_it_is_known(scopes, settings):
-    assert Switches(lambda: [VALUES], ()).find(scopes) == settings
+def test_conditions_suggest_values(scopes, settings):
+    assert Switches(Chart(Location("a.tgz", "a"), {"values.yaml": VALUES})).suggest((), scopes) == settings
+
+
+def test_the_switches_of_a_subchart_have_its_name_unless_the_parent_sets_them():
+    members = {"values.yaml": b"db: {down: true}", "charts/db/Chart.yaml": b"name: db", "charts/db/values.yaml": VALUES}
+
+    assert Switches(Chart(Location("a.tgz", "a"), members)).list_all() == (r"db.a.b\.c=true",)
 
 
 @settings(max_examples=300, derandomize=True, deadline=None, database=None)
@@ -47,13 +52,6 @@ def test_any_text_is_read_and_every_block_keeps_its_line(texts):
 
     assert [join_actions(text).count("\n") for text in texts] == [text.count("\n") for text in texts]
     assert len(list(templates.list_disabled({}))) <= 1
-    for diagnosis, *_ in diagnose_expanded(templates.expand(templates.by_source["templates/main"])):
+    for *_, diagnosis in diagnose_chart(templates.chart):
         name, line = diagnosis.member.removeprefix("a/templates/").split(":")
         assert "resources" in files[name].split("\n")[int(line) - 1]
-
-
-def test_includes_that_multiply_stop_and_leave_the_template_unevaluated():
-    include = '{{{{ include "{0}" . }}}}\n{{{{ include "{0}" . }}}}\n'
-    helpers = "".join(f'{{{{ define "{level}" }}}}\n{include.format(level + 1)}{{{{ end }}}}\n' for level in range(40))
-
-    assert len(list(open_chart(main=include.format(0), _helpers=helpers).list_disabled({}))) == 1

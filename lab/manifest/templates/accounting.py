@@ -12,11 +12,11 @@ from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 
 def list_excluded(templates: ChartTemplates, exclusions: Exclusions) -> set[str]:
     """Return the names, as in helm's output, of the templates that ``--exclude`` leaves out."""
-    return {source for source, template in templates.by_source.items() if _is_excluded(template.location, exclusions)}
+    return {source for source, template in templates.by_source.items() if is_excluded(template.location, exclusions)}
 
 
-def _is_excluded(location: Location, exclusions: Exclusions) -> bool:
-    """A pattern matches the files in an archive as if that were a directory."""
+def is_excluded(location: Location, exclusions: Exclusions) -> bool:
+    """Return whether a file is left out. A pattern matches the files in an archive as if that were a directory."""
     if exclusions.exclude(location.file):
         return True
     return bool(location.member) and exclusions.exclude(f"{location.file}/{location.member}")
@@ -26,9 +26,7 @@ def describe(templates: ChartTemplates, disabled: Iterable[Disabled], command: s
     """Yield an entry for each disabled template, and for each part of the chart that cannot be read."""
     for entry in disabled:
         location = entry.template.location
-        advice = f"switched on by {' and '.join(entry.switches)}" if entry.switches else ""
-        title = ", ".join(filter(None, (location.member, advice)))
-        yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=title)
+        yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=location.member)
     for location in templates.list_unreadable():
         error = "the lab cannot read it"
         yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=location.member, error=error)

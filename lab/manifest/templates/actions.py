@@ -1,11 +1,9 @@
-"""Find the actions of a Go template, such as ``{{ if .Values.a }}``, and its named templates."""
+"""Find the actions of a Go template, such as ``{{ if .Values.a }}``."""
 
 from __future__ import annotations
 
 import functools
 import re
-from collections.abc import Iterator
-from typing import NamedTuple
 
 from lab.manifest.read import Problem, SourceText, read
 
@@ -16,30 +14,16 @@ ELSE = "else "
 OPENING = ("with", "if", "range", "define", "block")
 """The keywords of the actions that `end` closes."""
 CACHED_LINES = 4096
-"""Templates repeat most of their lines, and so does each include."""
+"""Templates repeat most of their lines."""
+INDENT = re.compile(r"\bn?indent\s+(\d+)")
 
 _WHOLE_ACTION = re.compile(r"\{\{-?\s*/\*.*?\*/\s*-?\}\}|\{\{.*?\}\}", re.DOTALL)
 _COMMENT = re.compile(r"\{\{-?\s*/\*")
 _KEYWORD = re.compile(r"\w*")
-_TOKEN = re.compile(r'"[^"]*"|[()]|[^\s()]+')
 _SILENT = re.compile(
     r"(?:with|if|range|define|else|end|fail|break|continue)\b|/\*|\$\w*(?:\s*,\s*\$\w*)?\s*:?=|.*\|\s*fail$"
 )
 _PLACEHOLDER = re.compile(r"\{\{.*?\}\}|\{%.*?%\}|<%.*?%>")
-_DEFINITION = re.compile(r'(?:define|block)\s+"([^"]*)"')
-
-Expression = str | list["Expression"]
-
-
-class Definition(NamedTuple):
-    """A named template. ``start`` and ``end`` are the offsets of its body, and ``outer`` those around its actions."""
-
-    name: str
-    start: int
-    end: int
-    outer: tuple[int, int]
-    is_trimmed: bool
-    """Whether the white space before the body is removed, as by ``-}}``."""
 
 
 def join_actions(text: str) -> str:
@@ -83,20 +67,6 @@ def get_keyword(action: str) -> str:
     return match[0] if match else ""
 
 
-def parse_expression(text: str) -> Expression:
-    """Parse words and parentheses into nested lists."""
-    stack: list[list[Expression]] = [[]]
-    for token in _TOKEN.findall(text):
-        if token == "(":
-            stack.append([])
-        elif token == ")" and len(stack) > 1:
-            closed = stack.pop()
-            stack[-1].append(closed)
-        else:
-            stack[-1].append(token)
-    return stack[0]
-
-
 def update_scopes(scopes: list[str], line: str) -> None:
     """Open and close the control structures of a line. The innermost open one comes last."""
     if "{{" not in line:
@@ -115,17 +85,12 @@ def _list_keywords(line: str) -> tuple[tuple[str, str], ...]:
     return tuple((get_keyword(action), action) for action in ACTION.findall(line))
 
 
-def find_definitions(text: str) -> Iterator[Definition]:
-    """Yield the named templates of a text whose actions were joined."""
-    if "define" not in text and "block" not in text:
-        return
-    opened: list[re.Match[str]] = []
-    for match in ACTION.finditer(text):
-        keyword = get_keyword(match[1])
-        if keyword in OPENING:
-            opened.append(match)
-        elif keyword == "end" and opened:
-            opening = opened.pop()
-            if name := _DEFINITION.match(opening[1]):
-                outer = (opening.start(), match.end())
-                yield Definition(name[1], opening.end(), match.start(), outer, opening[0].endswith("-}}"))
+def is_at_margin(before: str, action: str) -> bool:
+    """Return whether an action, with its braces, may print at the left margin after the text ``before`` it."""
+    literal = ACTION.sub("", before)
+    added = INDENT.search(action)
+    if added and int(added[1]) > 0:
+        return False
+    if "nindent" in action:
+        return True
+    return not literal or (literal.isspace() and action.startswith("{{-"))

@@ -61,6 +61,14 @@ class Chart:
         self.unreadable: list[Location] = []
         self._members = members
         self._depth = depth
+        self.is_linked = False
+        """Whether it is a ``file://`` dependency that is not in the directory ``charts`` of its parent."""
+        self._dependents: tuple[str, ...] = ()
+
+    @property
+    def is_packed(self) -> bool:
+        """Whether it is in an archive."""
+        return self._members is not None
 
     @classmethod
     def open(cls, path: str) -> Chart:
@@ -121,7 +129,10 @@ class Chart:
         requirements = parse_mapping(self.read("requirements.yaml") or "")
         declared = list_mappings(self._metadata, "dependencies") + list_mappings(requirements, "dependencies")
         dependencies = []
-        for chart in self._open_subcharts():
+        subcharts = list(self._open_subcharts())
+        present = {str(chart._metadata.get("name")) for chart in subcharts}
+        subcharts += self._open_linked([entry for entry in declared if str(entry.get("name")) not in present])
+        for chart in subcharts:
             name = str(chart._metadata.get("name"))
             entries = [entry for entry in declared if entry.get("name") == name] or [{}]
             for entry in entries:
@@ -199,6 +210,20 @@ class Chart:
                 yield self.unpack(location, self._read_bytes(path), self._depth + 1)
             elif self.read(f"{path}/{CHART_FILE}") is not None:
                 yield Chart(location, self._select_members(path), self._depth + 1)
+
+    def _open_linked(self, declared: list[Object]) -> Iterator[Chart]:
+        if self.is_packed or self._depth >= _MAX_DEPTH:
+            return
+        dependents = (*self._dependents, os.path.realpath(self.location.file))
+        for repository in dict.fromkeys(str(entry.get("repository")) for entry in declared):
+            location = self.location.join(repository.removeprefix("file://"))
+            if not repository.startswith("file://") or not os.path.isfile(location.join(CHART_FILE).file):
+                continue
+            if os.path.realpath(location.file) not in dependents:
+                chart = Chart(location, depth=self._depth + 1)
+                chart.is_linked = True
+                chart._dependents = dependents
+                yield chart
 
     def _list_subcharts(self) -> list[str]:
         names: set[str] = set()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
@@ -12,13 +11,10 @@ from typing import NamedTuple
 from lab.manifest.read import Item, read
 from lab.manifest.templates.chart import Chart, Dependency, Location
 from lab.manifest.templates.documents import Document, split_documents
-from lab.manifest.templates.expansion import Expander, Line
-from lab.manifest.templates.switches import Switches
-from lab.manifest.workloads import Object
 
 _CONTENT = re.compile(r"^(?!---)[ \t]*[^#\s]", re.MULTILINE)
 Outputs = Mapping[str, Sequence[str]]
-"""What helm printed for each template, by its ``source``. There are several texts if versions differ."""
+"""What helm printed for each template, by its ``source``. There are several texts if renderings differ."""
 
 
 class Template(NamedTuple):
@@ -38,13 +34,22 @@ class Template(NamedTuple):
         """Its name in helm's output, without the name of the outermost chart."""
         return "".join(f"charts/{dependency.name}/" for dependency in self.path) + self.name
 
+    @property
+    def text(self) -> str:
+        """Its text, with the actions joined."""
+        return self.chart.templates[self.name]
+
+    @property
+    def is_in_chart(self) -> bool:
+        """Whether it is a file in the directory of the outermost chart."""
+        return not self.location.member and not any(dependency.chart.is_linked for dependency in self.path)
+
 
 class Disabled(NamedTuple):
-    """A template with documents that may contain a pod and were not rendered, and the values that switch one on."""
+    """A template with documents that may contain a pod and were not rendered."""
 
     template: Template
     documents: list[Document]
-    switches: list[str]
 
 
 class ChartTemplates:
@@ -52,7 +57,7 @@ class ChartTemplates:
 
     def __init__(self, chart: Chart) -> None:
         self.chart = chart
-        self._expander = Expander(self.chart)
+        self._documents: dict[Location, list[Document]] = {}
 
     @cached_property
     def by_source(self) -> dict[str, Template]:
@@ -62,26 +67,12 @@ class ChartTemplates:
             templates += [Template(chart, name, path) for name in chart.list_manifests()]
         return {template.source: template for template in templates}
 
-    def find(self, file: str) -> Template | None:
-        """Return the template in a file."""
-        return self._by_file.get(os.path.abspath(file))
-
-    @cached_property
-    def _by_file(self) -> dict[str, Template]:
-        templates = [template for template in self.by_source.values() if not template.location.member]
-        return {os.path.abspath(template.location.file): template for template in templates}
-
-    def expand(self, template: Template) -> list[Line]:
-        """Return the lines of a template and of what it includes."""
-        return self._expander.expand(template.chart, template.name)
-
-    def may_have_resources(self, template: Template) -> bool:
-        """Return whether the expanded template may have the key ``resources``."""
-        return self._expander.may_have_word(template.chart, template.name, "resources")
-
-    def expand_read_files(self, template: Template) -> list[list[Line]]:
-        """Return the lines of each file that the chart of a template may read under a computed name."""
-        return [self._expander.expand(template.chart, name) for name in template.chart.list_read_files()]
+    def split(self, template: Template) -> list[Document]:
+        """Return the documents of a template that have content."""
+        location = template.location
+        if location not in self._documents:
+            self._documents[location] = [entry for entry in split_documents(template.text) if entry.scopes is not None]
+        return self._documents[location]
 
     def list_unreadable(self) -> list[Location]:
         """Return the templates and archives that could not be read."""
@@ -91,17 +82,14 @@ class ChartTemplates:
             locations += chart.unreadable
         return list(dict.fromkeys(locations))
 
-    def list_disabled(self, outputs: Outputs, values: Sequence[Object] = ()) -> Iterator[Disabled]:
-        """Yield the templates whose pods the output may not show. ``values`` override the defaults."""
+    def list_disabled(self, outputs: Outputs) -> Iterator[Disabled]:
+        """Yield the templates whose pods the output may not show."""
         for source, template in self.by_source.items():
-            documents = list(split_documents(self.expand(template)))
-            written = [document for document in documents if document.scopes is not None]
-            switches = Switches(lambda: [self.chart.values, *values], template.path)
-            if missing := _select_missing(written, outputs.get(source, ()), switches):
-                yield Disabled(template, missing, switches.find(missing[0].scopes or ()))
+            if missing := _select_missing(self.split(template), outputs.get(source, ())):
+                yield Disabled(template, missing)
 
 
-def _select_missing(documents: Sequence[Document], texts: Sequence[str], switches: Switches) -> list[Document]:
+def _select_missing(documents: Sequence[Document], texts: Sequence[str]) -> list[Document]:
     """Return the documents that may contain a pod, and for which the output has no object of their kind."""
     doubtful = [document for document in documents if document.may_contain_pod]
     # Helm also prints a template that has only a comment.
@@ -113,21 +101,21 @@ def _select_missing(documents: Sequence[Document], texts: Sequence[str], switche
     literal = {kind for document in documents for kind in document.kinds}
     foreign = [kind for kind in rendered if kind not in literal]
     missing = []
-    for document in sorted(doubtful, key=lambda document: _rank(document, switches)):
+    for document in sorted(doubtful, key=_rank):
         own = document.pod_kinds or [*document.kinds, *foreign]
         kind = next((kind for kind in own if rendered[kind]), None)
         if kind is None:
             missing.append(document)
         else:
             rendered[kind] = 0 if _is_repeated(document) else rendered[kind] - 1
-    return missing
+    # The text does not tell which of several conditional documents of one kind was rendered.
+    kinds = {kind for document in missing for kind in document.kinds}
+    return missing + [entry for entry in doubtful if entry not in missing and entry.scopes and kinds & {*entry.kinds}]
 
 
-def _rank(document: Document, switches: Switches) -> tuple[int, bool, int]:
-    """Put the likeliest source of an object first. A loop comes late, because it may have made all the rest."""
-    scopes = document.scopes or ()
-    certainty = (True, None, False).index(switches.evaluate(scopes))
-    return certainty, _is_repeated(document), len(scopes)
+def _rank(document: Document) -> tuple[bool, bool]:
+    """Put the certain sources of an object first, and then the loops, which may have made all the rest."""
+    return bool(document.scopes), not _is_repeated(document)
 
 
 def _is_repeated(document: Document) -> bool:
@@ -135,7 +123,7 @@ def _is_repeated(document: Document) -> bool:
 
 
 def _count_kinds(texts: Sequence[str]) -> Counter[str]:
-    """Count the objects of each kind, in the version that has most of them."""
+    """Count the objects of each kind, in the rendering that has most of them."""
     counts: Counter[str] = Counter()
     for text in texts:
         counts |= Counter(str(item.value.get("kind")) for item in read(text, "") if isinstance(item, Item))

@@ -1,4 +1,4 @@
-"""Split an expanded template into its YAML documents, and tell which of them cannot contain a pod."""
+"""Split a template into its YAML documents, and tell which of them cannot contain a pod."""
 
 from __future__ import annotations
 
@@ -10,9 +10,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.manifest.fragments import has_sign_of_pods
-from lab.manifest.templates.actions import ACTION, CACHED_LINES, is_silent, join_actions, update_scopes
-from lab.manifest.templates.chart import Location
-from lab.manifest.templates.expansion import Line, is_at_margin
+from lab.manifest.templates.actions import ACTION, CACHED_LINES, is_at_margin, is_silent, join_actions, update_scopes
 
 _TYPE = re.compile(r"[\"']?(kind|apiVersion)[\"']?:\s*(.*?)\s*(?:\s#.*)?$")
 _NAME = re.compile(r"^metadata:(?:\s*\n(?:(?:[ {].*)?\n)*?  name: *(.*)| *\{ *name: *([\w.-]+) *[,}])", re.MULTILINE)
@@ -93,7 +91,7 @@ class Document:
 
     start: int = 0
     """The index of its first line in the template."""
-    lines: list[Line] = field(default_factory=list)
+    lines: list[str] = field(default_factory=list)
     kinds: list[str] = field(default_factory=list)
     api_versions: list[str] = field(default_factory=list)
     scopes: tuple[str, ...] | None = None
@@ -109,7 +107,7 @@ class Document:
 
     def may_render(self, kind: str, name: str) -> bool:
         """Return whether an object may be its output. An action in its kind or name stands for any text."""
-        written = _NAME.search("\n".join(line.text for line in self.lines))
+        written = _NAME.search("\n".join(self.lines))
         has_name = written is None or _may_print(written[1] or written[2] or "", name)
         return has_name and any(_may_print(own, kind) for own in self.kinds)
 
@@ -134,7 +132,7 @@ class Document:
         return not all(map(self._is_kind_without_pods, self.kinds))
 
     def _has_sign_of_pods(self) -> bool:
-        return has_sign_of_pods("\n".join(line.text for line in self.lines))
+        return has_sign_of_pods("\n".join(self.lines))
 
     def _has_group_without_pods(self) -> bool:
         groups = {version.rpartition("/")[0] for version in self.api_versions}
@@ -157,26 +155,25 @@ def may_contain_pod(text: str) -> bool:
     """Return whether a template outside of a chart may contain a pod."""
     if _FOREIGN_INCLUDE.search(text):
         return True
-    lines = [Line(line, Location(""), number) for number, line in enumerate(join_actions(text).split("\n"))]
-    return any(document.may_contain_pod for document in split_documents(lines))
+    return any(document.may_contain_pod for document in split_documents(join_actions(text)))
 
 
-def split_documents(lines: Sequence[Line]) -> Iterator[Document]:
-    """Yield the documents of an expanded template."""
+def split_documents(text: str) -> Iterator[Document]:
+    """Yield the documents of a template whose actions were joined."""
     document = Document()
     scopes: list[str] = []
-    for index, line in enumerate(lines):
-        if document.has_body and line.text.startswith(" ") and "{{" not in line.text:
+    for index, line in enumerate(text.split("\n")):
+        if document.has_body and line.startswith(" ") and "{{" not in line:
             # Such a line, as most are, tells nothing new about its document.
             document.lines.append(line)
             continue
-        content = _read_content(line.text)
-        update_scopes(scopes, line.text)
+        content = _read_content(line)
+        update_scopes(scopes, line)
         if content.literal.startswith("---") or _starts_alternative(document, content.literal):
             yield document
             document = Document(start=index)
         document.lines.append(line)
-        if content.has_output:
+        if content.has_output and not any(scope.startswith("define") for scope in scopes):
             _add_content(document, content, scopes)
     yield document
 

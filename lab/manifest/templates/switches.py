@@ -1,124 +1,103 @@
-"""Find the values that switch on a part of a template.
-
-For example, ``if and .Values.worker.enabled (eq .Values.mode "queue")`` needs ``worker.enabled=true`` and
-``mode=queue``. A value that is already set like that is left out. The search ends at an unknown condition.
-"""
+"""Suggest values to render a chart with. A suggestion may be wrong: only helm's output shows what it does."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Sequence
-from functools import cached_property
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from lab.manifest.templates.actions import ELSE, Expression, get_keyword, parse_expression
-from lab.manifest.templates.chart import Dependency
-from lab.manifest.workloads import Object
+from lab.manifest.templates.actions import ELSE
+from lab.manifest.templates.chart import Chart, Dependency
+from lab.manifest.workloads import Object, get_mapping
 
-_VALUE = re.compile(r"\$?\.Values((?:\.\w+)+)")
-_VARIABLES = re.compile(r"^\$\w*(?:\s*,\s*\$\w*)?\s*:=")
+Settings = tuple[str, ...]
+"""Arguments of helm's ``--set``, such as ``worker.enabled=true``."""
+_Path = tuple[str, ...]
+
+_KEY = re.compile(r"[\w./-]+")
+_VALUE = re.compile(r"(\b(?:not|empty)[ (]+)?[$\w]*\.Values\.([\w.]+)")
+_COMPARISON = re.compile(r'\beq (?=[^"]*"([A-Za-z][\w.-]*)")(?:"[^"]*" )?[^"]*?\.Values\.([\w.]+)')
+_ABSENT = object()
 
 
 class Switches:
-    """The values of a chart as the subchart at the end of ``path`` sees them. Later layers take precedence."""
+    """The default values of a chart and of its subcharts."""
 
-    def __init__(self, read_layers: Callable[[], Sequence[Object]], path: Sequence[Dependency]) -> None:
-        self._read_layers = read_layers
-        self._path = path
-        self._names = tuple(dependency.name for dependency in path)
+    def __init__(self, chart: Chart) -> None:
+        self._values = _collect_values(chart)
 
-    @cached_property
-    def _layers(self) -> list[tuple[tuple[str, ...], Object]]:
-        """Most templates need no values, and a large file of them takes long to parse."""
-        layers: list[tuple[tuple[str, ...], Object]] = [((), layer) for layer in reversed(self._read_layers())]
-        for depth, dependency in enumerate(self._path, 1):
-            layers.append((self._names[:depth], dependency.chart.values))
-        return layers
+    def list_all(self) -> Settings:
+        """Return a setting for each value that is false."""
+        return tuple(_format(path, "true") for path in _find_false(self._values, ()))
 
-    def find(self, scopes: Sequence[str]) -> list[str]:
-        """Return the settings that some conditions and those of the subcharts need, as far as they are known."""
-        settings: list[str] = []
-        for depth, dependency in enumerate(self._path):
-            paths = [(*self._names[:depth], *condition.split(".")) for condition in dependency.conditions]
-            # Helm uses the first condition that exists.
-            existing = [path for path in paths if isinstance(self._look_up(path), bool)]
-            if existing:
-                settings += self._require_truth(existing[0], is_wanted=True)
+    def suggest(self, dependencies: Sequence[Dependency], scopes: Iterable[str], printed: str = "") -> Settings:
+        """Return settings for the values that some conditions name, and that empty those in the text ``printed``."""
+        wanted: dict[_Path, str] = {}
+        prefix: _Path = ()
+        for dependency in dependencies:
+            paths = [_resolve(prefix, condition) for condition in dependency.conditions]
+            wanted |= {path: "true" for path in paths if self._look_up(path) is False}
+            prefix = (*prefix, dependency.name)
         for scope in scopes:
-            needed = self._require_scope(scope)
-            if needed is None:
-                break
-            settings += needed
-        return list(dict.fromkeys(settings))
+            wanted |= self._suggest_for_condition(prefix, scope)
+        for _, name in _VALUE.findall(printed):
+            path = _resolve(prefix, name)
+            if isinstance(value := self._look_up(path), dict):
+                # Helm merges an empty mapping with the default one. Only null removes a key.
+                wanted |= {(*path, str(key)): "null" for key in value}
+        parents = {path[:length] for path in wanted for length in range(len(path))}
+        return tuple(_format(path, value) for path, value in wanted.items() if path not in parents)
 
-    def evaluate(self, scopes: Sequence[str]) -> bool | None:
-        """Return whether the values meet some conditions, or None if that is unknown."""
-        needs = [self._require_scope(scope) for scope in scopes]
-        if any(needs):
-            return False
-        return None if None in needs else True
+    def _suggest_for_condition(self, prefix: _Path, scope: str) -> dict[_Path, str]:
+        wanted = {}
+        is_else = scope.startswith(ELSE)
+        for negation, name in _VALUE.findall(scope):
+            path = _resolve(prefix, name)
+            value = self._look_up(path)
+            if bool(negation) != is_else:
+                if value is True:
+                    wanted[path] = "false"
+            elif value is False or (value is _ABSENT and scope.startswith("if")):
+                wanted[path] = "true"
+        for literal, name in _COMPARISON.findall(scope):
+            path = _resolve(prefix, name)
+            if not is_else and self._look_up(path) != literal:
+                wanted[path] = literal
+        return wanted
 
-    def _require_scope(self, scope: str) -> list[str] | None:
-        condition = scope.removeprefix(ELSE)
-        text = condition.removeprefix(get_keyword(condition)).strip()
-        return self._require(parse_expression(_VARIABLES.sub("", text)), is_wanted=not scope.startswith(ELSE))
-
-    def _require(self, expression: Expression, *, is_wanted: bool) -> list[str] | None:
-        """Return the settings that make an expression true, or false; None if they are unknown."""
-        match expression:
-            case str() if path := self._read_path(expression):
-                return self._require_truth(path, is_wanted=is_wanted)
-            case [only]:
-                return self._require(only, is_wanted=is_wanted)
-            case ["not" | "empty", operand]:
-                return self._require(operand, is_wanted=not is_wanted)
-            case ["and" | "or" as operator, *operands] if operands:
-                options = [self._require(operand, is_wanted=is_wanted) for operand in operands]
-                return _combine(options, needs_all=(operator == "and") == is_wanted)
-            case ["eq", str(name), str(literal)] if is_wanted and (path := self._read_path(name)):
-                return self._require_equal(path, literal)
-        return None
-
-    def _require_truth(self, path: tuple[str, ...], *, is_wanted: bool) -> list[str]:
-        value = self._look_up(path)
-        if bool(value) == is_wanted:
-            return []
-        name = ".".join(path)
-        if isinstance(value, bool):
-            return [f"{name}={str(is_wanted).lower()}"]
-        return [name if is_wanted else f"{name}=null"]
-
-    def _require_equal(self, path: tuple[str, ...], literal: str) -> list[str] | None:
-        if literal in ("true", "false"):
-            return self._require_truth(path, is_wanted=literal == "true")
-        if not literal.startswith('"'):
-            return None
-        wanted = literal.strip('"')
-        return [] if self._look_up(path) == wanted else [f"{'.'.join(path)}={wanted}"]
-
-    def _read_path(self, token: str) -> tuple[str, ...] | None:
-        match = _VALUE.fullmatch(token)
-        if match is None:
-            return None
-        _, *keys = match[1].split(".")
-        return tuple(keys) if keys[0] == "global" else (*self._names, *keys)
-
-    def _look_up(self, path: tuple[str, ...]) -> object:
-        for prefix, layer in self._layers:
-            if path[: len(prefix)] != prefix:
-                continue
-            node: Any = layer
-            for key in path[len(prefix) :]:
-                node = node.get(key) if isinstance(node, dict) else None
-            if node is not None:
-                return node
-        return None
+    def _look_up(self, path: _Path) -> object:
+        node: Any = self._values
+        for key in path:
+            node = node.get(key, _ABSENT) if isinstance(node, dict) else _ABSENT
+        return node
 
 
-def _combine(options: Sequence[list[str] | None], *, needs_all: bool) -> list[str] | None:
-    known = [option for option in options if option is not None]
-    if not needs_all:
-        return min(known, key=len, default=None)
-    if len(known) < len(options):
-        return None
-    return [setting for option in known for setting in option]
+def _collect_values(chart: Chart) -> Object:
+    return _merge({entry.name: _collect_values(entry.chart) for entry in chart.dependencies}, chart.values)
+
+
+def _merge(base: Object, overrides: Object) -> Object:
+    merged = dict(base)
+    for key, value in overrides.items():
+        merged[key] = _merge(get_mapping(base, key), value) if isinstance(value, dict) else value
+    return merged
+
+
+def _find_false(values: Object, path: _Path) -> Iterator[_Path]:
+    for key, value in values.items():
+        if not isinstance(key, str) or not _KEY.fullmatch(key):
+            continue
+        if value is False:
+            yield (*path, key)
+        elif isinstance(value, dict):
+            yield from _find_false(value, (*path, key))
+
+
+def _resolve(prefix: _Path, name: str) -> _Path:
+    keys = tuple(name.split("."))
+    return keys if keys[0] == "global" else (*prefix, *keys)
+
+
+def _format(path: _Path, value: str) -> str:
+    name = ".".join(key.replace(".", r"\.") for key in path)
+    return f"{name}={value}"

@@ -1,0 +1,237 @@
+"""Render charts with other values than their defaults, to find the empty blocks that those values switch on."""
+
+from __future__ import annotations
+
+import shlex
+from collections import deque
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from typing import NamedTuple
+
+from lab.core.model import ParseError, UsageError
+from lab.core.texts import printable
+from lab.manifest import helm, tools
+from lab.manifest.exclusions import Exclusions
+from lab.manifest.fragments import mentions_pods
+from lab.manifest.podspecs import search
+from lab.manifest.read import Item, format_argument, read
+from lab.manifest.templates.accounting import is_excluded
+from lab.manifest.templates.chart import Location
+from lab.manifest.templates.coverage import ChartTemplates, Disabled, Outputs
+from lab.manifest.templates.switches import Settings, Switches
+from lab.manifest.workloads import Workload, get_namespace
+from lab.rules.cgroups import BEST_EFFORT
+from lab.scan.diagnosis import ScanDiagnosis, diagnose
+from lab.scan.effects import BEST_EFFORT_EFFECTS
+from lab.scan.facts import EMPTY_BLOCK
+from lab.scan.templates import REMOVE_BLOCK, diagnose_chart, find_blocks, locate_in_chart
+
+MAX_SEARCHES = 6
+"""The most renderings of a chart that look for a finding."""
+MAX_REDUCTIONS = 24
+"""The most renderings of a chart that look for fewer values with the same finding."""
+
+
+class _Identity(NamedTuple):
+    """A pod spec, as it is recognized in another rendering."""
+
+    source: str
+    kind: str | None
+    name: str | None
+
+
+class _Reading(NamedTuple):
+    """The findings in the output of a template. It is incomplete if something else in it may lead to pods."""
+
+    findings: dict[_Identity, ScanDiagnosis]
+    is_complete: bool
+
+
+class OtherValues:
+    """The trials of one chart. ``command`` renders it with its default values, and has printed ``defaults``."""
+
+    def __init__(
+        self,
+        templates: ChartTemplates,
+        command: Sequence[str],
+        defaults: Outputs,
+        excluded: Collection[str],
+        namespace: str | None,
+    ) -> None:
+        self.templates = templates
+        self._command = command
+        self._defaults = defaults
+        self._namespace = namespace
+        self._sources = {name: entry for name, entry in templates.by_source.items() if name not in excluded}
+        self._switches = Switches(templates.chart)
+        self._printed = {source: list(texts) for source, texts in defaults.items()}
+        self._evaluated = {source: list(texts) for source, texts in defaults.items()}
+        self._readings: dict[tuple[str, str], _Reading] = {}
+        self._found: dict[_Identity, tuple[Settings, ScanDiagnosis]] = {}
+        self._tried: set[Settings] = set()
+        self._halves: list[Settings] = []
+        self._reductions = 0
+
+    def plan(self) -> list[Settings]:
+        """Return what to try next: first all switches, then what the text suggests, and the halves of refused sets."""
+        candidates = [] if self._tried else [self._switches.list_all()]
+        if not any(candidates):
+            candidates = [*self._suggest(), *self._halves]
+        untried = [settings for settings in dict.fromkeys(candidates) if settings and settings not in self._tried]
+        planned = untried[: MAX_SEARCHES - len(self._tried)]
+        self._tried.update(planned)
+        return planned
+
+    def _suggest(self) -> Iterator[Settings]:
+        for template in self._sources.values():
+            for block in find_blocks(template.text):
+                yield self._switches.suggest(template.path, block.scopes, block.value)
+        disabled = self._list_disabled(self._printed)
+        for entry in sorted(disabled, key=lambda entry: "containers" not in entry.template.text):
+            for document in entry.documents:
+                yield self._switches.suggest(entry.template.path, document.scopes or ())
+
+    def format_command(self, settings: Settings) -> list[str]:
+        """Return the command that renders the chart with some settings."""
+        return [*self._command, *(f"--set={setting}" for setting in settings)]
+
+    def record(self, settings: Settings, result: tools.ToolResult) -> None:
+        """Take note of what helm has printed."""
+        if result.error:
+            middle = len(settings) // 2
+            self._halves += [settings[:middle], settings[middle:]]
+            return
+        for source, text in helm.merge_versions({(): result.output}):
+            if source not in self._sources or text in self._defaults.get(source, ()):
+                continue
+            if not any(document.may_contain_pod for document in self.templates.split(self._sources[source])):
+                continue
+            reading = self._read(source, text)
+            self._printed.setdefault(source, []).append(text)
+            if reading.is_complete:
+                self._evaluated.setdefault(source, []).append(text)
+            for identity, finding in reading.findings.items():
+                if identity not in self._found or len(settings) < len(self._found[identity][0]):
+                    self._found[identity] = (settings, finding)
+
+    def _read(self, source: str, text: str) -> _Reading:
+        if (source, text) in self._readings:
+            return self._readings[source, text]
+        findings = {}
+        is_complete = True
+        for item in read(text, ""):
+            workloads = _list_workloads(item) if isinstance(item, Item) else []
+            if not workloads and (not isinstance(item, Item) or mentions_pods(item.value)):
+                is_complete = False
+            for workload in workloads:
+                if self._namespace and get_namespace(workload.item.value) not in (None, self._namespace):
+                    continue
+                if finding := _diagnose(workload):
+                    findings[_Identity(source, finding.kind, finding.name)] = finding
+        self._readings[source, text] = _Reading(findings, is_complete)
+        return self._readings[source, text]
+
+    def _list_disabled(self, outputs: Outputs) -> list[Disabled]:
+        return [entry for entry in self.templates.list_disabled(outputs) if entry.template.source in self._sources]
+
+    def list_unreached(self) -> set[Location]:
+        """Return the templates that may contain a pod that no rendering has shown."""
+        return {entry.template.location for entry in self._list_disabled(self._evaluated)}
+
+    def list_findings(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis]:
+        """Return the possible findings that the diagnoses of the default output do not have."""
+        reported = [entry for entry in known if entry.affected is not False or entry.after_upgrade]
+        seen = {_Identity(entry.template, entry.kind, entry.name) for entry in known if entry.reason == EMPTY_BLOCK}
+        settled = {_Identity(entry.template, entry.kind, entry.name) for entry in reported}
+        findings = []
+        reduced: list[Settings] = []
+        for identity, (settings, finding) in self._found.items():
+            if identity in settled or (identity in seen and not finding.affected):
+                continue
+            reduced.append(self._reduce(identity, settings, reduced[-1:]))
+            findings.append(self._describe(identity, finding, reduced[-1]))
+        return findings + list(self._check_lines([*reported, *findings], exclusions))
+
+    def _reduce(self, identity: _Identity, settings: Settings, earlier: Sequence[Settings]) -> Settings:
+        """Leave out ever smaller groups of settings, for as long as helm prints the same finding."""
+        for candidate in earlier:
+            if len(candidate) < len(settings) and self._reproduces(identity, candidate):
+                settings = candidate
+        text = self._sources[identity.source].text
+        named = tuple(setting for setting in settings if setting.partition("=")[0] in text)
+        groups = deque([tuple(setting for setting in settings if setting not in named), named])
+        while groups:
+            group = groups.popleft()
+            rest = tuple(setting for setting in settings if setting not in group)
+            if group and rest and self._reproduces(identity, rest):
+                settings = rest
+            elif len(group) > 1:
+                middle = len(group) // 2
+                groups += [group[:middle], group[middle:]]
+        return settings
+
+    def _reproduces(self, identity: _Identity, settings: Settings) -> bool:
+        if self._reductions == MAX_REDUCTIONS:
+            return False
+        self._reductions += 1
+        [result] = tools.run_all([self.format_command(settings)], may_blame_helm=False)
+        texts = dict(helm.merge_versions({(): result.output}))
+        finding = self._read(identity.source, texts.get(identity.source, "")).findings.get(identity)
+        return finding is not None and finding.affected == self._found[identity][1].affected
+
+    def _describe(self, identity: _Identity, finding: ScanDiagnosis, settings: Settings) -> ScanDiagnosis:
+        location = self._sources[identity.source].location
+        note = f"helm renders it with --set {shlex.quote(','.join(settings))}"
+        if not finding.affected:
+            note += ", and any request then makes it affected"
+            finding = replace(finding, classes={}, effects=BEST_EFFORT_EFFECTS, fixes=(REMOVE_BLOCK,))
+        finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
+        finding = locate_in_chart(finding, self.templates)
+        if finding.sources:
+            finding = replace(finding, line=finding.sources[0].line, member=finding.sources[0].member)
+        return replace(finding, affected=None, note=self._add_advice(note))
+
+    def _check_lines(self, findings: Sequence[ScanDiagnosis], exclusions: Exclusions) -> Iterator[ScanDiagnosis]:
+        """Yield the blocks that no rendering has reached: those of a template without output, and literal ones."""
+        unreached = self.list_unreached()
+        located = {line for finding in findings for line in finding.sources}
+        untraced = [finding.template for finding in findings if not finding.sources]
+        manifests = {entry.location: name for name, entry in self.templates.by_source.items()}
+        for location, block, diagnosis in diagnose_chart(self.templates.chart):
+            source = manifests.get(location)
+            # Any template may include a file that has no output of its own.
+            may_be_reported = source in untraced if source else bool(untraced)
+            if diagnosis.location in located or may_be_reported or (source and source not in self._sources):
+                continue
+            if (location in unreached or block.is_literal) and not is_excluded(location, exclusions):
+                note = f"{diagnosis.note}, but none of the values that the lab tried render it"
+                yield replace(diagnosis, note=self._add_advice(note))
+
+    def _add_advice(self, note: str) -> str:
+        chart = shlex.quote(format_argument(self.templates.chart.location.file))
+        return printable(f"{note}; for a definite answer: lab scan --helm {chart} -f VALUES.yaml")
+
+
+def try_all(charts: Sequence[OtherValues]) -> None:
+    """Render charts in rounds, until none has values left to try."""
+    while trials := [(chart, settings) for chart in charts for settings in chart.plan()]:
+        results = tools.run_all([chart.format_command(settings) for chart, settings in trials], may_blame_helm=False)
+        for (chart, settings), result in zip(trials, results, strict=True):
+            chart.record(settings, result)
+        charts = list(dict.fromkeys(chart for chart, _ in trials))
+
+
+def _list_workloads(item: Item) -> list[Workload]:
+    with suppress(UsageError):
+        return [match for match in search(item) if isinstance(match, Workload)]
+    return []
+
+
+def _diagnose(workload: Workload) -> ScanDiagnosis | None:
+    """Return a diagnosis if the pod is affected, or would be with a request. The API server rejects an invalid one."""
+    with suppress(ParseError):
+        diagnosis = diagnose(workload)
+        if diagnosis and (diagnosis.affected or (diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT)):
+            return diagnosis
+    return None

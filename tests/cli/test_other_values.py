@@ -1,0 +1,146 @@
+"""Only helm's output decides whether other values than the defaults give a chart an empty block."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from lab.scan.other_values import MAX_REDUCTIONS, MAX_SEARCHES
+from tests.cli.test_accounting import run, run_json, write
+from tests.cli.test_disabled_templates import LINES, define, list_disabled
+from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm  # noqa: F401
+from tests.cli.test_render_findings import HEALTHY, only_if
+
+# ruff: noqa: F811
+VALUES = """\
+extra: false
+other: {first: false, second: false}
+mode: web
+zero: 0
+empty: {}
+hollow: {limits: {}}
+spec: {resources: {}}
+full: {limits: {cpu: 1}}
+"""
+HELPERS = define("block", "resources: {{ toJson . }}\n") + define("value", "{{ toJson .Values.empty }}\n")
+
+
+def write_chart(**templates):
+    write({**chart("app", **templates), "app/values.yaml": VALUES, "app/templates/_helpers.tpl": HELPERS})
+
+
+def list_settings(line):
+    findings = [entry for entry in run_json(line)["findings"] if entry["affected"] != "no"]
+    assert {entry["affected"] for entry in findings} <= {"possible"}
+    return [re.search(r"--set ([^; ]+)", entry["note"])[1] for entry in findings]
+
+
+@needs_helm
+@pytest.mark.parametrize("line", LINES)
+@pytest.mark.parametrize(
+    ("condition", "block", "settings"),
+    [
+        (".Values.extra", "  resources: {{ toJson .Values.hollow }}\n", "extra=true"),
+        (".Values.extra", "  resources: {limits: {cpu: {{ .Values.zero }} }}\n", "extra=true"),
+        (".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n", "extra=true"),
+        (".Values.extra", '  {{- include "block" .Values.empty | nindent 2 }}\n', "extra=true"),
+        ("and .Values.extra .Values.other.second", "  resources: {}\n", "extra=true,other.second=true"),
+        ('eq .Values.mode "job"', "  resources: {}\n", "mode=job"),
+        (".Values.undeclared", "  resources: {}\n", "undeclared=true"),
+        ("true", "  resources: {{ toJson .Values.full }}\n", "full.limits=null"),
+    ],
+)
+def test_a_finding_has_the_few_values_that_produce_it(line, condition, block, settings):
+    write_chart(web=HEALTHY + only_if(condition, block))
+    write({"own.yaml": "a: 1"})
+
+    assert list_settings(line) == [settings]
+    assert run("scan --helm app -f own.yaml --strict")[0] == 0
+
+
+@needs_helm
+@pytest.mark.parametrize("line", LINES)
+@pytest.mark.parametrize(
+    "block",
+    [
+        only_if(".Values.empty", '  {{- include "block" .Values.empty | nindent 2 }}\n'),
+        only_if(".Values.empty", '  resources: {{ include "value" . }}\n'),
+        only_if(".Values.empty.limits", "  resources: {{ toJson .Values.empty }}\n"),
+        only_if('include "value" . | fromJson', "  resources: {{ toJson .Values.empty }}\n"),
+    ],
+)
+def test_a_block_that_helm_never_prints_empty_passes(line, block):
+    write_chart(web=only_if(".Values.extra", HEALTHY + block), db=HEALTHY)
+
+    assert run(f"{line} --strict")[0] == 0
+
+
+@needs_helm
+def test_a_switch_that_helm_refuses_does_not_hide_the_others():
+    refusal = only_if(".Values.other.second", '{{ fail "no" }}\n')
+    write_chart(web=HEALTHY + only_if(".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n"), check=refusal)
+
+    assert list_settings("scan . --render") == ["extra=true"]
+
+
+@needs_helm
+def test_a_custom_resource_behind_a_switch_stays_listed_and_is_no_finding():
+    spec = "spec:\n  replicas: 1\n  resources: {{ toJson .Values.empty }}\n  containers: []\n"
+    write_chart(web=HEALTHY, db=only_if(".Values.extra", f"apiVersion: a.test/v1\nkind: Database\n{spec}"))
+
+    assert list_disabled("scan . --render") == [("app/templates/db.yaml", "")]
+    assert [run(line)[0] for line in ("scan .", *LINES)] == [0, 0, 0]
+
+
+def test_the_values_of_the_user_decide_the_exit_code(calls):
+    write_chart(web=HEALTHY, worker=only_if(".Values.extra", AFFECTED))
+    write({"own.yaml": "a: 1"})
+
+    assert run("scan --helm app -f own.yaml")[0] == 0
+    assert list_disabled("scan --helm app -f own.yaml") == [("app/templates/worker.yaml", "")]
+    assert "--set" not in calls.read_text()
+
+
+def test_only_scan_tries_other_values(calls):
+    write_chart(web=HEALTHY, worker=only_if(".Values.extra", AFFECTED))
+
+    assert len(run_json("why . --render")["pods"]) == 1
+    assert "--set" not in calls.read_text()
+    assert list_settings("scan . --render") == ["extra=true"]
+
+
+@pytest.mark.parametrize(("worker", "budget"), [("REFUSED\n", MAX_SEARCHES), (AFFECTED, MAX_SEARCHES + MAX_REDUCTIONS)])
+def test_the_renderings_of_a_chart_are_limited(calls, worker, budget):
+    names = [f"switch{number}x" for number in range(16)]
+    workers = {name: only_if(f".Values.{name}", worker) for name in names}
+    write(chart("app", web=HEALTHY, **workers) | {"app/values.yaml": "".join(f"{name}: false\n" for name in names)})
+
+    assert run("scan . --render --strict")[0] == 1
+    assert MAX_SEARCHES <= calls.read_text().count("\n") - 1 <= budget
+
+
+def depend(name, *others):
+    entries = ", ".join(f"{{name: {other}, version: 1.0.0, repository: 'file://../{other}'}}" for other in others)
+    return {f"{name}/Chart.yaml": f"apiVersion: v2\nname: {name}\nversion: 1.0.0\ndependencies: [{entries}]\n"}
+
+
+@needs_helm
+@pytest.mark.parametrize("line", ["scan app --render", "scan --helm app"])
+def test_local_dependencies_are_resolved_outside_of_the_chart(line):
+    write(chart("app", web='{{ include "pod" . }}') | depend("app", "db"))
+    write(chart("db", db=only_if(".Values.extra", AFFECTED)) | depend("db", "common") | {"db/values.yaml": VALUES})
+    write(chart("common", _pod=define("pod", AFFECTED)))
+    before = sorted(Path().rglob("*"))
+
+    rendered, switched = run_json(line)["findings"]
+    assert rendered["affected"] == "yes"
+    assert (switched["file"], switched["line"]) == ("db/templates/db.yaml", 6)
+    assert "--set db.extra=true;" in switched["note"]
+    assert sorted(Path().rglob("*")) == before
+
+
+@needs_helm
+def test_charts_that_depend_on_each_other_are_read_once():
+    write(chart("a", web=AFFECTED) | chart("b", web=HEALTHY) | depend("a", "b") | depend("b", "a"))
+
+    assert list_findings("scan a --render") == [("a/templates/web.yaml", None, "yes")]
