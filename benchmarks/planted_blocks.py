@@ -99,7 +99,7 @@ def list_plants(folder: Path):
     """Yield the kind and the file of each plant, and a function that puts it into a copy of the folder."""
     report = run_lab(folder, "why")[1]
     pods = report["pods"]
-    unevaluated = {entry["file"] for entry in report["not_evaluated"]}
+    unevaluated = {entry["file"] for entry in report["unexplained"]}
     rendered = sorted({pod["location"]["file"] for pod in pods})
     templates = []
     for names in (rendered, sorted(unevaluated)):

@@ -78,7 +78,6 @@ def test_a_template_that_may_contain_a_pod_is_listed(calls, worker, line):
     [
         SERVICE,
         SERVICE + '  labels: {{- include "unknown" . | nindent 4 }}\n',
-        define("pod", HEALTHY),
         "apiVersion: rbac.authorization.k8s.io/v1\nkind: {{ .Values.kind }}\n",
         '{{/* a\nkind: Pod\n*/}}\n{{ $a := 1 }}\n{{ fail "no" }}\n',
     ],

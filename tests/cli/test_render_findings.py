@@ -90,7 +90,7 @@ def test_a_manifest_in_a_generated_secret_stays_a_finding():
 
 
 def test_a_named_template_without_output_is_not_cleared_by_the_others(calls):
-    write(chart("app", web=HEALTHY, worker=only_if(".Values.worker", HEALTHY)))
+    write(chart("app", web=HEALTHY, worker=only_if("false", HEALTHY)))
 
     assert run("scan app/templates/worker.yaml --render --strict")[0] == 1
 

@@ -139,7 +139,7 @@ def test_the_line_of_another_object_in_the_template_is_not_blamed():
     write(chart("app", web=templated("{{ .Release.Name }}-a", "a") + "---\n" + templated("b", "b")))
     write({"app/values.yaml": "{a: {}, b: {limits: {cpu: 1}}}"})
 
-    assert list_results("scan --helm app") == [("app/templates/web.yaml", 6, "error")]
+    assert list_results("scan --helm app -f app/values.yaml") == [("app/templates/web.yaml", 6, "error")]
 
 
 @needs_helm

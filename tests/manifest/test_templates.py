@@ -29,7 +29,7 @@ def open_chart(**templates):
         (["if and .Values.up $.Values.down"], ("down=true",)),
         (["if not .Values.up"], ("up=false",)),
         (["else if .Values.up"], ("up=false",)),
-        (['if or (eq .Values.mode "job") (eq "x" .Values.new)'], ("mode=job", "new=x")),
+        (['if or (eq .Values.mode "job") (eq "x" .Values.new)'], ("new=x", "mode=job")),
         (['if ne .Values.mode "job"', "range $name, $value := .Values.list", "with .Values.new"], ()),
         (["if .Values.new", "if .Values.new.enabled"], ("new.enabled=true",)),
     ],
@@ -55,3 +55,7 @@ def test_any_text_is_read_and_every_block_keeps_its_line(texts):
     for *_, diagnosis in diagnose_chart(templates.chart):
         name, line = diagnosis.member.removeprefix("a/templates/").split(":")
         assert "resources" in files[name].split("\n")[int(line) - 1]
+
+
+def test_a_named_template_is_no_output_of_its_file():
+    assert list(open_chart(main='{{ define "a" }}\nkind: Pod\n{{ end }}\n').list_disabled({})) == []
