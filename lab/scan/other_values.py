@@ -70,14 +70,14 @@ class OtherValues:
         self._readings: dict[tuple[str, str], _Reading] = {}
         self._found: dict[_Identity, tuple[Settings, ScanDiagnosis]] = {}
         self._tried: set[Settings] = set()
-        self._halves: list[Settings] = []
+        self._retries: list[Settings] = []
         self._reductions = 0
 
     def plan(self) -> list[Settings]:
-        """Return what to try next: first all switches, then what the text suggests, and the halves of refused sets."""
+        """Return what to try next: first all switches, then what the text suggests, and parts of refused sets."""
         candidates = [] if self._tried else [self._switches.list_all()]
         if not any(candidates):
-            candidates = [*self._suggest(), *self._halves]
+            candidates = [*self._suggest(), *self._retries]
         untried = [settings for settings in dict.fromkeys(candidates) if settings and settings not in self._tried]
         planned = untried[: MAX_SEARCHES - len(self._tried)]
         self._tried.update(planned)
@@ -99,8 +99,7 @@ class OtherValues:
     def record(self, settings: Settings, result: tools.ToolResult) -> None:
         """Take note of what helm has printed."""
         if result.error:
-            middle = len(settings) // 2
-            self._halves += [settings[:middle], settings[middle:]]
+            self._retries += _list_retries(settings, result.error)
             return
         for source, text in helm.merge_versions({(): result.output}):
             if source not in self._sources or text in self._defaults.get(source, ()):
@@ -220,6 +219,16 @@ def try_all(charts: Sequence[OtherValues]) -> None:
         for (chart, settings), result in zip(trials, results, strict=True):
             chart.record(settings, result)
         charts = list(dict.fromkeys(chart for chart, _ in trials))
+
+
+def _list_retries(settings: Settings, error: str) -> list[Settings]:
+    """Return refused settings without those that the error names by their last two keys, or else their halves."""
+    names = [".".join(setting.partition("=")[0].split(".")[-2:]) for setting in settings]
+    rest = tuple(setting for setting, name in zip(settings, names, strict=True) if name not in error)
+    if 0 < len(rest) < len(settings):
+        return [rest]
+    middle = len(settings) // 2
+    return [settings[:middle], settings[middle:]]
 
 
 def _list_workloads(item: Item) -> list[Workload]:

@@ -76,8 +76,9 @@ def test_a_block_that_helm_never_prints_empty_passes(line, block):
 
 
 @needs_helm
-def test_a_switch_that_helm_refuses_does_not_hide_the_others():
-    refusal = only_if(".Values.other.second", '{{ fail "no" }}\n')
+@pytest.mark.parametrize("error", ["no", "other.second needs a password"])
+def test_a_switch_that_helm_refuses_does_not_hide_the_others(error):
+    refusal = only_if(".Values.other.second", f'{{{{ fail "{error}" }}}}\n')
     write_chart(web=HEALTHY + only_if(".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n"), check=refusal)
 
     assert list_settings("scan . --render") == ["extra=true"]
