@@ -16,7 +16,6 @@ VALUES = """\
 extra: false
 other: {first: false, second: false}
 mode: web
-zero: 0
 empty: {}
 hollow: {limits: {}}
 spec: {resources: {}}
@@ -41,7 +40,7 @@ def list_settings(line):
     ("condition", "block", "settings"),
     [
         (".Values.extra", "  resources: {{ toJson .Values.hollow }}\n", "extra=true"),
-        (".Values.extra", "  resources: {requests: {cpu: {{ .Values.zero }} }}\n", "extra=true"),
+        (".Values.extra", '  resources: {{ include "value" . }}\n', "extra=true"),
         (".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n", "extra=true"),
         (".Values.extra", '  {{- include "block" .Values.empty | nindent 2 }}\n', "extra=true"),
         ("and .Values.extra .Values.other.second", "  resources: {}\n", "extra=true,other.second=true"),
