@@ -39,8 +39,14 @@ AREAS = {
         {f"lab.results.{name}": ["*"] for name in ("choice", "reference", "importing")},
         ["tests/results/test_choice.py", "tests/results/test_identity.py"],
     ),
-    "outcome": ({"lab.stages.watch.outcome": ["*"]}, ["tests/stages/watch", "tests/tryout/test_outcomes.py"]),
-    "starvation": ({"lab.observe.starvation": ["*"]}, ["tests/observe"]),
+    "outcome": (
+        {"lab.stages.watch.outcome": ["*"]},
+        ["tests/stages/watch/test_outcome.py", "tests/tryout/test_outcomes.py"],
+    ),
+    "starvation": (
+        {"lab.observe.starvation": ["*"]},
+        ["tests/observe/test_starvation.py", "tests/observe/test_stolen_machine.py"],
+    ),
     "cpu-stage": ({f"lab.stages.cpu.{name}": ["*"] for name in ("stage", "observation")}, ["tests/stages/cpu"]),
     "cpu-windows": (
         {
