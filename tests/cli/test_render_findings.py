@@ -244,7 +244,7 @@ def test_an_old_helm_is_named(calls, monkeypatch, version, is_named):
     monkeypatch.setenv("FAKE_VERSION", version)
     write({**chart("app", web=HEALTHY), "app/fails": ""})
 
-    for line in ("scan . --render", "scan --helm app"):
+    for line in ("scan . --render --details", "scan --helm app"):
         assert ("needs helm 3.16 or later, and yours is v3.15.1" in " ".join(run(line)[1].split())) == is_named
 
 
