@@ -28,6 +28,7 @@ class UnevaluatedReason(Enum):
     KUSTOMIZE = "kustomization", "Kustomize patches, charts and resources outside the input must be built"
     COMPONENT = "unused component", "No kustomization in the input includes these components"
     DISABLED = "disabled template", "These templates may contain a pod that the values switch off"
+    BLOCK = "unrendered block", "These have a pod-level `resources` that none of the tried values render"
     RELEASE = "Helm release", "Helm releases must be rendered"
     CUSTOM = "custom resource", "A controller creates or changes the pods"
     REPOSITORY = "remote source", "Argo CD or Flux deploys these from a repository that is not known to be the input"
@@ -50,6 +51,7 @@ _REMEDIES = {
     UnevaluatedReason.KUSTOMIZE: "see --details for the cause",
     UnevaluatedReason.COMPONENT: "include each in a kustomization",
     UnevaluatedReason.DISABLED: "render with values that switch each on",
+    UnevaluatedReason.BLOCK: "scan with --helm CHART -f FILE",
     UnevaluatedReason.REPOSITORY: "pass that repository, or use --live",
     UnevaluatedReason.OVERRIDES: "render with the same settings, or use --live",
     UnevaluatedReason.UNRENDERED: "render each, or use --live",

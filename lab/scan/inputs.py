@@ -313,6 +313,8 @@ class Scan:
         decided = {entry.location for entry in kept if entry.line}
         added = [adjust_to_cluster(entry, self.report.minor) for entry in findings if entry.location not in decided]
         self.report.diagnoses = kept + added
+        for entry in chart.list_unshown(self.report.diagnoses, self._walker.exclusions):
+            self._walker.ledger.add(entry)
 
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""

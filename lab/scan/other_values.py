@@ -20,12 +20,20 @@ from lab.manifest.templates.accounting import is_excluded
 from lab.manifest.templates.chart import Location
 from lab.manifest.templates.coverage import ChartTemplates, Disabled, Outputs
 from lab.manifest.templates.switches import Settings, Switches
+from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import Workload, get_namespace
 from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.diagnosis import ScanDiagnosis, diagnose
 from lab.scan.effects import BEST_EFFORT_EFFECTS
 from lab.scan.facts import EMPTY_BLOCK
-from lab.scan.templates import REMOVE_BLOCK, diagnose_chart, find_blocks, locate_in_chart
+from lab.scan.templates import (
+    REMOVE_BLOCK,
+    diagnose_chart,
+    find_blocks,
+    find_includes,
+    list_block_helpers,
+    locate_in_chart,
+)
 
 MAX_SEARCHES = 6
 """The most renderings of a chart that look for a finding."""
@@ -46,6 +54,8 @@ class _Reading(NamedTuple):
 
     findings: dict[_Identity, ScanDiagnosis]
     is_complete: bool
+    has_block: bool
+    """Whether a pod in it has pod-level ``resources``, empty or not."""
 
 
 class OtherValues:
@@ -87,6 +97,10 @@ class OtherValues:
         for template in self._sources.values():
             for block in find_blocks(template.text):
                 yield self._switches.suggest(template.path, block.scopes, block.value)
+        helpers = list_block_helpers(self.templates.chart)
+        for template in self._sources.values():
+            for scopes in find_includes(template.text, helpers):
+                yield self._switches.suggest(template.path, scopes)
         disabled = self._list_disabled(self._printed)
         for entry in sorted(disabled, key=lambda entry: "containers" not in entry.template.text):
             for document in entry.documents:
@@ -119,16 +133,18 @@ class OtherValues:
             return self._readings[source, text]
         findings = {}
         is_complete = True
+        has_block = False
         for item in read(text, ""):
             workloads = _list_workloads(item) if isinstance(item, Item) else []
             if not workloads and (not isinstance(item, Item) or mentions_pods(item.value)):
                 is_complete = False
             for workload in workloads:
+                has_block = has_block or "resources" in workload.spec
                 if self._namespace and get_namespace(workload.item.value) not in (None, self._namespace):
                     continue
                 if finding := _diagnose(workload):
                     findings[_Identity(source, finding.kind, finding.name)] = finding
-        self._readings[source, text] = _Reading(findings, is_complete)
+        self._readings[source, text] = _Reading(findings, is_complete, has_block)
         return self._readings[source, text]
 
     def _list_disabled(self, outputs: Outputs) -> list[Disabled]:
@@ -137,6 +153,22 @@ class OtherValues:
     def list_unreached(self) -> set[Location]:
         """Return the templates that may contain a pod that no rendering has shown."""
         return {entry.template.location for entry in self._list_disabled(self._evaluated)}
+
+    def list_unshown(self, reported: Collection[ScanDiagnosis], exclusions: Exclusions) -> Iterator[Unevaluated]:
+        """Yield the files with a block that may be empty, if no rendering has shown such a key at all."""
+        manifests = {entry.location: name for name, entry in self.templates.by_source.items()}
+        located = {line for finding in reported for line in (finding.location, *finding.sources)}
+        unreached = self.list_unreached()
+        for location, _, diagnosis in diagnose_chart(self.templates.chart):
+            if diagnosis.location in located or location in unreached or is_excluded(location, exclusions):
+                continue
+            # Any template may include a file that has no output of its own.
+            sources = [manifests[location]] if location in manifests else list(self._sources)
+            if self._sources.keys() >= set(sources) and not any(map(self._has_shown_block, sources)):
+                yield Unevaluated(UnevaluatedReason.BLOCK, self._format_scan(), location.name, title=location.member)
+
+    def _has_shown_block(self, source: str) -> bool:
+        return any(self._read(source, text).has_block for text in self._printed.get(source, ()))
 
     def list_findings(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis]:
         """Return the possible findings that the diagnoses of the default output do not have."""
@@ -208,8 +240,11 @@ class OtherValues:
                 yield replace(diagnosis, note=self._add_advice(note))
 
     def _add_advice(self, note: str) -> str:
+        return printable(f"{note}; for a definite answer: {self._format_scan()}")
+
+    def _format_scan(self) -> str:
         chart = shlex.quote(format_argument(self.templates.chart.location.file))
-        return printable(f"{note}; for a definite answer: lab scan --helm {chart} -f VALUES.yaml")
+        return f"lab scan --helm {chart} -f VALUES.yaml"
 
 
 def try_all(charts: Sequence[OtherValues]) -> None:

@@ -6,7 +6,7 @@ This evaluates no condition and follows no include, so no match proves nothing.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -31,6 +31,7 @@ _NO_QUANTITY = re.compile(r"(?:[{},]|[\"']?(?:requests|limits)[\"']?:(?:null|~)?
 """Matches text after its white space is removed."""
 _VALUE = re.compile(r"(?<![\w\"])(?:\$\w*(?=\.Values))?(\$\w[\w.]*|\.[\w.]*)")
 _INCLUDE = re.compile(r"\b(?:include|template) ")
+_DEFINED_BLOCK = re.compile(r'define "([^"]+)"[^}]*\}\}(?:\s|\{\{[^}]*\}\})*resources:')
 REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
@@ -100,6 +101,26 @@ def find_blocks(text: str) -> Iterator[Block]:
             yield block
 
 
+def list_block_helpers(chart: Chart) -> set[str]:
+    """Return the names of the named templates whose text starts with the key ``resources``."""
+    names = set()
+    for part, _ in chart.walk():
+        for text in part.templates.values():
+            names.update(_DEFINED_BLOCK.findall(text))
+    return names
+
+
+def find_includes(text: str, names: Collection[str]) -> Iterator[tuple[str, ...]]:
+    """Yield the conditions around each line that names one of these templates."""
+    if not any(f'"{name}"' in text for name in names):
+        return
+    scopes: list[str] = []
+    for line in text.split("\n"):
+        if any(f'"{name}"' in line for name in names):
+            yield tuple(scopes)
+        update_scopes(scopes, line)
+
+
 def _may_be_empty(block: Block) -> bool:
     literal = "".join(ACTION.sub("", block.value).split())
     if not _NO_QUANTITY.fullmatch(literal):
@@ -112,7 +133,9 @@ def _may_be_empty(block: Block) -> bool:
     named = {value for condition in conditions for value in _find_values(condition)}
     if any(get_keyword(condition) == "with" for condition in conditions):
         named.add(".")
-    printing = [action for action in _list_printing([block.value]) if not _INCLUDE.search(action)]
+    printing = [
+        action for action in _list_printing([block.value]) if ".Values." in action or not _INCLUDE.search(action)
+    ]
     return not all(_is_named(action, named) for action in printing)
 
 

@@ -44,6 +44,11 @@ def list_settings(line):
         (".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n", "extra=true"),
         (".Values.extra", '  {{- include "block" .Values.empty | nindent 2 }}\n', "extra=true"),
         ("and .Values.extra .Values.other.second", "  resources: {}\n", "extra=true,other.second=true"),
+        (
+            "and .Values.extra (not .Values.other.first)",
+            '  {{- include "block" .Values.empty | nindent 2 }}\n',
+            "extra=true",
+        ),
         ('eq .Values.mode "job"', "  resources: {}\n", "mode=job"),
         (".Values.undeclared", "  resources: {}\n", "undeclared=true"),
         ("true", "  resources: {{ toJson .Values.full }}\n", "full.limits=null"),
@@ -65,7 +70,6 @@ def test_a_finding_has_the_few_values_that_produce_it(line, condition, block, se
         only_if(".Values.empty", '  {{- include "block" .Values.empty | nindent 2 }}\n'),
         only_if(".Values.empty", '  resources: {{ include "value" . }}\n'),
         only_if(".Values.empty.limits", "  resources: {{ toJson .Values.empty }}\n"),
-        only_if('include "value" . | fromJson', "  resources: {{ toJson .Values.empty }}\n"),
     ],
 )
 def test_a_block_that_helm_never_prints_empty_passes(line, block):
@@ -144,3 +148,19 @@ def test_charts_that_depend_on_each_other_are_read_once():
     write(chart("a", web=AFFECTED) | chart("b", web=HEALTHY) | depend("a", "b") | depend("b", "a"))
 
     assert list_findings("scan a --render") == [("a/templates/web.yaml", None, "yes")]
+
+
+@needs_helm
+@pytest.mark.parametrize("line", LINES)
+def test_a_block_that_no_tried_value_renders_is_not_evaluated(line):
+    write_chart(web=HEALTHY + only_if("gt (len .Values.mode) 9", "  resources: {{ toJson .Values.empty }}\n"))
+
+    assert run(line)[0] == 0
+    code, output = run(f"{line} --strict")
+    assert code == 1
+    assert "none of the tried values render" in " ".join(output.split())
+
+
+def test_the_check_of_lines_sees_a_value_that_an_include_prints():
+    write_chart(web=HEALTHY + '  resources: {{ include "render" (dict "value" .Values.empty) }}\n')
+    assert run("scan .")[0] == 1
