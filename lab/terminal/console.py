@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import sys
+import textwrap
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Annotated, Any
@@ -72,8 +73,11 @@ def output() -> Console:
 
 
 def show(text: str, style: str = "") -> None:
-    """Print a wrapped paragraph."""
-    output().print(Text(sanitize(text), style))
+    """Print a wrapped paragraph. A word that is longer than a line stays whole, so that a path can be copied."""
+    console = output()
+    wrapper = textwrap.TextWrapper(console.width, break_long_words=False, break_on_hyphens=False)
+    wrapped = "\n".join(wrapper.fill(line) for line in sanitize(text).split("\n"))
+    console.print(Text(wrapped, style), soft_wrap=True)
 
 
 def show_line(text: str, style: str = "") -> None:
