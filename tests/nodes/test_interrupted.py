@@ -43,8 +43,14 @@ def relaying(port, silent):
                     threading.Thread(target=copy, args=pair, daemon=True).start()
 
     with ExitStack() as sockets, socket.create_server(("127.0.0.1", 0)) as listener:
-        threading.Thread(target=accept, daemon=True).start()
-        yield listener.getsockname()[1]
+        acceptor = threading.Thread(target=accept, daemon=True)
+        acceptor.start()
+        try:
+            yield listener.getsockname()[1]
+        finally:
+            # Closing alone does not end a call of accept(), and the sockets of a late connection would stay open.
+            listener.shutdown(socket.SHUT_RDWR)
+            acceptor.join()
 
 
 @pytest.fixture
