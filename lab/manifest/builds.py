@@ -16,13 +16,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.manifest import tools
 from lab.manifest.kustomize import NAMES
-from lab.manifest.podspecs import search
+from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item, read
-from lab.manifest.workloads import ACCOUNT, CLUSTER_KINDS, NAMESPACED_KINDS, PROGRAM_KINDS, Workload
+from lab.manifest.workloads import ACCOUNT, CLUSTER_KINDS, NAMESPACED_KINDS, PROGRAM_KINDS
 
 _SEPARATOR = re.compile(r"^---\n", re.MULTILINE)
 _KIND = re.compile(r"^kind: (.*)", re.MULTILINE)
@@ -51,8 +50,7 @@ class BuiltObject:
         for item in read(self.text, ""):
             if not isinstance(item, Item):
                 return [self.text]
-            with suppress(UsageError):
-                content += [match.spec for match in search(item) if isinstance(match, Workload)]
+            content += [workload.spec for workload in list_workloads(item)]
             content = content or [{**item.value, "metadata": None}]
         return content
 

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from typing import Any
 
 from lab.core.model import UsageError
-from lab.manifest.read import Item, KeyPath
+from lab.manifest.read import Item, KeyPath, Problem
 from lab.manifest.workloads import Object, Workload, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 
@@ -26,6 +27,13 @@ def search(item: Item) -> Iterator[Workload | tuple[KeyPath, str]]:
         outer = outer.parent
     kind = outer.value.get("kind") if outer is not item else item.kind
     yield from _search(item, item.value, (), outer.value, kind, _normalize_key(name))
+
+
+def list_workloads(item: Item | Problem) -> list[Workload]:
+    """Return the workloads of an object; none if it cannot be read or is too deep."""
+    with suppress(UsageError):
+        return [match for match in search(item) if isinstance(match, Workload)] if isinstance(item, Item) else []
+    return []
 
 
 def _find_patch_target(item: Item) -> Object:

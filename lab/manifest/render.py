@@ -18,7 +18,7 @@ from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
 from lab.manifest.scope import Located, Placement
-from lab.manifest.templates import local_dependencies
+from lab.manifest.templates import copies
 from lab.manifest.workloads import get_namespace
 
 
@@ -293,7 +293,7 @@ def _is_plain_workload(file: str) -> bool:
 def list_commands(unit: Unit, known_charts: charts.Charts, stack: ExitStack) -> list[list[str]]:
     """Return the commands of a unit. They may name a temporary copy, which lasts as long as ``stack``."""
     commands = list(unit.commands.values())
-    if unit.is_chart and (copy := stack.enter_context(local_dependencies.complete(known_charts.open(unit.root).chart))):
+    if unit.is_chart and (copy := stack.enter_context(copies.complete(known_charts.open(unit.root).chart))):
         # The schema of a dependency may refer to a URL.
         return [[*command[:2], copy, *command[3:], "--skip-schema-validation"] for command in commands]
     return commands

@@ -15,10 +15,9 @@ from collections.abc import Collection, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Any, NamedTuple
 
-from lab.core.model import UsageError
 from lab.manifest.kustomize import Inclusion, Kustomizations
 from lab.manifest.origins import Group, Origins, is_helm_output
-from lab.manifest.podspecs import search
+from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item
 from lab.manifest.workloads import (
     ACCOUNT,
@@ -28,7 +27,6 @@ from lab.manifest.workloads import (
     SERVICE,
     Object,
     ScopeWarning,
-    Workload,
     get_group,
     get_mapping,
     get_namespace,
@@ -403,10 +401,7 @@ def _has_pods(item: Item) -> bool:
         return True
     if not spec or is_built_in(item.value) or item.value.get("kind") == "CustomResourceDefinition":
         return False
-    try:
-        return any(isinstance(match, Workload) for match in search(item))
-    except UsageError:
-        return False
+    return bool(list_workloads(item))
 
 
 def select_security_labels(namespace: Object) -> dict[str, Any]:

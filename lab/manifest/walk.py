@@ -78,18 +78,18 @@ class Walker:
         self._sources: list[tuple[Item, list[GitSource]]] = []
         files = [listed.path for listed in self._listing.files.values()]
         self._kustomizations = Kustomizations(files)
-        self._rendering: Rendering | None = None
+        self.rendering: Rendering | None = None
         if render:
             from lab.manifest import render as renderer
 
-            self._rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
+            self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
         self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
         self.ledger = Ledger(
             subcommand,
             paths,
             known_charts=self.charts,
             kustomizations=self._kustomizations,
-            rendering=self._rendering,
+            rendering=self.rendering,
             scopes=self.scopes,
         )
         self._count = 0
@@ -114,11 +114,6 @@ class Walker:
     def unevaluated(self) -> Collection[Unevaluated]:
         """What was not evaluated so far."""
         return self.ledger.entries
-
-    @property
-    def rendering(self) -> Rendering | None:
-        """What ``render`` has produced."""
-        return self._rendering
 
     def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
         """Yield the text of a file, or record why it has none."""
@@ -147,7 +142,7 @@ class Walker:
         yield Source(text, file, named)
 
     def _open_rendered(self) -> Iterator[Source]:
-        units = self._rendering.units if self._rendering else []
+        units = self.rendering.units if self.rendering else []
         for unit in units:
             if unit.error and unit.is_chart:
                 self.ledger.add_chart(unit.root)
@@ -168,8 +163,7 @@ class Walker:
         for file, texts in unit.outputs.items():
             yield from (Source(text, file) for text in texts if id(text) not in omitted)
         command = self.ledger.format_rendering(unit.root, "--values=VALUES.yaml")
-        disabled = [entry for entry in templates.list_disabled(unit.by_source) if entry.template.source not in excluded]
-        for entry in accounting.describe(templates, disabled, command):
+        for entry in accounting.describe(templates, unit.by_source, excluded, command):
             # The input may be only a part of the chart.
             if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
                 self.ledger.add(entry)
@@ -194,10 +188,10 @@ class Walker:
         return self._kustomizations.find_unapplied(file, kind, name) or self._repositories.find_customizer(file)
 
     def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
-        return self._rendering is not None and self._rendering.is_replaced(path, is_named=is_named)
+        return self.rendering is not None and self.rendering.is_replaced(path, is_named=is_named)
 
     def _find_origin(self, file: str) -> Unit | None:
-        return self._rendering.find_origin(file) if self._rendering else None
+        return self.rendering.find_origin(file) if self.rendering else None
 
     def _has_unread_pods(self, folder: str) -> bool:
         for file in find_files(folder, lambda error: None, ANY_SUFFIX):
@@ -372,8 +366,8 @@ class Walker:
     def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
         """See :meth:`lab.manifest.scope.Scopes.place`."""
         placements = self.scopes.place(file, namespace, kind, name)
-        if self._rendering:
-            placements = [self._rendering.restrict(file, placement) for placement in placements]
+        if self.rendering:
+            placements = [self.rendering.restrict(file, placement) for placement in placements]
         for placement in placements:
             self._reached.update(map(id, placement.context))
             if placement.namespace is None:

@@ -5,14 +5,14 @@ A chart has other values, and a base can be applied without its overlays. Only a
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.manifest.render import Rendering
-from lab.scan.diagnosis import RUNNER_CONFIG, TEMPLATE, ScanDiagnosis
+from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis
 from lab.scan.unapplied import doubt, is_finding, lacks_only_requests
 
+_OTHER_VALUES = "the default values do not render this finding, but other values may"
 _OWN_VALUES = "for a definite answer: lab scan --helm {chart} -f VALUES.yaml"
 
 
@@ -34,14 +34,11 @@ def carry_over(
     sources = {source for finding in findings for source in finding.sources}
     remaining = [item for item in plain if is_finding(item) and (item.location, item.path) not in places]
     remaining = [item for item in remaining if item.location not in sources]
-    written = Counter(diagnosis.file for diagnosis in remaining)
     for diagnosis in remaining:
         if chart := rendering.find_chart_unit(diagnosis.file):
             own = [finding for finding in findings if finding.file in chart.outputs and not finding.sources]
-            note = _explain_in_chart(
-                diagnosis, own, written[diagnosis.file], has_output=diagnosis.file in chart.outputs
-            )
-            note = note and f"{note}; {_OWN_VALUES.format(chart=chart.argument)}"
+            is_repeated = any(_may_repeat(finding, diagnosis) for finding in own)
+            note = "" if is_repeated else f"{_OTHER_VALUES}; {_OWN_VALUES.format(chart=chart.argument)}"
         else:
             note = _explain_elsewhere(diagnosis, rendering)
         if note:
@@ -49,21 +46,8 @@ def carry_over(
             yield replace(diagnosis, affected=None if is_current else False, depends=not is_current, note=note)
 
 
-def _explain_in_chart(
-    diagnosis: ScanDiagnosis, findings: Sequence[ScanDiagnosis], written: int, *, has_output: bool
-) -> str:
-    """Return what a finding depends on, or nothing if the chart's output repeats it. Its file has ``written`` ones."""
-    repeated = sum(finding.file == diagnosis.file for finding in findings)
-    is_repeated_runner = diagnosis.reason == RUNNER_CONFIG and any(item.reason == RUNNER_CONFIG for item in findings)
-    if repeated >= written or is_repeated_runner:
-        return ""
-    if repeated:
-        return "the default values render only some of the empty blocks of this template"
-    if has_output:
-        return "it is not affected with the default values, but other values may change that"
-    if diagnosis.reason == TEMPLATE:
-        return "this file has no output of its own with the default values, but other values or templates may use it"
-    return "whether the chart deploys this depends on its values"
+def _may_repeat(rendered: ScanDiagnosis, written: ScanDiagnosis) -> bool:
+    return rendered.file == written.file or rendered.reason == written.reason == RUNNER_CONFIG
 
 
 def _explain_elsewhere(diagnosis: ScanDiagnosis, rendering: Rendering) -> str:

@@ -301,20 +301,22 @@ class Scan:
                 sources = templates.by_source.items()
                 excluded |= {name for name, entry in sources if not self._walker.is_listed(entry.location.file)}
             command = list_commands(unit, self._walker.charts, stack)[-1]
-            yield OtherValues(templates, command, unit.by_source, excluded, self.namespace), unit.outputs
+            yield OtherValues(templates, command, unit.by_source, excluded, self.namespace, stack), unit.outputs
 
     def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
         from lab.scan.templates import diagnose_chart
 
         known = [entry for entry in self.report.diagnoses if entry.file in files and entry.template]
-        findings = chart.list_findings(known, self._walker.exclusions)
+        entries = chart.conclude(known, self._walker.exclusions)
         replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
         kept = [entry for entry in self.report.diagnoses if _is_decided(entry) or entry.location not in replaced]
         decided = {entry.location for entry in kept if entry.line}
-        added = [adjust_to_cluster(entry, self.report.minor) for entry in findings if entry.location not in decided]
-        self.report.diagnoses = kept + added
-        for entry in chart.list_unshown(self.report.diagnoses, self._walker.exclusions):
-            self._walker.ledger.add(entry)
+        self.report.diagnoses = kept
+        for entry in entries:
+            if isinstance(entry, Unevaluated):
+                self._walker.ledger.add(entry)
+            elif entry.location not in decided:
+                kept.append(adjust_to_cluster(entry, self.report.minor))
 
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""

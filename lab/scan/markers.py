@@ -13,17 +13,17 @@ import tempfile
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from pathlib import Path
 
-from lab.core.model import UsageError
 from lab.core.signals import interrupt_on_signal
 from lab.core.texts import format_file_name
 from lab.manifest import builds, tools
-from lab.manifest.podspecs import search
-from lab.manifest.read import Item, format_path, identify_file, read
+from lab.manifest.podspecs import list_workloads
+from lab.manifest.read import format_path, identify_file, read
 from lab.manifest.references import References
 from lab.manifest.render import Rendering
-from lab.manifest.workloads import Workload, get_mapping, get_namespace
+from lab.manifest.workloads import get_mapping, get_namespace
 from lab.scan.diagnosis import RUNNER_CONFIG, ScanDiagnosis, SourceLine
 
 _BLOCK = re.compile(
@@ -106,13 +106,6 @@ def _mark(text: bytes, file: str, markers: dict[str, SourceLine]) -> bytes:
 
 
 def _read_markers(output: str, markers: dict[str, SourceLine]) -> Iterator[tuple[_Identity, list[SourceLine]]]:
-    for workload in _list_workloads(output):
+    for workload in chain.from_iterable(map(list_workloads, read(output, ""))):
         identity = (workload.kind, workload.name, get_namespace(workload.owner), format_path(workload.path))
         yield identity, [markers[key] for key in get_mapping(workload.spec, "resources") if key in markers]
-
-
-def _list_workloads(output: str) -> Iterator[Workload]:
-    for item in read(output, ""):
-        if isinstance(item, Item):
-            with suppress(UsageError):
-                yield from (match for match in search(item) if isinstance(match, Workload))

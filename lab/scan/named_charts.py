@@ -13,7 +13,7 @@ from lab.core.signals import interrupt_on_signal
 from lab.manifest import helm
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.read import format_argument
-from lab.manifest.templates import accounting, local_dependencies
+from lab.manifest.templates import accounting, copies
 from lab.manifest.templates.chart import Chart, Location
 from lab.manifest.templates.coverage import ChartTemplates
 from lab.manifest.unevaluated import Unevaluated
@@ -38,7 +38,7 @@ class NamedChart:
         self._archive = b""
         if os.path.exists(chart):
             files = Chart.open(chart)
-            with local_dependencies.complete(files) as copy:
+            with copies.complete(files) as copy:
                 self.output = helm.render_named(chart, values, minors, namespace, copy)
         else:
             self.output = helm.render_named(chart, values, minors, namespace)
@@ -52,19 +52,17 @@ class NamedChart:
 
     def list_unevaluated(self) -> list[Unevaluated]:
         """Return the templates whose pods were not rendered."""
-        disabled = self.templates.list_disabled(self.output.by_source)
-        included = [entry for entry in disabled if entry.template.source not in self._excluded]
         command = shlex.join(["lab", "scan", f"--helm={format_argument(self._name)}", "--values=VALUES.yaml"])
-        return list(accounting.describe(self.templates, included, command))
+        return list(accounting.describe(self.templates, self.output.by_source, self._excluded, command))
 
     def prepare_trials(self, stack: ExitStack) -> OtherValues:
         """Return its trials. They may use a temporary copy, which lasts as long as ``stack``."""
-        path = stack.enter_context(local_dependencies.complete(self.templates.chart)) or os.path.abspath(self._name)
+        path = stack.enter_context(copies.complete(self.templates.chart)) or os.path.abspath(self._name)
         if self._archive:
             stack.enter_context(interrupt_on_signal())
             path = os.path.join(stack.enter_context(tempfile.TemporaryDirectory(prefix="lab-chart-")), "chart.tgz")
             Path(path).write_bytes(self._archive)
-        command = ["helm", "template", "release", path, helm.format_version_flag(self.output.minors)]
+        command = ["helm", "template", path, "--name-template=release", helm.format_version_flag(self.output.minors)]
         if self._namespace:
             command.append(f"--namespace={self._namespace}")
-        return OtherValues(self.templates, command, self.output.by_source, self._excluded, self._namespace)
+        return OtherValues(self.templates, command, self.output.by_source, self._excluded, self._namespace, stack)

@@ -2,43 +2,40 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections import deque
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from typing import NamedTuple
 
-from lab.core.model import ParseError, UsageError
+from lab.core.model import ParseError
 from lab.core.texts import printable
 from lab.manifest import helm, tools
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.fragments import mentions_pods
-from lab.manifest.podspecs import search
+from lab.manifest.podspecs import list_workloads
 from lab.manifest.read import Item, format_argument, read
+from lab.manifest.templates import copies
 from lab.manifest.templates.accounting import is_excluded
 from lab.manifest.templates.chart import Location
-from lab.manifest.templates.coverage import ChartTemplates, Disabled, Outputs
+from lab.manifest.templates.coverage import ChartTemplates, Outputs, Template
+from lab.manifest.templates.documents import Document
 from lab.manifest.templates.switches import Settings, Switches
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.manifest.workloads import Workload, get_namespace
-from lab.rules.cgroups import BEST_EFFORT
 from lab.scan.diagnosis import ScanDiagnosis, diagnose
-from lab.scan.effects import BEST_EFFORT_EFFECTS
 from lab.scan.facts import EMPTY_BLOCK
-from lab.scan.templates import (
-    REMOVE_BLOCK,
-    diagnose_chart,
-    find_blocks,
-    find_includes,
-    list_block_helpers,
-    locate_in_chart,
-)
+from lab.scan.templates import diagnose_chart, find_block_includes, find_blocks, locate_in_chart
+from lab.scan.unapplied import doubt, lacks_only_requests
 
 MAX_SEARCHES = 6
 """The most renderings of a chart that look for a finding."""
 MAX_REDUCTIONS = 24
 """The most renderings of a chart that look for fewer values with the same finding."""
+_KEY_GENERATOR = re.compile(r"\bgen(?:CA|PrivateKey|SignedCert|SelfSignedCert)")
+"""Each call takes helm longer than the rest of a usual chart, and a checksum in a pod repeats it."""
 
 
 class _Identity(NamedTuple):
@@ -68,6 +65,7 @@ class OtherValues:
         defaults: Outputs,
         excluded: Collection[str],
         namespace: str | None,
+        stack: ExitStack,
     ) -> None:
         self.templates = templates
         self._command = command
@@ -82,6 +80,10 @@ class OtherValues:
         self._tried: set[Settings] = set()
         self._retries: list[Settings] = []
         self._reductions = 0
+        generators = [entry for entry in templates.by_source.values() if _KEY_GENERATOR.search(entry.text)]
+        generators = [entry for entry in generators if "define" not in entry.text and not entry.chart.is_packed]
+        emptied = {entry.location for entry in generators if not self._list_pod_documents(entry)}
+        self._keyless_copy = stack.enter_context(copies.complete(templates.chart, emptied)) if emptied else None
 
     def plan(self) -> list[Settings]:
         """Return what to try next: first all switches, then what the text suggests, and parts of refused sets."""
@@ -97,29 +99,24 @@ class OtherValues:
         for template in self._sources.values():
             for block in find_blocks(template.text):
                 yield self._switches.suggest(template.path, block.scopes, block.value)
-        helpers = list_block_helpers(self.templates.chart)
-        for template in self._sources.values():
-            for scopes in find_includes(template.text, helpers):
+            for scopes in find_block_includes(self.templates.chart, template.text):
                 yield self._switches.suggest(template.path, scopes)
-        disabled = self._list_disabled(self._printed)
-        for entry in sorted(disabled, key=lambda entry: "containers" not in entry.template.text):
-            for document in entry.documents:
-                yield self._switches.suggest(entry.template.path, document.scopes or ())
+        for template in sorted(self._list_disabled(self._printed), key=lambda entry: "containers" not in entry.text):
+            for document in self._list_pod_documents(template):
+                yield self._switches.suggest(template.path, document.scopes or ())
 
-    def format_command(self, settings: Settings) -> list[str]:
-        """Return the command that renders the chart with some settings."""
-        return [*self._command, *(f"--set={setting}" for setting in settings)]
+    def format_command(self, settings: Settings, *, is_search: bool = False) -> list[str]:
+        """Return the command that renders the chart with some settings. A search may use the copy without keys."""
+        path = (is_search and self._keyless_copy) or self._command[2]
+        return ["helm", "template", path, *self._command[3:], *(f"--set={setting}" for setting in settings)]
 
     def record(self, settings: Settings, result: tools.ToolResult) -> None:
-        """Take note of what helm has printed."""
+        """Take note of what helm has printed. Only the unchanged chart can give a finding."""
+        if self._keyless_copy and any(self._read(*output).findings for output in self._list_pod_outputs(result)):
+            [result] = tools.run_all([self.format_command(settings)], may_blame_helm=False)
         if result.error:
             self._retries += _list_retries(settings, result.error)
-            return
-        for source, text in helm.merge_versions({(): result.output}):
-            if source not in self._sources or text in self._defaults.get(source, ()):
-                continue
-            if not any(document.may_contain_pod for document in self.templates.split(self._sources[source])):
-                continue
+        for source, text in self._list_pod_outputs(result):
             reading = self._read(source, text)
             self._printed.setdefault(source, []).append(text)
             if reading.is_complete:
@@ -128,6 +125,15 @@ class OtherValues:
                 if identity not in self._found or len(settings) < len(self._found[identity][0]):
                     self._found[identity] = (settings, finding)
 
+    def _list_pod_outputs(self, result: tools.ToolResult) -> Iterator[tuple[str, str]]:
+        for source, text in helm.merge_versions({(): result.output}):
+            is_new = source in self._sources and text not in self._defaults.get(source, ())
+            if is_new and self._list_pod_documents(self._sources[source]):
+                yield source, text
+
+    def _list_pod_documents(self, template: Template) -> list[Document]:
+        return [document for document in self.templates.split(template) if document.may_contain_pod]
+
     def _read(self, source: str, text: str) -> _Reading:
         if (source, text) in self._readings:
             return self._readings[source, text]
@@ -135,7 +141,7 @@ class OtherValues:
         is_complete = True
         has_block = False
         for item in read(text, ""):
-            workloads = _list_workloads(item) if isinstance(item, Item) else []
+            workloads = list_workloads(item)
             if not workloads and (not isinstance(item, Item) or mentions_pods(item.value)):
                 is_complete = False
             for workload in workloads:
@@ -147,31 +153,18 @@ class OtherValues:
         self._readings[source, text] = _Reading(findings, is_complete, has_block)
         return self._readings[source, text]
 
-    def _list_disabled(self, outputs: Outputs) -> list[Disabled]:
-        return [entry for entry in self.templates.list_disabled(outputs) if entry.template.source in self._sources]
+    def _list_disabled(self, outputs: Outputs) -> list[Template]:
+        return [entry for entry in self.templates.list_disabled(outputs) if entry.source in self._sources]
 
     def list_unreached(self) -> set[Location]:
         """Return the templates that may contain a pod that no rendering has shown."""
-        return {entry.template.location for entry in self._list_disabled(self._evaluated)}
-
-    def list_unshown(self, reported: Collection[ScanDiagnosis], exclusions: Exclusions) -> Iterator[Unevaluated]:
-        """Yield the files with a block that may be empty, if no rendering has shown such a key at all."""
-        manifests = {entry.location: name for name, entry in self.templates.by_source.items()}
-        located = {line for finding in reported for line in (finding.location, *finding.sources)}
-        unreached = self.list_unreached()
-        for location, _, diagnosis in diagnose_chart(self.templates.chart):
-            if diagnosis.location in located or location in unreached or is_excluded(location, exclusions):
-                continue
-            # Any template may include a file that has no output of its own.
-            sources = [manifests[location]] if location in manifests else list(self._sources)
-            if self._sources.keys() >= set(sources) and not any(map(self._has_shown_block, sources)):
-                yield Unevaluated(UnevaluatedReason.BLOCK, self._format_scan(), location.name, title=location.member)
+        return {entry.location for entry in self._list_disabled(self._evaluated)}
 
     def _has_shown_block(self, source: str) -> bool:
         return any(self._read(source, text).has_block for text in self._printed.get(source, ()))
 
-    def list_findings(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis]:
-        """Return the possible findings that the diagnoses of the default output do not have."""
+    def conclude(self, known: Sequence[ScanDiagnosis], exclusions: Exclusions) -> list[ScanDiagnosis | Unevaluated]:
+        """Return the possible findings that the diagnoses of the default output lack, and what remains open."""
         reported = [entry for entry in known if entry.affected is not False or entry.after_upgrade]
         seen = {_Identity(entry.template, entry.kind, entry.name) for entry in known if entry.reason == EMPTY_BLOCK}
         settled = {_Identity(entry.template, entry.kind, entry.name) for entry in reported}
@@ -182,7 +175,7 @@ class OtherValues:
                 continue
             reduced.append(self._reduce(identity, settings, reduced[-1:]))
             findings.append(self._describe(identity, finding, reduced[-1]))
-        return findings + list(self._check_lines([*reported, *findings], exclusions))
+        return [*findings, *self._check_lines([*reported, *findings], exclusions)]
 
     def _reduce(self, identity: _Identity, settings: Settings, earlier: Sequence[Settings]) -> Settings:
         """Leave out ever smaller groups of settings, for as long as helm prints the same finding."""
@@ -216,28 +209,35 @@ class OtherValues:
         note = f"helm renders it with --set {shlex.quote(','.join(settings))}"
         if not finding.affected:
             note += ", and any request then makes it affected"
-            finding = replace(finding, classes={}, effects=BEST_EFFORT_EFFECTS, fixes=(REMOVE_BLOCK,))
+            finding = doubt(finding, note, None)
         finding = replace(finding, file=location.name, line=None, member=location.member, template=identity.source)
         finding = locate_in_chart(finding, self.templates)
         if finding.sources:
             finding = replace(finding, line=finding.sources[0].line, member=finding.sources[0].member)
         return replace(finding, affected=None, note=self._add_advice(note))
 
-    def _check_lines(self, findings: Sequence[ScanDiagnosis], exclusions: Exclusions) -> Iterator[ScanDiagnosis]:
-        """Yield the blocks that no rendering has reached: those of a template without output, and literal ones."""
+    def _check_lines(
+        self, findings: Sequence[ScanDiagnosis], exclusions: Exclusions
+    ) -> Iterator[ScanDiagnosis | Unevaluated]:
+        """Yield the suspicious blocks that no rendering has shown, as possible findings or as not evaluated."""
         unreached = self.list_unreached()
-        located = {line for finding in findings for line in finding.sources}
-        untraced = [finding.template for finding in findings if not finding.sources]
+        located = {line for finding in findings for line in (finding.location, *finding.sources)}
+        untraced = {finding.template for finding in findings if not finding.sources}
         manifests = {entry.location: name for name, entry in self.templates.by_source.items()}
         for location, block, diagnosis in diagnose_chart(self.templates.chart):
-            source = manifests.get(location)
             # Any template may include a file that has no output of its own.
-            may_be_reported = source in untraced if source else bool(untraced)
-            if diagnosis.location in located or may_be_reported or (source and source not in self._sources):
+            sources = {manifests[location]} if location in manifests else set(self._sources)
+            if (
+                diagnosis.location in located
+                or not self._sources.keys() >= sources
+                or is_excluded(location, exclusions)
+            ):
                 continue
-            if (location in unreached or block.is_literal) and not is_excluded(location, exclusions):
+            if (location in unreached or block.is_literal) and untraced.isdisjoint(sources):
                 note = f"{diagnosis.note}, but none of the values that the lab tried render it"
                 yield replace(diagnosis, note=self._add_advice(note))
+            elif location not in unreached and not any(map(self._has_shown_block, sources)):
+                yield Unevaluated(UnevaluatedReason.BLOCK, self._format_scan(), location.name, title=location.member)
 
     def _add_advice(self, note: str) -> str:
         return printable(f"{note}; for a definite answer: {self._format_scan()}")
@@ -250,7 +250,8 @@ class OtherValues:
 def try_all(charts: Sequence[OtherValues]) -> None:
     """Render charts in rounds, until none has values left to try."""
     while trials := [(chart, settings) for chart in charts for settings in chart.plan()]:
-        results = tools.run_all([chart.format_command(settings) for chart, settings in trials], may_blame_helm=False)
+        commands = [chart.format_command(settings, is_search=True) for chart, settings in trials]
+        results = tools.run_all(commands, may_blame_helm=False)
         for (chart, settings), result in zip(trials, results, strict=True):
             chart.record(settings, result)
         charts = list(dict.fromkeys(chart for chart, _ in trials))
@@ -266,16 +267,10 @@ def _list_retries(settings: Settings, error: str) -> list[Settings]:
     return [settings[:middle], settings[middle:]]
 
 
-def _list_workloads(item: Item) -> list[Workload]:
-    with suppress(UsageError):
-        return [match for match in search(item) if isinstance(match, Workload)]
-    return []
-
-
 def _diagnose(workload: Workload) -> ScanDiagnosis | None:
     """Return a diagnosis if the pod is affected, or would be with a request. The API server rejects an invalid one."""
     with suppress(ParseError):
         diagnosis = diagnose(workload)
-        if diagnosis and (diagnosis.affected or (diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT)):
+        if diagnosis and (diagnosis.affected or lacks_only_requests(diagnosis)):
             return diagnosis
     return None

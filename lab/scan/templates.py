@@ -5,8 +5,9 @@ This evaluates no condition and follows no include, so no match proves nothing.
 
 from __future__ import annotations
 
+import functools
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -31,7 +32,7 @@ _NO_QUANTITY = re.compile(r"(?:[{},]|[\"']?(?:requests|limits)[\"']?:(?:null|~)?
 """Matches text after its white space is removed."""
 _VALUE = re.compile(r"(?<![\w\"])(?:\$\w*(?=\.Values))?(\$\w[\w.]*|\.[\w.]*)")
 _INCLUDE = re.compile(r"\b(?:include|template) ")
-_DEFINED_BLOCK = re.compile(r'define "([^"]+)"[^}]*\}\}(?:\s|\{\{[^}]*\}\})*resources:')
+_DEFINED_BLOCK = re.compile(r'define ("[^"]+")[^}]*\}\}(?:\s|\{\{[^}]*\}\})*resources:')
 REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
 
 
@@ -101,24 +102,20 @@ def find_blocks(text: str) -> Iterator[Block]:
             yield block
 
 
-def list_block_helpers(chart: Chart) -> set[str]:
-    """Return the names of the named templates whose text starts with the key ``resources``."""
-    names = set()
-    for part, _ in chart.walk():
-        for text in part.templates.values():
-            names.update(_DEFINED_BLOCK.findall(text))
-    return names
-
-
-def find_includes(text: str, names: Collection[str]) -> Iterator[tuple[str, ...]]:
-    """Yield the conditions around each line that names one of these templates."""
-    if not any(f'"{name}"' in text for name in names):
-        return
+def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
+    """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
+    names = _list_block_helpers(chart)
     scopes: list[str] = []
-    for line in text.split("\n"):
-        if any(f'"{name}"' in line for name in names):
+    for line in text.split("\n") if any(name in text for name in names) else ():
+        if any(name in line for name in names):
             yield tuple(scopes)
         update_scopes(scopes, line)
+
+
+@functools.lru_cache(1)
+def _list_block_helpers(chart: Chart) -> set[str]:
+    texts = [text for part, _ in chart.walk() for text in part.templates.values()]
+    return {name for text in texts for name in _DEFINED_BLOCK.findall(text)}
 
 
 def _may_be_empty(block: Block) -> bool:

@@ -164,3 +164,24 @@ def test_a_block_that_no_tried_value_renders_is_not_evaluated(line):
 def test_the_check_of_lines_sees_a_value_that_an_include_prints():
     write_chart(web=HEALTHY + '  resources: {{ include "render" (dict "value" .Values.empty) }}\n')
     assert run("scan .")[0] == 1
+
+
+KEYS = '# {{ genPrivateKey "ecdsa" | len }}\napiVersion: v1\nkind: Secret\nmetadata: {name: keys}\n'
+
+
+def test_a_search_generates_no_keys(calls):
+    write_chart(web=HEALTHY, keys=only_if(".Values.extra", KEYS + "REFUSED\n"))
+
+    assert run("scan . --render --strict")[0] == 0
+    assert calls.read_text().count("--set=extra=true") == 1
+    assert "genPrivateKey" in Path("app/templates/keys.yaml").read_text()
+
+
+@needs_helm
+@pytest.mark.parametrize("line", LINES)
+@pytest.mark.parametrize(("refused", "settings"), [("other.first", ["extra=true"]), ("extra", [])])
+def test_only_the_unchanged_chart_gives_a_finding(line, refused, settings):
+    keys = KEYS + only_if(f".Values.{refused}", '{{ fail "no" }}\n')
+    write_chart(web=HEALTHY + only_if(".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n"), keys=keys)
+
+    assert list_settings(line) == settings

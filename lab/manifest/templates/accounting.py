@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.templates.chart import Location
-from lab.manifest.templates.coverage import ChartTemplates, Disabled
+from lab.manifest.templates.coverage import ChartTemplates, Outputs
 from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 
 
@@ -22,11 +22,9 @@ def is_excluded(location: Location, exclusions: Exclusions) -> bool:
     return bool(location.member) and exclusions.exclude(f"{location.file}/{location.member}")
 
 
-def describe(templates: ChartTemplates, disabled: Iterable[Disabled], command: str) -> Iterator[Unevaluated]:
+def describe(templates: ChartTemplates, outputs: Outputs, excluded: set[str], command: str) -> Iterator[Unevaluated]:
     """Yield an entry for each disabled template, and for each part of the chart that cannot be read."""
-    for entry in disabled:
-        location = entry.template.location
-        yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=location.member)
-    for location in templates.list_unreadable():
-        error = "the lab cannot read it"
+    errors = {entry.location: "" for entry in templates.list_disabled(outputs) if entry.source not in excluded}
+    errors |= dict.fromkeys(templates.list_unreadable(), "the lab cannot read it")
+    for location, error in errors.items():
         yield Unevaluated(UnevaluatedReason.DISABLED, command, location.name, title=location.member, error=error)

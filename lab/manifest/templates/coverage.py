@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import cached_property
 from typing import NamedTuple
 
@@ -45,13 +45,6 @@ class Template(NamedTuple):
         return not self.location.member and not any(dependency.chart.is_linked for dependency in self.path)
 
 
-class Disabled(NamedTuple):
-    """A template with documents that may contain a pod and were not rendered."""
-
-    template: Template
-    documents: list[Document]
-
-
 class ChartTemplates:
     """The templates of a chart and of its subcharts."""
 
@@ -82,49 +75,25 @@ class ChartTemplates:
             locations += chart.unreadable
         return list(dict.fromkeys(locations))
 
-    def list_disabled(self, outputs: Outputs) -> Iterator[Disabled]:
-        """Yield the templates whose pods the output may not show."""
-        for source, template in self.by_source.items():
-            if missing := _select_missing(self.split(template), outputs.get(source, ())):
-                yield Disabled(template, missing)
+    def list_disabled(self, outputs: Outputs) -> list[Template]:
+        """Return the templates whose pods the output may not show."""
+        return [entry for name, entry in self.by_source.items() if _lacks_pod(self.split(entry), outputs.get(name, ()))]
 
 
-def _select_missing(documents: Sequence[Document], texts: Sequence[str]) -> list[Document]:
-    """Return the documents that may contain a pod, and for which the output has no object of their kind."""
+def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
+    """Return whether the output of a template has fewer objects that may contain a pod than its text has."""
     doubtful = [document for document in documents if document.may_contain_pod]
     # Helm also prints a template that has only a comment.
     if not doubtful or not any(map(_CONTENT.search, texts)):
-        return doubtful
-    if len(documents) == 1 and len(documents[0].kinds) < 2:
-        return []
-    rendered = _count_kinds(texts)
-    literal = {kind for document in documents for kind in document.kinds}
-    foreign = [kind for kind in rendered if kind not in literal]
-    missing = []
-    for document in sorted(doubtful, key=_rank):
-        own = document.pod_kinds or [*document.kinds, *foreign]
-        kind = next((kind for kind in own if rendered[kind]), None)
-        if kind is None:
-            missing.append(document)
-        else:
-            rendered[kind] = 0 if _is_repeated(document) else rendered[kind] - 1
-    # The text does not tell which of several conditional documents of one kind was rendered.
-    kinds = {kind for document in missing for kind in document.kinds}
-    return missing + [entry for entry in doubtful if entry not in missing and entry.scopes and kinds & {*entry.kinds}]
-
-
-def _rank(document: Document) -> tuple[bool, bool]:
-    """Put the certain sources of an object first, and then the loops, which may have made all the rest."""
-    return bool(document.scopes), not _is_repeated(document)
-
-
-def _is_repeated(document: Document) -> bool:
-    return any(scope.startswith("range") for scope in document.scopes or ())
-
-
-def _count_kinds(texts: Sequence[str]) -> Counter[str]:
-    """Count the objects of each kind, in the rendering that has most of them."""
-    counts: Counter[str] = Counter()
+        return bool(doubtful)
+    if len(documents) == 1:
+        return False
+    rendered: Counter[str] = Counter()
     for text in texts:
-        counts |= Counter(str(item.value.get("kind")) for item in read(text, "") if isinstance(item, Item))
-    return counts
+        rendered |= Counter(str(item.value.get("kind")) for item in read(text, "") if isinstance(item, Item))
+    harmless = {kind for document in documents for kind in document.kinds}
+    harmless -= {kind for document in doubtful for kind in document.kinds}
+    counts = [total for kind, total in rendered.items() if kind not in harmless]
+    # One loop may have made all the objects of a kind.
+    has_loop = any(scope.startswith("range") for document in doubtful for scope in document.scopes or ())
+    return (len(counts) if has_loop else sum(counts)) < len(doubtful)

@@ -112,31 +112,18 @@ class Document:
         return has_name and any(_may_print(own, kind) for own in self.kinds)
 
     @property
-    def pod_kinds(self) -> list[str]:
-        """The literal kinds that are not known to have no pod."""
-        if self._has_group_without_pods():
-            return []
-        return [kind for kind in self.kinds if "{{" not in kind and not self._is_kind_without_pods(kind)]
-
-    @property
     def may_contain_pod(self) -> bool:
         """Whether anything is unknown about its type, or that type may have a pod."""
         if self.scopes is None:
             return False
         if self.has_unknown_text or not self.kinds:
             return True
-        if self._has_group_without_pods():
+        groups = {version.rpartition("/")[0] for version in self.api_versions}
+        if groups and groups <= _GROUPS_WITHOUT_PODS:
             return False
-        if any(kind in _HOLDERS for kind in self.kinds) and self._has_sign_of_pods():
+        if any(kind in _HOLDERS for kind in self.kinds) and has_sign_of_pods("\n".join(self.lines)):
             return True
         return not all(map(self._is_kind_without_pods, self.kinds))
-
-    def _has_sign_of_pods(self) -> bool:
-        return has_sign_of_pods("\n".join(self.lines))
-
-    def _has_group_without_pods(self) -> bool:
-        groups = {version.rpartition("/")[0] for version in self.api_versions}
-        return bool(groups) and groups <= _GROUPS_WITHOUT_PODS
 
     def _is_kind_without_pods(self, kind: str) -> bool:
         # A Service of Knative has a pod template.
