@@ -40,8 +40,8 @@ AREAS = {
         ["tests/results/test_choice.py", "tests/results/test_identity.py"],
     ),
     "outcome": (
-        {"lab.stages.watch.outcome": ["*"]},
-        ["tests/stages/watch/test_outcome.py", "tests/tryout/test_outcomes.py"],
+        {"lab.workloads.watch.outcome": ["*"]},
+        ["tests/workloads/watch/test_outcome.py", "tests/tryout/test_outcomes.py"],
     ),
     "starvation": (
         {"lab.observe.starvation": ["*"]},
@@ -58,7 +58,7 @@ AREAS = {
     ),
     "eviction-repetitions": ({"lab.stages.eviction.repetition": ["*"]}, ["tests/stages/eviction"]),
     "admission": ({"lab.stages.common.admission": ["*"]}, ["tests/stages/common"]),
-    "timeline": ({"lab.observe.timeline": ["*"]}, ["tests/observe", "tests/stages/steps"]),
+    "timeline": ({"lab.observe.timeline": ["*"]}, ["tests/observe", "tests/workloads/steps"]),
     "caveats": (
         {
             "lab.claims.caveats": ["*"],

@@ -13,7 +13,7 @@ from lab.nodes.local import provider
 from lab.observe import starvation
 from lab.stages import qos_class
 from lab.stages.common import context, startup
-from lab.stages.watch import collect
+from lab.workloads.watch import collect
 
 if __name__ == "__main__":
     slowdown = int(sys.argv.pop(1))

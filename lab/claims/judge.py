@@ -15,7 +15,6 @@ from lab.core.model import GATED_COMPONENTS, JSON, PRIMARY_COMPONENTS, Cell, Lab
 from lab.core.version import Version
 from lab.kubernetes.node_facts import UNKNOWN_GATES, parse_feature_gates, parse_kubelet_version, require_gate
 from lab.rules import qos
-from lab.stages import Observation
 from lab.stages.common.admission import read_edited_pods
 from lab.stages.common.contract import Disturbance, Stage
 
@@ -38,7 +37,7 @@ class Judged:
     ``view`` is also None if the components do not match the cell.
     """
 
-    observation: Observation | None
+    observation: object | None
     view: Mapping[str, Any] | None
     problem: str
     verdicts: tuple[Verdict, ...]

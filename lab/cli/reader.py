@@ -136,7 +136,7 @@ class Reader:
             self._errors.append(describe_input_error(error))
 
     def _list_step_errors(self, cells: Sequence[Cell]) -> list[str]:
-        if self._errors:
+        if self._errors or not self.experiment.steps:
             return []
         # Steps that k3s cannot execute are valid as long as another distribution was measured.
         upstream = [cell for cell in cells if cell.distro == "upstream"]

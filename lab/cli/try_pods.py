@@ -24,7 +24,6 @@ from lab.core.model import (
     combine_exit_codes,
 )
 from lab.core.texts import printable
-from lab.manifest.helm_hooks import is_installed, list_hooks
 from lab.manifest.load import collect_workloads
 from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
 from lab.manifest.walk import Walker
@@ -32,6 +31,7 @@ from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 from lab.terminal import console
 from lab.tryout import renderings
+from lab.workloads.watch.helm_hooks import is_installed, list_hooks
 
 # The headings in --help. The common options have none, and come first.
 REAL_IMAGES = "Real images"

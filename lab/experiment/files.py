@@ -13,8 +13,8 @@ from lab.core.texts import read_text
 from lab.experiment.cases import list_containers
 from lab.experiment.mistakes import find_quantity_error, list_fatal_errors, list_pod_mistakes
 from lab.manifest.controllers import list_new_volumes
-from lab.manifest.load import collect_workloads
 from lab.manifest.pods import build_pod, select_metadata
+from lab.manifest.podspecs import search
 from lab.manifest.read import (
     MANIFEST_SUFFIXES,
     Item,
@@ -25,10 +25,10 @@ from lab.manifest.read import (
     is_special_file,
     read,
 )
-from lab.manifest.walk import Walker
 from lab.manifest.workloads import Workload, drop_nulls, get_mapping
 from lab.manifest.yaml_values import MAX_DEPTH
 from lab.nodes.integrity import compute_checksum
+from lab.rules.validation import find_structure_error
 
 _POD_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 _CASES = re.compile(r"cases?\.(toml|tml)(\.\w+)?")
@@ -239,11 +239,7 @@ def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON
     """Return the spec, labels and annotations of a Pod, or of the pod that a workload's controller would create."""
     if kind == "Pod" and not get_mapping(item.value, "spec").get("containers"):
         raise UsageError(f"{item.file}: pod {name} has no containers")
-    walker = Walker()
-    parts = walker.split(replace(item, kind=kind))
-    workload, *others = collect_workloads(walker, parts, item.file)
-    if others:
-        raise UsageError(f"{item.file}: {kind} {name} has several pod templates: write each as a Pod")
+    workload = _find_workload(replace(item, kind=kind), f"{kind} {name}")
     if kind == "Pod":
         return _check_spec(item, name, workload.spec), select_metadata(item.value)
     pod = build(workload)
@@ -251,6 +247,21 @@ def _read_pod(item: Item, kind: str, name: str, build: Callable[[Workload], JSON
         raise UsageError(f"{item.file}: {kind} {name} needs restartPolicy: Never or OnFailure in its pod template")
     spec = {"restartPolicy": "Always", **pod["spec"]}
     return _check_spec(item, name, spec), select_metadata(pod)
+
+
+def _find_workload(item: Item, title: str) -> Workload:
+    try:
+        workloads = [match for match in search(item) if isinstance(match, Workload) and "containers" in match.spec]
+    except UsageError as error:
+        raise UsageError(str(Problem(item.file, item.first_line, str(error)))) from None
+    for workload in workloads:
+        if message := find_structure_error(workload.spec):
+            raise UsageError(str(Problem(*workload.location, f"{workload.title}: {message}")))
+    if not workloads:
+        raise UsageError(f"{item.file}: {title} has no pod template with containers")
+    if len(workloads) > 1:
+        raise UsageError(f"{item.file}: {title} has several pod templates: write each as a Pod")
+    return workloads[0]
 
 
 def _check_spec(item: Item, name: str, spec: Mapping[str, Any]) -> JSON:

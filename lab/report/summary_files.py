@@ -14,7 +14,7 @@ from lab.report.selection import Selection
 from lab.report.versions import REFERENCE
 from lab.results.reading import Reading
 from lab.results.store import Store
-from lab.stages.steps import upgrade
+from lab.stages import by_name
 
 
 def write_reports(experiment: Experiment, store: Store, findings: Sequence[Finding], selection: Selection) -> None:
@@ -31,9 +31,9 @@ def format_upgrades(attempts: Sequence[Reading], experiment: Experiment) -> str:
     """Format upgrade results as Markdown tables with their provenance, for use in a KEP."""
     text = ""
     for attempt in attempts:
-        if attempt.stage != "steps":
+        if attempt.observation is None:
             continue
-        if table := upgrade.format_upgrade_table(attempt.observation, experiment.labels):
+        if table := by_name[attempt.stage].format_upgrades(attempt.observation, experiment.labels):
             label = f"{attempt.cell.label} {REFERENCE}" if attempt.is_reference else attempt.cell.label
             text += f"{table}From {label}, run {attempt.run_id}, inputs {attempt.stamp.digest[:12]}.\n"
     return text

@@ -14,7 +14,7 @@ from lab.core.old_rules import OldRule
 from lab.results.migration import find_prior_claims
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Attempt
-from lab.stages import Observation, by_name
+from lab.stages import by_name
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,7 +64,7 @@ _CAVEATS = (
 class Reading(Attempt):
     """An attempt with the fields of :class:`lab.claims.judge.Judged`."""
 
-    observation: Observation | None
+    observation: object | None
     view: Mapping[str, Any] | None
     problem: str
     verdicts: tuple[Verdict, ...]

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from lab.core.model import Cell, Gate, UsageError
-from lab.experiment import Experiment
+from lab.experiment import Experiment, upgrade_path
 from lab.kubernetes import distro as distro_named
 from lab.kubernetes.releases import KNOWN, Releases
-from lab.stages.steps import upgrade
 
 
 def make_cells(
@@ -54,8 +53,8 @@ def apply_path(
         for value in values.split(","):
             setting = Gate.parse(f"{gate}={aliases.get(value, value)}")
             stops.append(str(setting))
-        return upgrade.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
+        return upgrade_path.add_upgrade_steps(experiment, stops), versions, [*gates, stops[0]]
     if versions:
         raise UsageError("--path already sets the versions: remove --versions")
     stops = [releases.version(text, "upstream") for text in path.split(",")]
-    return upgrade.add_upgrade_steps(experiment, stops), stops[:1], gates
+    return upgrade_path.add_upgrade_steps(experiment, stops), stops[:1], gates

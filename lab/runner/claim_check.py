@@ -9,10 +9,10 @@ from lab.claims.caveats import write_warning
 from lab.claims.history import ClaimFile
 from lab.claims.language import Claim
 from lab.claims.names import find_unknown_names
+from lab.claims.shapes import describe_view
 from lab.core.model import UsageError
 from lab.experiment import Experiment
 from lab.stages import by_name
-from lab.stages.common.shapes import describe_view
 
 
 def find_errors(claims: Sequence[Claim], experiment: Experiment) -> Iterator[str]:

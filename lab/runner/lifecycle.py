@@ -11,6 +11,7 @@ from pathlib import Path
 from lab.core.files import explain_os_error
 from lab.core.model import Cell, DiskFull, LabError, NodeError, NodeFault, TransportError, WaitTimeout
 from lab.core.signals import ignore_signals, uninterrupted
+from lab.experiment import upgrade_path
 from lab.images.node import import_images, list_files
 from lab.kubernetes.contract import Cluster
 from lab.nodes import hugepages
@@ -23,8 +24,6 @@ from lab.runner.cell_run import CellRun
 from lab.runner.lab import Lab
 from lab.runner.plan import Plan
 from lab.runner.schedule import select_pending
-from lab.stages.steps import stage as steps
-from lab.stages.steps import upgrade
 
 SPARE_S = 3600.0
 """The grace period before `lab gc` considers a node leaked."""
@@ -86,8 +85,8 @@ def _gather_files(run: CellRun) -> dict[str, Path]:
     """Return the binaries and images that the node needs, by their path on the node."""
     lab = run.lab
     cells = [run.cell]
-    if any(stage.name == steps.STAGE.name for stage in run.stages):
-        cells += upgrade.list_targets(lab.experiment, run.cell)
+    if any(stage.name == "steps" for stage in run.stages):
+        cells += upgrade_path.list_targets(lab.experiment, run.cell)
     files: dict[str, Path] = {}
     for cell in cells:
         files.update(lab.kubernetes.prepare(cell, lab.provider.name))

@@ -74,8 +74,9 @@ def _list_checks(plan: Plan, lab: Lab) -> list[Callable[[], object]]:
     has_steps = any(stage.name == "steps" for stage in plan.stages)
     if has_steps and (commands := experiment.list_node_commands()):
         checks.append(partial(lab.provider.check_commands_allowed, commands))
-    # Steps are always validated, because they determine which objects the other stages apply.
-    distinct_stages = dict.fromkeys([by_name["steps"], *plan.stages])
+    # Steps are validated even if they do not run, because they determine which objects the other stages apply.
+    steps = [by_name["steps"]] if experiment.steps else []
+    distinct_stages = dict.fromkeys([*steps, *plan.stages])
     for stage in distinct_stages:
         expressions = _list_expressions(stage.name, lab)
         setup = Setup(experiment=experiment, cells=plan.cells, expressions=expressions, node=node)

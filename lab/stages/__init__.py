@@ -1,24 +1,16 @@
-"""The registry of stages, in execution order."""
+"""The owner's five stages, and the registry of all stages in execution order."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from importlib import import_module
 
 from lab.core.model import UsageError
 from lab.experiment import Experiment
-from lab.observe.node import NodeSnapshot
 from lab.stages import kernel, qos_class, quota
 from lab.stages.common.contract import Stage
 from lab.stages.cpu import stage as cpu
-from lab.stages.cpu.observation import Shares
 from lab.stages.eviction import stage as eviction
-from lab.stages.eviction.observation import Evictions
-from lab.stages.steps import stage as steps
-from lab.stages.steps.observation import StepResults
-from lab.stages.watch import stage as watch
-from lab.stages.watch.observation import Watched
-
-Observation = NodeSnapshot | quota.Answers | Shares | Evictions | StepResults | Watched
 
 STAGES: tuple[Stage, ...] = (
     qos_class.STAGE,
@@ -27,12 +19,34 @@ STAGES: tuple[Stage, ...] = (
     cpu.STAGE,
     eviction.STAGE,
     eviction.PRIORITY_STAGE,
-    watch.STAGE,
-    # Last, because steps leave the node changed.
-    steps.STAGE,
 )
+WORKLOAD_STAGES = ("watch", "steps")
+"""The stages in ``lab/workloads/``. Steps come last, because they leave the node changed."""
 
-by_name: Mapping[str, Stage] = {stage.name: stage for stage in STAGES}
+
+class _Registry(Mapping[str, Stage]):
+    """All stages by name. A stage for workloads is imported when it is first looked up."""
+
+    def __init__(self) -> None:
+        self.loaded = {stage.name: stage for stage in STAGES}
+        self._names = (*self.loaded, *WORKLOAD_STAGES)
+
+    def __getitem__(self, name: str) -> Stage:
+        if name in WORKLOAD_STAGES and name not in self.loaded:
+            self.loaded[name] = import_module(f"lab.workloads.{name}.stage").STAGE
+        return self.loaded[name]
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._names
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._names)
+
+    def __len__(self) -> int:
+        return len(self._names)
+
+
+by_name = _Registry()
 
 
 def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequence[str] = ()) -> tuple[Stage, ...]:
@@ -45,13 +59,13 @@ def select(names: Sequence[str] | None, experiment: Experiment, claimed: Sequenc
     unknown = sorted(set(names) - set(by_name))
     if unknown:
         raise UsageError(f"unknown stage {', '.join(unknown)}; available: {', '.join(by_name)}")
-    selected = tuple(stage for stage in STAGES if stage.name in names)
+    selected = tuple(by_name[name] for name in by_name if name in names)
     if not experiment.node.real_images:
         return selected
-    others = ", ".join(stage.name for stage in selected if stage.name not in ("steps", "watch"))
+    others = ", ".join(stage.name for stage in selected if stage.name not in WORKLOAD_STAGES)
     if others:
         raise UsageError(f"real_images works only with the steps and watch stages: move {others} to another experiment")
-    return tuple(_configure(stage, experiment) for stage in selected)
+    return tuple(stage.configure(experiment) if stage.configure else stage for stage in selected)
 
 
 def _list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[str]:
@@ -62,7 +76,3 @@ def _list_default_names(experiment: Experiment, claimed: Sequence[str]) -> list[
     if experiment.node.real_images:
         return [*claimed, "watch"]
     return [*claimed, "class", "kernel"]
-
-
-def _configure(stage: Stage, experiment: Experiment) -> Stage:
-    return watch.configure(experiment) if stage.name == "watch" else stage

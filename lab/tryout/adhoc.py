@@ -14,7 +14,6 @@ from lab.experiment.cases import Case
 from lab.experiment.images import BUILT_IN, list_sources
 from lab.images.reference import Reference
 from lab.manifest.controllers import list_new_volumes
-from lab.manifest.helm_hooks import find_install_hook
 from lab.manifest.owners import select_owner
 from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
 from lab.manifest.rollouts import has_controller_among, select_rollout
@@ -39,6 +38,7 @@ from lab.stages.common.contract import Options
 from lab.stages.cpu.stage import compute_required_cpus
 from lab.tryout import namespaces, sizing
 from lab.tryout.namespaces import ADMITTING, get_name
+from lab.workloads.watch.helm_hooks import find_install_hook
 
 USED_MIB = 1000
 """The host memory that a node uses while its pods are idle."""

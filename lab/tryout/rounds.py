@@ -19,8 +19,8 @@ from lab.observe.pods import ListedPod, parse_pod_list
 from lab.observe.traffic import Traffic, is_idle, parse_traffic
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.context import StageContext
-from lab.stages.watch.observation import Usage, WatchedPod
-from lab.stages.watch.parser import parse
+from lab.workloads.watch.observation import Usage, WatchedPod
+from lab.workloads.watch.parser import parse
 
 SCRIPT = "pod_memory.py"
 SAMPLES_FILE = "memory-1.jsonl"

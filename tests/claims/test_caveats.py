@@ -15,7 +15,7 @@ from lab.experiment.substitution.draft import Substitution
 from lab.experiment.substitution.table import HANDLER, TABLE
 from lab.results.store import Store
 from lab.runner.claim_check import list_warnings
-from lab.stages import STAGES, by_name
+from lab.stages import by_name
 from lab.stages.common.context import StageContext
 from lab.stages.common.declarations import Each
 from tests.captures_helper import cell_of
@@ -145,7 +145,7 @@ def list_names(shape, owner="stage"):
 
 def test_every_declared_value_is_one_that_a_stage_measures():
     measured = set()
-    for stage in STAGES:
+    for stage in by_name.values():
         measured.update(list_names(stage.record.describe({})))
     declared = set()
     for row in ROWS.values():

@@ -19,9 +19,9 @@ from lab.experiment.masking import Masker
 from lab.observe.container_logs import TAIL_LINES, ContainerLog
 from lab.results.old_rules import read_with_rules
 from lab.results.store import Store
-from lab.stages.steps.stage import STAGE
-from lab.stages.watch.observation import Watched, WatchedContainer, WatchedPod
-from lab.stages.watch.values import RECORD as WATCH
+from lab.workloads.steps.stage import STAGE
+from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
+from lab.workloads.watch.values import RECORD as WATCH
 from tests.raw_helper import read_raw
 
 CELL = Cell(distro="upstream", version="v1.37.1")

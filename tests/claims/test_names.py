@@ -6,13 +6,13 @@ import pytest
 
 from lab.claims import history
 from lab.claims.language import Effect, judge, parse_claims
+from lab.claims.shapes import describe_view
 from lab.core.model import Extended, Outcome
 from lab.experiment import Experiment
 from lab.results.store import Store
 from lab.runner.claim_check import find_errors
 from lab.stages import by_name
 from lab.stages.common.declarations import Each
-from lab.stages.common.shapes import describe_view
 from tests.captures_helper import cell_of
 from tests.conftest import ROOT
 

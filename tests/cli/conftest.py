@@ -179,8 +179,7 @@ def node(tmp_path, monkeypatch):
             if name in texts:
                 ctx.save(name, texts[name])
 
-    known = [replace(stage, collect=collect) if stage.name == "class" else stage for stage in stages.STAGES]
-    monkeypatch.setattr(stages, "STAGES", tuple(known))
+    monkeypatch.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], collect=collect))
     monkeypatch.setattr(lab.nodes, "load_provider", lambda name: fake.configure)
     monkeypatch.setattr(lab.kubernetes, "Kubernetes", lambda *_, **__: fake)
     return fake

@@ -87,7 +87,7 @@ def test_claims_are_validated_before_a_node_starts(bisect, experiment, node, cap
 def test_an_attempt_of_another_lab_release_is_measured_again(bisect, node, capfd, monkeypatch):
     node.texts_by_version = {RELEASES[0]: UNFIXED_TEXTS}
     with monkeypatch.context() as earlier_lab:
-        earlier_lab.setattr(stages, "STAGES", tuple(replace(stage, version=0) for stage in stages.STAGES))
+        earlier_lab.setitem(stages.by_name.loaded, "class", replace(stages.by_name["class"], version=0))
         main(["run", "--versions", RELEASES[0], "--stages", "class"])
     node.texts_by_version = {}
     capfd.readouterr()

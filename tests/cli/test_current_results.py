@@ -235,8 +235,7 @@ def test_the_steps_of_an_upgrade_path_are_not_reported_as_a_change(experiment, n
     def collect(ctx):
         ctx.save("plan.json", json.dumps({"steps": ctx.experiment.step_tables}))
 
-    known = [replace(stage, collect=collect) if stage.name == "steps" else stage for stage in lab.stages.STAGES]
-    monkeypatch.setattr(lab.stages, "STAGES", tuple(known))
+    monkeypatch.setitem(lab.stages.by_name.loaded, "steps", replace(lab.stages.by_name["steps"], collect=collect))
     main(["run", "--path", path, *(["--versions", "v1.37.1"] if "=" in path else [])])
     assert "Steps" in read_summary()
     assert "changed since" not in read_summary()

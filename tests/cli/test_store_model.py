@@ -292,7 +292,7 @@ def team_node(node, monkeypatch):
     node.is_interrupted = False
     describe = node.describe_node
     node.describe_node = lambda: describe() | {"engine": node.engine_name}
-    (fake,) = [stage for stage in stages.STAGES if stage.name == "class"]
+    fake = stages.by_name["class"]
 
     def collect(context):
         fake.collect(context)
@@ -300,7 +300,7 @@ def team_node(node, monkeypatch):
             raise Interrupted("interrupted")
 
     repeated = replace(fake, collect=collect, params=lambda options: {"repetitions": options.reps})
-    monkeypatch.setattr(stages, "STAGES", tuple(repeated if stage is fake else stage for stage in stages.STAGES))
+    monkeypatch.setitem(stages.by_name.loaded, "class", repeated)
     return node
 
 

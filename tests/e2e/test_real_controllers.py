@@ -13,12 +13,12 @@ import time
 import pytest
 
 from lab.core.model import combine_exit_codes
-from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.results.store import Store
-from lab.stages.watch.outcome import Verdict, decide
-from lab.stages.watch.wording import describe_outcome
 from lab.tryout.rounds import parse_round
+from lab.workloads.watch.expectations import read_expectations
+from lab.workloads.watch.outcome import Verdict, decide
+from lab.workloads.watch.wording import describe_outcome
 from tests.conftest import NEWEST
 from tests.e2e.generated_workloads import generate, list_context
 from tests.engines import Engine

@@ -19,11 +19,11 @@ from lab.experiment import Experiment
 from lab.experiment.images import list_sources
 from lab.experiment.loads import build_command
 from lab.experiment.schema import Load
+from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.results.identity.compare import identify_plan
-from lab.stages import STAGES, by_name
+from lab.stages import by_name
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.contract import Options
-from lab.stages.steps.upgrade import add_upgrade_steps
 from tests.captures_helper import EXPERIMENT, ROOT
 from tests.pod_strategies import pods
 from tests.raw_helper import read_raw
@@ -55,7 +55,9 @@ def test_an_empty_block_is_the_only_difference(control, empty):
 
 
 @pytest.mark.parametrize("quick", [False, True], ids=["whole", "quick"])
-@pytest.mark.parametrize("stage", [stage for stage in STAGES if stage.name in STAMPS], ids=lambda stage: stage.name)
+@pytest.mark.parametrize(
+    "stage", [stage for stage in by_name.values() if stage.name in STAMPS], ids=lambda stage: stage.name
+)
 def test_stamps_are_those_of_the_stored_results(stage, quick):
     """A changed stamp makes every stored result stale: measure again in the same commit, and update it here."""
     stamp = stage.stamp(EXPERIMENT, SCRIPTS, Options(quick=quick, order="random"))
@@ -79,7 +81,7 @@ def test_a_plain_manifest_is_enough(folder):
     experiment = Experiment.load(folder)
     pod = yaml.safe_load(experiment.render("web"))["spec"]
 
-    assert {stage.name: stage.pods(experiment) for stage in STAGES if stage.name in STAMPS} == {
+    assert {stage.name: stage.pods(experiment) for stage in by_name.values() if stage.name in STAMPS} == {
         "class": ("web",),
         "kernel": ("web",),
         "quota": ("web",),
@@ -96,7 +98,7 @@ def test_a_plain_manifest_is_enough(folder):
 
 def test_kubelet_settings_are_part_of_the_stamp_if_present(folder):
     (folder / "manifests" / "cases.toml").write_text('[kubelet]\ncpuManagerPolicy = "static"\n')
-    stamp = STAGES[0].stamp(Experiment.load(folder), SCRIPTS, Options())
+    stamp = by_name["class"].stamp(Experiment.load(folder), SCRIPTS, Options())
 
     assert stamp.inputs["kubelet/cpuManagerPolicy"] == "static"
 
@@ -106,9 +108,9 @@ def test_the_sources_of_a_node_program_are_part_of_every_stamp(folder):
     (folder / "driver").mkdir()
     (folder / "driver" / "go.mod").write_text("module driver\n")
     options = Options(quick=True)
-    before = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
+    before = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in by_name.values()]
     (folder / "driver" / "main.go").write_text("package main\n")
-    after = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in STAGES]
+    after = [stage.stamp(Experiment.load(folder), SCRIPTS, options) for stage in by_name.values()]
 
     assert {tuple(old.difference(new)) for old, new in zip(before, after, strict=True)} == {("program/driver",)}
 

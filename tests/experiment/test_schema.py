@@ -12,7 +12,7 @@ import pytest
 from lab.cli.main import main
 from lab.core.model import Cell, UsageError
 from lab.experiment import Experiment
-from lab.stages import STAGES, by_name
+from lab.stages import by_name
 from lab.stages.common.contract import Setup
 from tests.conftest import ROOT
 
@@ -79,7 +79,7 @@ def test_a_mutated_file_is_usable_or_rejected_by_name(file, monkeypatch):
         except UsageError as error:
             errors.append(str(error))
         else:
-            rng.choice(STAGES).manifests(experiment)
+            rng.choice(list(by_name.values())).manifests(experiment)
 
     assert errors
     assert [error for error in errors if not error.startswith(f"{file}: ")] == []

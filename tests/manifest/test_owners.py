@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from lab.manifest.expectations import Peers, read_expectations
 from lab.manifest.owners import is_partial, select_owner
 from lab.manifest.workloads import SERVICE
+from lab.workloads.watch.expectations import Peers, read_expectations
 from tests.manifest_helper import load_workloads
 
 LABELS = {"app": "web"}

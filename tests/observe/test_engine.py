@@ -6,8 +6,8 @@ import pytest
 
 from lab.observe.engine import Engine
 from lab.observe.timeline import Event, Kind
-from lab.stages.steps.stage import STAGE as STEPS
-from lab.stages.watch import stage
+from lab.workloads.steps.stage import STAGE as STEPS
+from lab.workloads.watch import stage
 from tests.raw_helper import edit_pod, read_raw
 
 TIMEOUT = 'Liveness probe failed: command timed out: "true" timed out after 1s'

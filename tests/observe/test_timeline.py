@@ -1,6 +1,6 @@
 """The timeline of real nodes, and of damaged copies of their output. The expected events were read from the raw files.
 
-tests/stages/steps/test_timeline.py describes captures/timeline. The watch and resize captures have their manifests.
+tests/workloads/steps/test_timeline.py describes captures/timeline. The watch and resize captures have their manifests.
 """
 
 import json

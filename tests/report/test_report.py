@@ -35,8 +35,8 @@ from lab.results.store import Attempt
 from lab.stages import by_name
 from lab.stages.common.declarations import SAMPLED
 from lab.stages.common.pod_values import COUNTER, MEMORY_USAGE
-from lab.stages.steps.values import SHUTDOWN
 from lab.terminal import console
+from lab.workloads.steps.values import SHUTDOWN
 from tests import bundled_results
 from tests.captures_helper import CAPTURES, EXPERIMENT, LABELS, ROOT, cell_of, claims
 

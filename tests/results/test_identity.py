@@ -12,6 +12,7 @@ import pytest
 from lab.claims.history import ClaimFile
 from lab.core.model import Cell, Environment, Gate, ResultsError, Stamp
 from lab.experiment import Experiment
+from lab.experiment.upgrade_path import add_upgrade_steps
 from lab.report.selection import select
 from lab.results.choice import format_attempt
 from lab.results.identity.compare import Difference, compare, identify_plan
@@ -24,7 +25,6 @@ from lab.runner.plan import Plan
 from lab.runner.schedule import compare_chosen, select_pending
 from lab.stages import by_name
 from lab.stages.common.contract import Options
-from lab.stages.steps.upgrade import add_upgrade_steps
 from tests.captures_helper import ROOT, cell_of, load
 
 SCRIPTS = {path.name: path.read_text() for path in (ROOT / "node-scripts").iterdir() if path.is_file()}

@@ -23,7 +23,7 @@ from lab.results.identity.revisions import CURRENT, REVISION
 from lab.results.identity.stored import identify
 from lab.results.store import Store
 from lab.runner.lab import Lab
-from lab.stages import STAGES, by_name
+from lab.stages import by_name
 from lab.stages.common.contract import Options
 from tests.results.test_identity import NEW, SCRIPTS
 
@@ -207,5 +207,5 @@ def test_an_edited_key_makes_an_attempt_outdated(tmp_path, key):
 
 @pytest.mark.parametrize("key", EXEMPT)
 def test_an_exempt_key_keeps_all_attempts_current(tmp_path, key):
-    for stage in STAGES:
+    for stage in by_name.values():
         assert list_differences(tmp_path, EXEMPT[key], stage) == []

@@ -9,7 +9,7 @@ import pytest
 
 from lab.nodes.local import processes
 from lab.runner.pauses import PauseDetector
-from lab.stages import STAGES
+from lab.stages import by_name
 
 
 @dataclass
@@ -90,7 +90,7 @@ def test_late_samples_and_slow_commands_are_no_pause():
 
 
 def test_only_the_stages_that_read_settings_ignore_pauses():
-    assert {stage.name for stage in STAGES if not stage.measures_time} == {"class", "kernel", "quota"}
+    assert {stage.name for stage in by_name.values() if not stage.measures_time} == {"class", "kernel", "quota"}
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="local nodes need Linux")

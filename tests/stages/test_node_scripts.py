@@ -23,12 +23,12 @@ from lab.kubernetes.contract import SANDBOX_IMAGE
 from lab.nodes.host import Deadline, wait_until
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages import STAGES
+from lab.stages import by_name
 from tests.stages.node_programs import BURSTABLE, ESCAPED, NAMES, NO_PROCESS, SCRIPTS, UID
 
 
 def test_every_script_that_a_stage_names_exists():
-    for stage in STAGES:
+    for stage in by_name.values():
         for name in stage.scripts:
             assert (SCRIPTS / name).is_file(), f"{stage.name} names {name}"
 

@@ -8,12 +8,12 @@ from itertools import pairwise
 
 import pytest
 
+from lab.claims.shapes import describe_view
 from lab.experiment import Experiment
 from lab.experiment.schema import to_tuple
 from lab.results.store import Store
 from lab.stages import by_name
 from lab.stages.common.declarations import Each
-from lab.stages.common.shapes import describe_view
 from tests.conftest import ROOT
 
 FOLDERS = [ROOT, *sorted(path.parent for path in ROOT.glob("experiments/*/results"))]

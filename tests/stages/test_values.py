@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from lab.stages import STAGES
+from lab.stages import by_name
 from tests.captures_helper import LABELS, load, observation_of, read_tables, versions
 
 
 def list_captures():
     captures = []
-    for stage in STAGES:
+    for stage in by_name.values():
         for version in versions(stage.name):
             captures.append(pytest.param(stage, version, id=f"{version}-{stage.name}"))
     return captures

@@ -7,11 +7,11 @@ import pytest
 
 from lab.cli.main import main
 from lab.observe.timeline import Kind
-from lab.stages.watch import stage
-from lab.stages.watch.history import MOST_CHANGES, History
-from lab.stages.watch.outcome import decide as decide_outcome
 from lab.tryout.output import cells, shutdown
 from lab.tryout.output.cells import Measurement
+from lab.workloads.watch import stage
+from lab.workloads.watch.history import MOST_CHANGES, History
+from lab.workloads.watch.outcome import decide as decide_outcome
 from tests.captures_helper import edit_records
 from tests.conftest import NEWEST, ROOT
 from tests.raw_helper import decide, read_raw

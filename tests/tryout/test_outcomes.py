@@ -8,16 +8,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.manifest.expectations import Expectations, read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.observe.timeline import Event, Kind, Limit
-from lab.stages.watch import stage
-from lab.stages.watch.outcome import Cause, Outcome, Verdict, decide
-from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.limits.trials import Target, read_trial
 from lab.tryout.output import all_pods, answer, images
 from lab.tryout.rounds import parse_round
+from lab.workloads.watch import stage
+from lab.workloads.watch.expectations import Expectations, read_expectations
+from lab.workloads.watch.outcome import Cause, Outcome, Verdict, decide
+from lab.workloads.watch.wording import describe_outcome
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
 from tests.manifest_helper import load_workloads

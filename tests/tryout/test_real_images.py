@@ -9,8 +9,8 @@ import yaml
 
 from lab.cli.main import main
 from lab.results.store import Store
-from lab.stages.watch.stage import STAGE
 from lab.tryout.output.conditions import describe_network
+from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.image_helper import build_shell_image
 

@@ -8,7 +8,7 @@ from yaml import YAMLError
 
 from lab.claims.judge import MALFORMED
 from lab.core.model import LabError, Stamp
-from lab.experiment import HELPERS, Experiment
+from lab.experiment import HELPERS, Experiment, upgrade_path
 from lab.experiment.schema import NodeSettings
 from lab.nodes.contract import NodeOptions
 from lab.results.identity import earlier, recorded, supplies
@@ -16,7 +16,6 @@ from lab.results.identity.compare import RUN_INPUTS, Identity, compare, identify
 from lab.results.identity.revisions import list_missed_changes, mark_changes
 from lab.results.store import Attempt
 from lab.stages import by_name
-from lab.stages.steps import upgrade
 
 INPUT_ERRORS = (LabError, OSError, YAMLError, *MALFORMED)
 """What an experiment that `lab plan` rejects can raise when it is used anyway, as for a step's unknown pod."""
@@ -113,7 +112,7 @@ def _restore_path(attempt: Attempt, experiment: Experiment) -> Experiment:
     tables = recorded.read_steps(attempt)
     if tables == experiment.step_tables:
         return experiment
-    path = upgrade.recover_path(tables, attempt.cell)
+    path = upgrade_path.recover_path(tables, attempt.cell)
     if not path:
         return experiment
-    return upgrade.add_upgrade_steps(experiment, path)
+    return upgrade_path.add_upgrade_steps(experiment, path)

@@ -189,6 +189,10 @@ class Stage(Generic[ObservationT]):
     """Says in one clause why values are None, if the observation shows that."""
     find_disturbance: Callable[[ObservationT], Disturbance[ObservationT] | None] = lambda observation: None
     chart: Callable[[Axes, Columns, Labels], None] | None = None
+    format_upgrades: Callable[[ObservationT, Labels], str] = lambda observation, labels: ""
+    """Returns a Markdown table of the pods along an upgrade path, if the observation has one."""
+    configure: Callable[[Experiment], Stage[Any]] | None = None
+    """Returns the stage as an experiment with real images needs it."""
 
     def view(self, observation: ObservationT) -> dict[str, Any]:
         """Return the names available to claims."""

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence, Set
 
 from lab.core.formatting import format_size
-from lab.manifest.expectations import Expectations
 from lab.observe.memory import has_pressure_counters
 from lab.observe.traffic import Traffic
-from lab.stages.watch.outcome import Cause, decide
-from lab.stages.watch.wording import describe_outcome
 from lab.tryout.limits import choice, loads
 from lab.tryout.limits.bounds import FULL_NODE
 from lab.tryout.limits.choice import LEAST_MIB, MARGIN, NO_LIMIT, WASTE, Basis, Need, Trial, TrialOutcome
@@ -18,6 +15,9 @@ from lab.tryout.limits.search import EXTENSION, Search
 from lab.tryout.limits.state import LimitSearch, Standing
 from lab.tryout.limits.trials import Target, read_mib
 from lab.tryout.rounds import POD_LEVEL, Round
+from lab.workloads.watch.expectations import Expectations
+from lab.workloads.watch.outcome import Cause, decide
+from lab.workloads.watch.wording import describe_outcome
 
 LOAD_EXAMPLE = "examples/server-under-load.yaml"
 _NOT_ABOUT_MEMORY = (Cause.DEADLINE, Cause.NEAR_DEADLINE, Cause.KEPT_RUNNING, Cause.UNCLEAR_PROBE, Cause.STARVED)

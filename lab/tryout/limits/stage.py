@@ -19,10 +19,6 @@ from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Stage
 from lab.stages.common.masked_output import mask_output
 from lab.stages.common.real_images import mask_text
-from lab.stages.watch import collect as watch
-from lab.stages.watch import shutdown
-from lab.stages.watch.stage import STAGE as WATCH
-from lab.stages.watch.stage import WINDOW_OVERHEAD_S
 from lab.tryout import rounds
 from lab.tryout.limits.bounds import Bounds
 from lab.tryout.limits.narration import describe_round
@@ -31,6 +27,10 @@ from lab.tryout.limits.search import BOUNDS_FILE, Search
 from lab.tryout.limits.state import Standing
 from lab.tryout.limits.trials import Target
 from lab.tryout.rounds import POD_LEVEL
+from lab.workloads.watch import collect as watch
+from lab.workloads.watch import shutdown
+from lab.workloads.watch.stage import STAGE as WATCH
+from lab.workloads.watch.stage import WINDOW_OVERHEAD_S
 
 NODE_OVERHEAD_MIB = 512
 """The memory of the kubelet, containerd and the kernel, which the node does not reserve."""

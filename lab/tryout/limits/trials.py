@@ -11,10 +11,10 @@ from lab.observe.memory import estimate_peak
 from lab.observe.timeline import Kind
 from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
-from lab.stages.watch.wording import describe_outcome
 from lab.tryout.limits.choice import NO_LIMIT, Trial, TrialOutcome
 from lab.tryout.rounds import POD_LEVEL, Round
+from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
+from lab.workloads.watch.wording import describe_outcome
 
 
 class Target(NamedTuple):

@@ -10,18 +10,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import MIB, format_size, group_pairs
-from lab.manifest.expectations import Expectations
 from lab.manifest.workloads import list_mappings
 from lab.observe.engine import LIST_CONTROLLERS
 from lab.observe.timeline import Kind, Limit
 from lab.rules.expected import INIT
 from lab.rules.quantities import parse_memory_bytes
-from lab.stages.watch.observation import WatchedContainer, WatchedPod
-from lab.stages.watch.outcome import Cause, Finding, Outcome, Verdict, decide
-from lab.stages.watch.wording import describe_outcome
 from lab.terminal import console
 from lab.tryout.output import logs, shutdown
 from lab.tryout.rounds import Round
+from lab.workloads.watch.expectations import Expectations
+from lab.workloads.watch.observation import WatchedContainer, WatchedPod
+from lab.workloads.watch.outcome import Cause, Finding, Outcome, Verdict, decide
+from lab.workloads.watch.wording import describe_outcome
 
 DURATION_STEP_S = 10
 LEAST_VOLUME_SHARE = 0.1

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core.texts import printable
-from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
-from lab.stages.watch.outcome import Cause, decide
 from lab.terminal import console
 from lab.tryout.rounds import Round
+from lab.workloads.watch.expectations import read_expectations
+from lab.workloads.watch.outcome import Cause, decide
 
 _CAUSES = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS)
 DELETE_MEASURED = "kubectl delete pods -A -l lab=pod"

@@ -10,13 +10,13 @@ from lab.core.formatting import format_size
 from lab.observe.starvation import Starvation
 from lab.rules.expected import INIT, REGULAR_CONTAINER
 from lab.rules.quantities import parse_quantity
-from lab.stages.watch import stage
-from lab.stages.watch.observation import Usage, WatchedContainer, WatchedPod
-from lab.stages.watch.outcome import Cause, Outcome, Verdict
-from lab.stages.watch.shutdown import Shutdown
-from lab.stages.watch.wording import format_memory
 from lab.tryout.output import shutdown
 from lab.tryout.rounds import Round
+from lab.workloads.watch import stage
+from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
+from lab.workloads.watch.outcome import Cause, Outcome, Verdict
+from lab.workloads.watch.shutdown import Shutdown
+from lab.workloads.watch.wording import format_memory
 
 NOISE = 5
 NOT_MEASURED = "?"

@@ -9,15 +9,15 @@ from lab.core.formatting import count, format_gib
 from lab.core.texts import printable
 from lab.experiment.substitution.table import list_applied
 from lab.kubernetes.node_facts import parse_node_facts
-from lab.manifest.helm_hooks import PRE_INSTALL, find_install_hook
 from lab.manifest.owners import select_owner
 from lab.manifest.workloads import Workload
 from lab.results.reading import Reading
 from lab.stages.common.admission import Admission, read_admissions
 from lab.stages.common.context import REJECTED_OBJECTS
-from lab.stages.watch.observation import Watched
 from lab.terminal import console
 from lab.tryout.output import substitutions
+from lab.workloads.watch.helm_hooks import PRE_INSTALL, find_install_hook
+from lab.workloads.watch.observation import Watched
 
 
 def get_watched(reading: Reading) -> Watched:

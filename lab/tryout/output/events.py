@@ -7,9 +7,9 @@ from dataclasses import replace
 from lab.observe.events import Probe
 from lab.observe.probes import ProbeState
 from lab.observe.timeline import Kind
-from lab.stages.watch import stage
-from lab.stages.watch.observation import WatchedContainer, WatchedPod
 from lab.terminal import console
+from lab.workloads.watch import stage
+from lab.workloads.watch.observation import WatchedContainer, WatchedPod
 
 
 def list_remarks(pod: WatchedPod) -> list[str]:

@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from lab.core.formatting import wrap
 from lab.core.model import Raw, combine_exit_codes
 from lab.core.texts import printable
-from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.starvation import Starvation
@@ -18,8 +17,6 @@ from lab.results.reading import Reading
 from lab.rules.expected import INIT
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
-from lab.stages.watch import stage
-from lab.stages.watch.outcome import Cause, Finding, Verdict
 from lab.terminal import console
 from lab.terminal.why_tree import list_caveats
 from lab.tryout.output import advice, all_pods, cells, conditions, events, logs, quotas, shutdown
@@ -28,6 +25,9 @@ from lab.tryout.output.cells import Measurement
 from lab.tryout.output.logs import Log
 from lab.tryout.output.table import Line, format_table
 from lab.tryout.rounds import Round, parse_round
+from lab.workloads.watch import stage
+from lab.workloads.watch.expectations import read_expectations
+from lab.workloads.watch.outcome import Cause, Finding, Verdict
 
 SCREEN_ROWS = 40
 LEAST_LOG_ROWS = 4

@@ -10,7 +10,6 @@ import yaml
 from lab.core.formatting import count
 from lab.core.model import EXIT_OK, EXIT_UNKNOWN, JSON, Raw, combine_exit_codes
 from lab.core.texts import printable
-from lab.manifest.expectations import read_expectations
 from lab.manifest.pods import make_pod_name
 from lab.manifest.workloads import Workload
 from lab.observe.engine import LIST_CONTROLLERS
@@ -18,7 +17,6 @@ from lab.results.reading import Reading
 from lab.rules.expected import REGULAR_CONTAINER
 from lab.stages.common.admission import read_admissions
 from lab.stages.common.real_images import UNREPRESENTATIVE
-from lab.stages.watch.outcome import decide
 from lab.terminal import console
 from lab.terminal.why_tree import show_caveats
 from lab.tryout.limits.answers import (
@@ -38,6 +36,8 @@ from lab.tryout.limits.state import LimitSearch, Standing
 from lab.tryout.limits.trials import Target
 from lab.tryout.output import advice, conditions, events, logs, quotas
 from lab.tryout.rounds import POD_LEVEL, split_raw
+from lab.workloads.watch.expectations import read_expectations
+from lab.workloads.watch.outcome import decide
 
 OWN_LOAD = (
     "This covers only the load that the pods generate themselves, not your traffic. "

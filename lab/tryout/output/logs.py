@@ -14,8 +14,8 @@ from lab.core.texts import printable
 from lab.observe.container_logs import ContainerLog
 from lab.observe.lines import filter_by_kind, parse_records
 from lab.observe.timeline import Event, Kind
-from lab.stages.watch.observation import WatchedContainer
 from lab.terminal import console
+from lab.workloads.watch.observation import WatchedContainer
 
 STORED_LINES = 50
 """``TAIL_LINES`` of node-scripts/pod_watch.py."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from lab.observe.starvation import Starvation
 from lab.rules.expected import SIDECAR
 from lab.rules.statuses import SIGKILL_EXIT_CODE
-from lab.stages.watch.observation import WatchedPod
-from lab.stages.watch.shutdown import Shutdown, Stop
+from lab.workloads.watch.observation import WatchedPod
+from lab.workloads.watch.shutdown import Shutdown, Stop
 
 SIGTERM_EXIT_CODE = 143
 BRIEF_S = 5.0

@@ -11,7 +11,7 @@ from lab.nodes.contract import NodeOptions
 from lab.nodes.local import mappings
 from lab.nodes.local.provider import LocalProvider
 from lab.results.store import Store
-from lab.stages.watch.stage import STAGE
+from lab.workloads.watch.stage import STAGE
 from tests.conftest import NEWEST
 from tests.image_helper import build_image, require_program
 

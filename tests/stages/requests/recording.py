@@ -13,7 +13,7 @@ from lab.kubernetes import distro
 from lab.kubernetes.contract import Cluster
 from lab.results.identity import revisions
 from lab.results.store import Store
-from lab.stages import STAGES, by_name
+from lab.stages import by_name
 from lab.stages.common.context import StageContext
 from lab.stages.common.contract import Options, Setup, Stage
 from tests.conftest import ROOT
@@ -35,7 +35,7 @@ def record(scenario: Scenario, folder: Path) -> tuple[str, Entry]:
     host = RecordingHost(FakeCluster())
     writer = Store(folder / "results").begin(
         cell=scenario.cell,
-        stage=scenario.stage or STAGES[0].name,
+        stage=scenario.stage or by_name["class"].name,
         stamp=stamp,
         environment=Environment(),
         run_id="run",
@@ -100,7 +100,7 @@ def _compute_stamp(scenario: Scenario, experiment: Experiment) -> Stamp:
 
     if scenario.stage:
         return stamp(by_name[scenario.stage])
-    first, *others = map(stamp, STAGES)
+    first, *others = map(stamp, by_name.values())
     shared = dict(first.inputs)
     for other in others:
         for name in first.difference(other):

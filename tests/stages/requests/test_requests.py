@@ -24,8 +24,8 @@ import re
 import pytest
 
 from lab.experiment.schema import ACTIONS
-from lab.stages import STAGES
-from lab.stages.steps.waits import SECONDS, SETTLED, WAITS
+from lab.stages import by_name
+from lab.workloads.steps.waits import SECONDS, SETTLED, WAITS
 from tests.stages.requests import ledger
 from tests.stages.requests.cluster import FakeCluster
 from tests.stages.requests.recording import record
@@ -65,7 +65,7 @@ def test_no_scenario_was_removed_without_its_records():
     assert (transcripts | ledger.read().keys()) - SCENARIOS.keys() == set(), f"run: {ledger.UPDATE}"
 
 
-@pytest.mark.parametrize("stage", [stage.name for stage in STAGES])
+@pytest.mark.parametrize("stage", [stage.name for stage in by_name.values()])
 def test_every_stage_has_a_scenario(stage):
     assert stage in {scenario.stage for scenario in SCENARIOS.values()}, ADD
 

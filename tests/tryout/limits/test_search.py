@@ -12,7 +12,6 @@ import yaml
 from lab.manifest.load import collect_workloads
 from lab.manifest.pods import make_pod_name
 from lab.manifest.walk import Walker
-from lab.stages.watch.parser import parse
 from lab.tryout.limits.choice import TrialOutcome
 from lab.tryout.limits.resources import apply_changes, list_changes
 from lab.tryout.limits.search import Search
@@ -20,6 +19,7 @@ from lab.tryout.limits.state import Standing
 from lab.tryout.limits.trials import Target
 from lab.tryout.output import images, limit
 from lab.tryout.rounds import POD_LEVEL, split_raw
+from lab.workloads.watch.parser import parse
 from tests.raw_helper import edit_pod, read_raw
 
 API = Target("api-1", "api")

@@ -10,12 +10,12 @@ import yaml
 from lab.core.model import Interrupted
 from lab.manifest.pods import make_pod_name
 from lab.observe.starvation import Cause, Starvation
-from lab.stages.watch import parser
-from lab.stages.watch.parser import parse
 from lab.tryout.limits import trials
 from lab.tryout.limits.search import MOST_ROUNDS
 from lab.tryout.limits.state import Standing
 from lab.tryout.output import limit
+from lab.workloads.watch import parser
+from lab.workloads.watch.parser import parse
 from tests.manifest_helper import parse_workloads
 from tests.tryout.limits.simulated_node import (
     NO_LIMIT,

@@ -8,16 +8,16 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.manifest.expectations import Expectations
 from lab.manifest.pods import make_pod_name
 from lab.observe.events import Probe
 from lab.observe.timeline import Event, Kind
 from lab.rules.expected import INIT
-from lab.stages.watch import stage
-from lab.stages.watch.observation import ContainerPhase, Usage
 from lab.terminal import console
 from lab.tryout.output import advice, events, images, logs
 from lab.tryout.rounds import parse_round
+from lab.workloads.watch import stage
+from lab.workloads.watch.expectations import Expectations
+from lab.workloads.watch.observation import ContainerPhase, Usage
 from tests.captures_helper import ROOT
 from tests.load_helper import starve
 from tests.manifest_helper import load_workloads

@@ -1,0 +1,189 @@
+"""Execute the actions of steps."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from functools import partial
+from typing import Any
+
+from lab.core.formatting import MIB
+from lab.core.model import WaitTimeout
+from lab.experiment import NAMESPACE, NODE
+from lab.experiment.schema import Press, Resize, Step, to_tuple
+from lab.kubernetes.contract import KUBELET_URL, PROJECT_FOLDER
+from lab.kubernetes.status import ABSENT, Status, read_status
+from lab.nodes.host import Command, Completed, Deadline, put_texts
+from lab.rules.quantities import parse_memory_bytes
+from lab.stages.common.admission import wait_for_namespace
+from lab.stages.common.context import StageContext, poll
+from lab.workloads.steps.answers import ActionResult, combine_responses
+from lab.workloads.steps.commands import run_command, send_patch
+from lab.workloads.steps.components import list_restarts, restart_components
+
+HOG_UNIT = "lab-press.service"
+MIRROR_POD_S = 60.0
+STATISTICS_TIMEOUT_S = 90.0
+READ_SUMMARY = """\
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from labnode import Summary
+print(json.dumps(Summary(*sys.argv[2:]).read()))
+"""
+
+
+def execute(ctx: StageContext, step: Step) -> tuple[ActionResult, StageContext]:
+    """Execute the action of a step; return the API server's response and the context for later steps."""
+    answer = ActionResult()
+    if step.apply:
+        answer = _apply(ctx, to_tuple(step.apply))
+    elif step.delete:
+        answer = _delete(ctx, to_tuple(step.delete), until_gone=step.until_gone)
+    elif step.resize:
+        answer = _resize(ctx, step.resize)
+    elif step.press:
+        _start_hog(ctx, step.press)
+    elif step.release:
+        # The hog may already have been OOM-killed.
+        ctx.host.run(Command(argv=("systemctl", "stop", HOG_UNIT), timeout_s=60, check=False))
+    elif step.exec:
+        answer = run_command(ctx, step.exec, step.deadline_s)
+    elif step.patch:
+        answer = send_patch(ctx, step.patch)
+    elif list_restarts(step):
+        answer, ctx = restart_components(ctx, step)
+    return answer, ctx
+
+
+def _apply(ctx: StageContext, names: Sequence[str]) -> ActionResult:
+    completed = []
+    for name in names:
+        if ctx.experiment.cases[name].static:
+            _start_static_pod(ctx, name)
+        elif name in ctx.experiment.pods:
+            create = partial(ctx.create_pod, name)
+            completed.append(wait_for_namespace(create))
+        else:
+            completed.append(_send_manifest(ctx, name, "apply", "--server-side", "--force-conflicts"))
+            # A later pod of the same step must be subject to the policy.
+            ctx.wait_for_policies([name])
+    return combine_responses(completed)
+
+
+def _send_manifest(ctx: StageContext, name: str, *args: str) -> Completed:
+    return ctx.kubectl.call(*args, "-f", "-", stdin=ctx.experiment.render(name), check=False)
+
+
+def _locate_manifest(ctx: StageContext, name: str) -> str:
+    return f"{ctx.experiment.kubelet['staticPodPath']}/{name}.yaml"
+
+
+def _start_static_pod(ctx: StageContext, name: str) -> None:
+    """Write the manifest and wait for the mirror pod, through which snapshots find the pod."""
+    ctx.record_static_pod(name)
+    path = _locate_manifest(ctx, name)
+    manifest = ctx.experiment.render(name)
+    put_texts(ctx.host, {path: (manifest, 0o600)})
+
+    def read_mirror() -> Status:
+        return read_status(ctx.list_pods().get(f"{name}-{NODE}"))
+
+    def probe() -> tuple[bool, str]:
+        status = read_mirror()
+        return status.phase not in (ABSENT, "Pending"), status.summarize()
+
+    try:
+        poll(ctx, f"the mirror pod of {name}", probe, Deadline.after(MIRROR_POD_S))
+    except WaitTimeout:
+        # If the kubelet computes another QoS class than the API server, the status is never updated.
+        status = read_mirror()
+        if status.phase != "Pending" or status.container_statuses:
+            raise
+
+
+def _delete(ctx: StageContext, names: Sequence[str], *, until_gone: bool) -> ActionResult:
+    static = [name for name in names if ctx.experiment.cases[name].static]
+    pods = [name for name in names if name in ctx.experiment.pods and name not in static]
+    for name in static:
+        ctx.host.run(Command(argv=("rm", "-f", _locate_manifest(ctx, name)), repeatable=True))
+    by_grace_s: dict[int, list[str]] = {}
+    for name in pods:
+        grace_s = ctx.experiment.render_spec(name).get("terminationGracePeriodSeconds", 30)
+        by_grace_s.setdefault(grace_s, []).append(name)
+    for grace_s in sorted(by_grace_s):
+        ctx.kubectl.request_deletion(NAMESPACE, by_grace_s[grace_s], grace_s)
+    if until_gone:
+        mirrors = [f"{name}-{NODE}" for name in static]
+        ctx.wait_deleted([*pods, *mirrors], grace_s=max(by_grace_s, default=0))
+    objects = [name for name in names if name not in ctx.experiment.pods]
+    completed = [_send_manifest(ctx, name, "delete", "--ignore-not-found") for name in objects]
+    ctx.wait_for_policies(objects)
+    return combine_responses(completed)
+
+
+def _resize(ctx: StageContext, resize: Resize) -> ActionResult:
+    pod = ctx.kubectl.get("pod", resize.pod, "-n", NAMESPACE)
+    resources = {}
+    if resize.requests is not None:
+        resources["requests"] = resize.requests
+    if resize.limits is not None:
+        resources["limits"] = resize.limits
+    spec: dict[str, Any] = {"resources": resources}
+    if resize.level == "container":
+        containers = [container["name"] for container in pod["spec"]["containers"]]
+        name = resize.container or containers[0]
+        key = "containers" if name in containers else "initContainers"
+        spec = {key: [{"name": name, "resources": resources}]}
+    args = ("patch", "pod", resize.pod, "-n", NAMESPACE, "--subresource", "resize")
+    response = ctx.kubectl.call(*args, "--patch", json.dumps({"spec": spec}), check=False)
+    return combine_responses([response])
+
+
+def _start_hog(ctx: StageContext, press: Press) -> None:
+    _wait_for_statistics(ctx)
+    target_mib = parse_memory_bytes(press.available) // MIB
+    as_unit = ("systemd-run", "--quiet", "--collect", f"--unit={HOG_UNIT}", "--slice=lab.slice")
+    hog = (
+        "python3",
+        f"{PROJECT_FOLDER}/node-scripts/hog.py",
+        f"url={KUBELET_URL}",
+        f"folder={ctx.cluster.credentials_folder}",
+        f"target_mib={target_mib}",
+        f"floor_mib={target_mib // 2}",
+        "deadline_s=3600",
+        "hold_s=3600",
+    )
+    ctx.host.run(Command(argv=(*as_unit, *hog)))
+
+
+def _wait_for_statistics(ctx: StageContext) -> None:
+    """Wait until the kubelet reports the memory of the running pods: its ranking uses cached statistics."""
+    argv = (
+        "python3",
+        "-c",
+        READ_SUMMARY,
+        f"{PROJECT_FOLDER}/node-scripts",
+        KUBELET_URL,
+        ctx.cluster.credentials_folder,
+    )
+
+    def probe() -> tuple[bool, str]:
+        pods = ctx.list_pods()
+        summary = ctx.host.run(Command(argv=argv, repeatable=True)).stdout
+        usage_bytes = json.loads(summary).get("pods", {})
+        lagging = []
+        for name in ctx.experiment.pods:
+            reported_bytes = usage_bytes.get(f"{NAMESPACE}/{name}") or 0
+            reported_mib = reported_bytes // MIB
+            expected_mib = ctx.experiment.cases[name].allocated_mib
+            if read_status(pods.get(name)).is_running and reported_mib < expected_mib:
+                lagging.append(f"{name} uses {reported_mib} of {expected_mib} MiB")
+        return not lagging, ", ".join(lagging)
+
+    poll(
+        ctx,
+        "the kubelet to report the memory usage of the pods",
+        probe,
+        Deadline.after(STATISTICS_TIMEOUT_S),
+        interval_s=2.0,
+    )

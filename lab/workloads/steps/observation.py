@@ -1,0 +1,394 @@
+"""Parse the raw output of the steps stage: the response to every step and the snapshot after it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from lab.core.formatting import count
+from lab.core.model import JSON, Raw
+from lab.core.old_rules import OldRule
+from lab.core.partial_text import TextReader
+from lab.experiment.schema import ACTIONS
+from lab.kubernetes.node_facts import parse_kubelet_version
+from lab.observe import container_logs, inside
+from lab.observe.engine import Engine
+from lab.observe.kubelet_log import parse_events
+from lab.observe.node import ObservedPod, parse_snapshot
+from lab.observe.pods import ListedPod, PodLines
+from lab.observe.starvation import Starvation, Waits
+from lab.observe.timeline import Event, Evidence, File, Kind, Timeline, strip_namespace
+from lab.rules.cgroups import WEIGHT
+from lab.rules.quantities import parse_quantity
+from lab.workloads.steps.changes import CHANGES_FILE, ChangeReader
+from lab.workloads.steps.containers import Ending, StepContainer, read_containers
+
+PER_STEP = ("evictions.log", "lifecycle.log", "events.json", CHANGES_FILE, inside.INSIDE_FILE, container_logs.LOGS_FILE)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class NodeStatus:
+    """The conditions of the node, and its ``capacity`` and ``allocatable`` resources."""
+
+    conditions: Mapping[str, str]
+    resources: Mapping[str, dict[str, str]]
+    lines: PodLines
+
+    def locate(self, *path: str | int) -> str:
+        """Return the source of a field of the status."""
+        return self.lines.source("status", *path)
+
+    def locate_condition(self, name: str) -> str:
+        """Return the source of a condition."""
+        position = list(self.conditions).index(name)
+        return self.locate("conditions", position, "status")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PodSnapshot:
+    """A pod after a step: its API object and its state on the node."""
+
+    listed: ListedPod
+    observed: ObservedPod
+    ending: Ending
+    message: str
+    """That of its status, with its gaps."""
+    containers: Mapping[str, StepContainer]
+
+    @property
+    def delay(self) -> Starvation | None:
+        """The evidence that the node may have decided the state of one of its containers."""
+        return next((container.delay for container in self.containers.values() if container.delay), None)
+
+    @property
+    def incarnation(self) -> tuple[str, int]:
+        """A value that changes on a restart or recreation. A kubelet upgrade can change the UID of a static pod."""
+        return self.listed.uid, self.listed.status.restarts
+
+    @property
+    def state(self) -> str:
+        """A summary based on the cgroup, because a mirror pod's status can remain stale after a kubelet upgrade."""
+        status = self.listed.status
+        cgroup_class = self.observed.cgroup_class
+        if cgroup_class is None:
+            return str(status.reason or status.phase)
+        text = f"{cgroup_class}, weight {self.observed.cgroup.files[WEIGHT]}"
+        if status.qos_class != cgroup_class:
+            text += f" (status: {status.qos_class})"
+        restarted = [item for item in self.listed.containers if item.status.restarts]
+        if restarted:
+            text += f", {count(status.restarts, 'restart')}"
+            if len(self.listed.containers) > 1:
+                counts = [f"{item.name} {item.status.restarts}" for item in restarted]
+                text += f" ({', '.join(counts)})"
+        return text
+
+    def locate(self, field: str) -> str:
+        """Return the source of a field of the status."""
+        return self.listed.source("status", field)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Snapshot:
+    """The state after step ``number``, and the events since the previous one. What was not collected is None.
+
+    ``ranking`` is the kubelet's first eviction ranking. ``endings`` also covers the pods that no longer exist.
+    """
+
+    number: int
+    node: NodeStatus
+    available_mib: int | None
+    events: tuple[Event, ...]
+    has_api_events: bool
+    ranking: tuple[str, ...] | None
+    ranking_source: str
+    pods: Mapping[str, PodSnapshot]
+    endings: Mapping[str, Ending]
+    binaries: tuple[str, ...]
+    time_s: float = 0.0
+    """When it was taken, on the node's clock."""
+    has_gap: bool = False
+    """Whether the watch may have missed a change of a pod since the previous snapshot."""
+
+    def select(self, kind: Kind) -> list[Event]:
+        """Return the events of one kind."""
+        return [event for event in self.events if event.kind is kind]
+
+    def locate_first(self, kind: Kind) -> str:
+        """Return the source of the first event of one kind, or an empty string."""
+        return next((event.source for event in self.select(kind)), "")
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CommandResult:
+    """What the command of an ``exec`` step returned. ``cut`` names the streams that were too long to store."""
+
+    exit_code: int
+    output: str
+    error_output: str
+    cut: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepResult:
+    """The result of a step. ``answer`` is ``accepted``, ``refused`` or None.
+
+    A ``problem`` means that the step did not finish, and hides the snapshot from claims. ``hangs`` lists unsettled
+    pods.
+    """
+
+    name: str
+    number: int
+    action: str
+    upgrade: Mapping[str, str]
+    answer: str | None
+    message: str
+    command: CommandResult | None
+    problem: str
+    hangs: str
+    duration_s: float | None
+    snapshot: Snapshot | None
+    files: frozenset[str]
+    """The names of its raw files that have content, without the number of the step."""
+    slowdown: Starvation | None = None
+    """The evidence that work outside the node has distorted its duration."""
+
+    @property
+    def state(self) -> Snapshot | None:
+        """The snapshot, if the step finished."""
+        return None if self.problem else self.snapshot
+
+    def locate(self, file: str) -> str:
+        """Return the source of the first line of one of its files, or an empty string if there is none."""
+        return f"{self.number}-{file}:1" if file in self.files else ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class StepResults:
+    """The results of all steps by name, in execution order."""
+
+    steps: Mapping[str, StepResult]
+    has_slow_images: bool = False
+    """Whether real images ran under User-Mode Linux."""
+    engine: Engine = field(default_factory=Engine)
+
+
+def parse(raw: Raw) -> StepResults:
+    """Parse every step. Output about the components remains current until a later step replaces it."""
+    files = {file: text for file, text in raw.items() if not file[0].isdigit()}
+    plan = json.loads(raw["plan.json"])
+    steps = {}
+    timeline = Timeline()
+    changes = ChangeReader()
+    waits = Waits.from_raw(raw)
+    for number, step in enumerate(plan["steps"], start=1):
+        step_files = _select_step_files(raw, number)
+        lasting = {file: text for file, text in files.items() if file not in PER_STEP}
+        files = lasting | step_files
+        # The kernel log is the last file of a snapshot.
+        snapshot = _parse_snapshot(files, number, timeline, changes, waits) if "kernel.log" in step_files else None
+        steps[str(step["name"])] = _parse_step(step, number, step_files, files, snapshot, waits)
+    has_real_images = any(name.endswith(container_logs.LOGS_FILE) for name in raw)
+    engine = Engine.from_raw(raw)
+    has_slow_images = has_real_images and engine.is_user_mode
+    return StepResults(steps=steps, has_slow_images=has_slow_images, engine=engine)
+
+
+def _select_step_files(raw: Raw, number: int) -> dict[str, str]:
+    """Return the files of a step, without its number in their names."""
+    prefix = f"{number}-"
+    return {file.removeprefix(prefix): text for file, text in raw.items() if file.startswith(prefix)}
+
+
+def _parse_step(step: JSON, number: int, own: Raw, current: Raw, snapshot: Snapshot | None, waits: Waits) -> StepResult:
+    """Parse a step from its ``own`` files. The ``current`` ones also include those of earlier steps that still hold."""
+    answer = json.loads(own["answer.json"]) if "answer.json" in own else None
+    reader = TextReader.from_raw(current)
+    default_problem = "" if answer else "the step was not taken"
+    if snapshot and step.get("after") and OldRule.STEP_WITHOUT_AFTER in current:
+        snapshot = _drop_unlogged_kills(snapshot)
+    duration_s = float(own["duration.txt"]) if "duration.txt" in own else None
+    slowdown = None
+    if snapshot and duration_s:
+        slowdown = waits.find_outside(snapshot.time_s - duration_s, snapshot.time_s)
+    return StepResult(
+        name=step["name"],
+        number=number,
+        action=next(action for action in ACTIONS if action in step),
+        upgrade=step.get("upgrade", {}),
+        answer=_describe_answer(answer),
+        message="" if answer is None else reader.read(answer["text"]),
+        command=_parse_command(answer, reader) if answer and "exit_code" in answer else None,
+        problem=reader.read_error(own.get("problem.txt", default_problem).strip()),
+        hangs=reader.read_error(own.get("hangs.txt", "").strip()),
+        duration_s=duration_s,
+        snapshot=snapshot,
+        slowdown=slowdown,
+        files=frozenset(file for file, text in own.items() if text),
+    )
+
+
+def _drop_unlogged_kills(snapshot: Snapshot) -> Snapshot:
+    """The status also shows the kills before a step. Only those in its part of the kernel's log are its own."""
+    events = tuple(event for event in snapshot.events if event.kind is not Kind.OOM_KILL or event.source)
+    return replace(snapshot, events=events)
+
+
+def _describe_answer(answer: JSON | None) -> str | None:
+    if answer is None:
+        return None
+    return "refused" if answer["exit"] else "accepted"
+
+
+def _parse_command(answer: JSON, reader: TextReader) -> CommandResult:
+    def read_stream(name: str) -> str:
+        read = reader.read_start if name in answer["cut"] else reader.read
+        return read(answer[name].strip())
+
+    return CommandResult(
+        exit_code=answer["exit_code"],
+        output=read_stream("stdout"),
+        error_output=read_stream("stderr"),
+        cut=answer["cut"],
+    )
+
+
+def _parse_snapshot(files: Raw, number: int, timeline: Timeline, changes: ChangeReader, waits: Waits) -> Snapshot:
+    def locate(name: str) -> File:
+        return f"{number}-{name}", files[name]
+
+    observed = parse_snapshot(files, f"{number}-").pods
+    listed = {name: pod.listed for name, pod in observed.items() if pod.listed}
+    statuses = None
+    has_gap = OldRule.ONLY_SNAPSHOTS not in files
+    if CHANGES_FILE in files:
+        statuses, has_gap = changes.read(locate(CHANGES_FILE), list(listed.values()))
+    evidence = Evidence(
+        changes=statuses,
+        pods=locate("pods.json"),
+        events=locate("events.json") if "events.json" in files else None,
+        kubelet_logs=[locate(name) for name in ("evictions.log", "lifecycle.log") if name in files],
+        kernel_log=locate("kernel.log"),
+    )
+    events = timeline.add(evidence)
+    reader = TextReader.from_raw(files)
+    logs = {}
+    if container_logs.LOGS_FILE in files:
+        logs = container_logs.parse_logs(*locate(container_logs.LOGS_FILE), reader)
+    endings = _find_endings(listed, timeline, logs, waits)
+    time_s = _read_time_s(files)
+    counts_unstarted = OldRule.UNSTARTED_RESTARTS in files
+    pods = {}
+    for name, pod in listed.items():
+        containers = read_containers(
+            pod, endings[name], timeline.events, waits, now_s=time_s, counts_unstarted=counts_unstarted
+        )
+        pods[name] = PodSnapshot(
+            listed=pod,
+            observed=observed[name],
+            ending=endings[name],
+            message=reader.read_message(pod.status.message),
+            containers=containers,
+        )
+    ranking = None
+    ranking_source = ""
+    if "evictions.log" in files:
+        ranking, ranking_source = _find_ranking(locate("evictions.log"))
+    return Snapshot(
+        number=number,
+        node=_parse_node(locate("node.json")),
+        available_mib=_parse_available_mib(files),
+        events=events,
+        has_api_events=evidence.events is not None,
+        ranking=ranking,
+        ranking_source=ranking_source,
+        pods=pods,
+        endings=endings,
+        binaries=_describe_binaries(files),
+        time_s=time_s,
+        has_gap=has_gap,
+    )
+
+
+def _read_time_s(files: Raw) -> float:
+    """Return when the node began to read the cgroups of a snapshot."""
+    start, _, _ = files["cgroups.jsonl"].partition("\n")
+    return float(json.loads(start).get("t", 0.0))
+
+
+def _find_endings(
+    listed: Mapping[str, ListedPod],
+    timeline: Timeline,
+    logs: Mapping[str, Mapping[str, Sequence[container_logs.Instance]]],
+    waits: Waits,
+) -> dict[str, Ending]:
+    """Return the ending of the newest pod of every name, even if it no longer exists."""
+    uids = {event.pod: event.uid for event in timeline.events}
+    uids |= {name: pod.uid for name, pod in listed.items()}
+    running = {name for name, pod in listed.items() if not pod.status.is_finished}
+    endings = {}
+    for name, uid in uids.items():
+        shutdown_s = None if name in running else timeline.compute_shutdown_s(uid)
+        start = timeline.find_shutdown_start(uid)
+        start_s = (start and start.time_s) or 0.0
+        end_s = start_s + (shutdown_s or 0.0)
+        endings[name] = Ending(
+            shutdown_s=shutdown_s,
+            starvation=waits.find(start_s, end_s, uid),
+            program_starvation=waits.find_for_program(start_s, end_s, uid),
+            source=timeline.locate_shutdown(uid),
+            terminations=timeline.find_terminations(uid),
+            oom_kills=[event for event in timeline.events if event.uid == uid and event.kind is Kind.OOM_KILL],
+            logs=logs.get(uid, {}),
+        )
+    return endings
+
+
+def _parse_available_mib(files: Raw) -> int | None:
+    if "available.txt" not in files:
+        return None
+    available_kib = int(files["available.txt"].split()[1])
+    return available_kib // 1024
+
+
+def _parse_node(file: File) -> NodeStatus:
+    """Return the conditions and the resources. Like cgroup files, quantities are plain numbers in strings."""
+    file_name, text = file
+    status = json.loads(text)["status"]
+    resources = {}
+    for key in ("capacity", "allocatable"):
+        if key in status:
+            resources[key] = {name: _format_quantity(value) for name, value in status[key].items()}
+    conditions = {entry["type"]: entry["status"] for entry in status["conditions"]}
+    return NodeStatus(conditions=conditions, resources=resources, lines=PodLines(file_name, text))
+
+
+def _format_quantity(quantity: str) -> str:
+    number = float(parse_quantity(quantity))
+    return f"{number:.3f}".rstrip("0").rstrip(".")
+
+
+def _find_ranking(log: File) -> tuple[tuple[str, ...], str]:
+    """Return the first ranking and its source."""
+    name, text = log
+    for event in parse_events(text):
+        if event.kind == "ranked":
+            pods = tuple(strip_namespace(pod) for pod in event.pods)
+            return pods, f"{name}:{event.line}"
+    return (), ""
+
+
+def _describe_binaries(files: Raw) -> tuple[str, ...]:
+    """Return the version and abbreviated SHA-256 of the API server and the kubelet."""
+    digests = json.loads(files["binaries.json"])
+    versions = {
+        "kube-apiserver": json.loads(files["apiserver-version.json"])["gitVersion"],
+        "kubelet": parse_kubelet_version(files["node-facts.txt"]),
+    }
+    k3s_digest = digests.get("k3s", "")
+    descriptions = []
+    for name, version in versions.items():
+        digest = digests.get(name, k3s_digest)
+        descriptions.append(f"{name} {version} ({digest[:12]})")
+    return tuple(descriptions)

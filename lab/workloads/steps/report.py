@@ -1,0 +1,231 @@
+"""The tables and notes of the steps stage."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
+
+from lab.observe.engine import Engine
+from lab.observe.pods import has_readiness_probes
+from lab.observe.timeline import Event, Kind
+from lab.rules.cgroups import CPU_MAX, MEMORY_MAX, WEIGHT
+from lab.stages.common.contract import Entry, Labels, Table, Tone, format_known, label_pods
+from lab.stages.common.real_images import UNREPRESENTATIVE
+from lab.stages.kernel import format_file
+from lab.stages.qos_class import choose_tone
+from lab.workloads.steps.observation import PodSnapshot, Snapshot, StepResult, StepResults
+from lab.workloads.steps.value_rows import list_value_entries
+
+GAP = "the watch of the API server had a gap, so a state that did not last may be missing"
+CLOCK = "Times are seconds since the first event of the stage, which is usually the start of its first container"
+WITH_MESSAGE = (
+    Kind.REJECTED,
+    Kind.PREEMPTED,
+    Kind.EVICTING,
+    Kind.HOOK_FAILED,
+    Kind.PROBE_ERROR,
+    Kind.PROBE_FAILED,
+    Kind.RESIZE_PENDING,
+    Kind.RESIZE_FAILED,
+)
+MAX_SHOWN_CHARS = 300
+
+
+class _ChangeFilter:
+    """Hides the rows that are the same as after the previous step."""
+
+    def __init__(self) -> None:
+        self._previous: dict[tuple[str, ...], list[tuple[str, str]]] = {}
+
+    def hide_unchanged(self, entries: Sequence[Entry]) -> Sequence[Entry]:
+        """Return the entries of one row, marked as default if none has changed."""
+        row_without_step = entries[0].row[1:]
+        texts = [(entry.column, entry.text) for entry in entries]
+        if self._previous.get(row_without_step) == texts:
+            return [replace(entry, is_default=True) for entry in entries]
+        self._previous[row_without_step] = texts
+        return entries
+
+
+def tables(results: StepResults, labels: Labels, claimed: Set[str] = frozenset()) -> list[Table]:
+    """Return the outcome and the events of every step, and the pods and values that it changed or that claims read."""
+    outcomes = []
+    states: list[Entry] = []
+    changes = _ChangeFilter()
+    snapshots = [step.snapshot for step in results.steps.values() if step.snapshot]
+    names_containers = any(_has_several_containers(snapshot) for snapshot in snapshots)
+    for name, step in results.steps.items():
+        outcomes.append(_describe_outcome(step))
+        pods = step.snapshot.pods if step.snapshot else {}
+        for pod, label in label_pods(pods, labels):
+            state = list(_iter_state((name, label), pods[pod], names_containers=names_containers))
+            states += changes.hide_unchanged(state)
+    return [
+        Table(("Step",), outcomes),
+        Table(("Step", "Pod", "Event"), list(_iter_events(results, labels)), caption=CLOCK),
+        Table(("Step", "New or changed pod"), states, has_versions_in_rows=True),
+        Table(("Step", "Pod", "New or changed value"), list_value_entries(results, labels, claimed)),
+    ]
+
+
+def _has_several_containers(snapshot: Snapshot) -> bool:
+    return any(len(pod.listed.containers) > 1 for pod in snapshot.pods.values())
+
+
+def _get_events(step: StepResult) -> Sequence[Event]:
+    return step.snapshot.events if step.snapshot else ()
+
+
+def _describe_outcome(step: StepResult) -> Entry:
+    outcome = "did not finish" if step.problem else format_known(step.answer)
+    tones: dict[str, Tone] = {"accepted": "", "refused": "bad-if-changed"}
+    tone = tones.get(outcome, "bad")
+    is_routine = outcome == "accepted" and step.action not in ("apply", "resize", "patch", "exec")
+    if step.command and not step.problem:
+        outcome = f"exit code {step.command.exit_code}"
+    return Entry((step.name,), outcome, "Outcome", tone, is_default=is_routine)
+
+
+def _iter_events(results: StepResults, labels: Labels) -> Iterator[Entry]:
+    """Yield the time of every event. Equal events of one step, such as the kills of several processes, share a row."""
+    known_times = []
+    for step in results.steps.values():
+        for event in _get_events(step):
+            known_times += [time_s for time_s in (event.first_time_s, event.time_s) if time_s]
+    origin = min(known_times, default=0.0)
+
+    # These fix the order of the steps, whichever version has an event first.
+    for name in results.steps:
+        yield Entry((name, "", ""), "", is_default=True)
+
+    rows: dict[tuple[str, str, str], list[Event]] = {}
+    for step in results.steps.values():
+        for event in _get_events(step):
+            if step.snapshot and not _is_routine(event, step.snapshot):
+                row = (step.name, labels.get(event.pod, event.pod), _describe_event(event))
+                rows.setdefault(row, []).append(event)
+    for row, events in rows.items():
+        yield Entry(row, _format_times(events, origin))
+
+
+def _is_routine(event: Event, snapshot: Snapshot) -> bool:
+    """Return whether an event is a first start, or the readiness that follows it in a pod without probes and lasts."""
+    pod = snapshot.pods.get(event.pod)
+    if event.kind is not Kind.READY or pod is None:
+        return event.kind is Kind.STARTED
+    kinds = [other.kind for other in snapshot.events if other.uid == event.uid]
+    has_lasted = kinds.count(Kind.READY) == 1 and Kind.UNREADY not in kinds and bool(pod.listed.status.is_ready)
+    return Kind.STARTED in kinds and has_lasted and not has_readiness_probes(pod.listed.spec)
+
+
+def _format_times(events: Sequence[Event], origin: float) -> str:
+    """Return ``at 5 s``, or for repetitions ``from 5 to 9 s (3 times)``."""
+    total = sum(event.count for event in events)
+    repeated = [event for event in events if event.count > 1]
+    times = [event.time_s for event in events] + [event.first_time_s for event in repeated]
+    seconds = [f"{time_s - origin:.0f}" for time_s in sorted(filter(None, times))]
+    if not seconds:
+        text = "time unknown"
+    elif any(event.first_time_s is None for event in repeated):
+        text = f"until {seconds[-1]} s"
+    elif seconds[0] == seconds[-1]:
+        text = f"at {seconds[0]} s"
+    else:
+        text = f"from {seconds[0]} to {seconds[-1]} s"
+    return text if total == 1 else f"{text} ({total} times)"
+
+
+def _describe_event(event: Event) -> str:
+    text = f"container {event.container} {event.kind}" if event.container else str(event.kind)
+    if event.kind is Kind.TERMINATED and event.exit_code is not None:
+        return f"{text} with exit code {event.exit_code}"
+    if event.kind is Kind.PROBE_FAILED:
+        return f"container {event.container} failed its {event.probe} probe"
+    if event.kind is Kind.PROBE_KILL:
+        return f"{text}: the {event.probe} probe"
+    return text
+
+
+def _iter_state(row: tuple[str, str], pod: PodSnapshot, *, names_containers: bool) -> Iterator[Entry]:
+    listed = pod.listed
+    status = listed.status
+    state = format_known(status.reason or status.phase)
+    yield Entry(row, state, "State", is_default=state == "Running")
+    is_unready = state == "Running" and status.is_ready is False
+    yield Entry(row, "yes" if status.is_ready else "no", "Ready", is_default=not is_unready)
+    yield Entry(row, listed.resize or "none", "Resize", is_default=not listed.resize)
+    if qos := pod.observed.cgroup_class:
+        yield Entry(row, qos, "Class of the cgroup", choose_tone(qos, listed.spec))
+        stored_qos = status.qos_class
+        yield Entry(row, format_known(stored_qos), "status.qosClass", is_default=stored_qos == qos)
+        for file in (WEIGHT, CPU_MAX, MEMORY_MAX):
+            text = format_file(file, pod.observed.cgroup)
+            yield Entry(row, text, f"pod {file}", is_default=text == "max")
+    for name, container in pod.containers.items():
+        column = f"Restarts of {name}" if names_containers else "Restarts"
+        restarts = container.restarts
+        yield Entry(row, format_known(restarts), column, is_default=not restarts)
+
+
+def notes(results: StepResults, labels: Labels) -> list[str]:
+    """List rejections, timeouts, the output of commands, and the components' messages about events."""
+    lines = [UNREPRESENTATIVE] if results.has_slow_images else []
+    reported: set[str] = set()
+    for name, step in results.steps.items():
+        texts = [step.problem, step.hangs, *_iter_answer(step)]
+        if step.snapshot and step.snapshot.has_gap:
+            texts.append(GAP)
+        for event in _get_events(step):
+            text = f"{labels.get(event.pod, event.pod)}, {event.kind}: {event.message}"
+            # A probe that keeps failing has the same message in every step.
+            is_repeated = event.container and text in reported
+            if event.kind in WITH_MESSAGE and not is_repeated:
+                reported.add(text)
+                texts.append(text)
+        for pod, cause in _iter_node_causes(step, results.engine):
+            text = f"{labels.get(pod, pod)}: {cause}"
+            if text not in reported:
+                reported.add(text)
+                texts.append(text)
+        lines += [f"{name}: {text}" for text in texts if text]
+    return lines
+
+
+def _iter_node_causes(step: StepResult, engine: Engine) -> Iterator[tuple[str, str]]:
+    """Yield the pods in trouble that the engine or a starved node may have caused, each with the explanation."""
+    if step.snapshot is None:
+        return
+    for name, pod in step.snapshot.pods.items():
+        messages = [event.message for event in step.snapshot.events if event.pod == name]
+        if not pod.listed.status.is_ready:
+            messages += [step.problem, step.hangs]
+        log: list[str] = []
+        if pod.listed.status.restarts or not pod.listed.status.is_ready:
+            for instances in pod.ending.logs.values():
+                for instance in instances:
+                    log += instance.log.tail
+        events = [event for event in step.snapshot.events if event.pod == name]
+        if pod.delay:
+            yield name, f"its probes and its start say nothing, because {pod.delay.describe()}"
+        spec = pod.listed.spec
+        for cause in engine.explain(spec, messages, log, events) + engine.explain_jvm_kills(spec, events):
+            yield name, cause
+
+
+def _iter_answer(step: StepResult) -> Iterator[str]:
+    # The API server only warns about a field that it does not know, and drops it from a patch.
+    has_warning = step.action == "patch" and "Warning: " in step.message
+    if step.answer == "refused" or has_warning:
+        yield step.message
+    if step.command:
+        yield _describe_output("output", step.command.output, is_cut="stdout" in step.command.cut)
+        yield _describe_output("error output", step.command.error_output, is_cut="stderr" in step.command.cut)
+
+
+def _describe_output(title: str, text: str, *, is_cut: bool) -> str:
+    """Return the note about a stream of a command; empty if it printed nothing."""
+    if is_cut:
+        return f"the {title} is too long to be stored, so claims can read only its start"
+    if len(text) > MAX_SHOWN_CHARS:
+        return f"{title}: {text[:MAX_SHOWN_CHARS]}…"
+    return f"{title}: {text}" if text else ""

@@ -1,0 +1,376 @@
+"""The values of the steps stage. The repetition of a value is the number of its step."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from lab.core.partial_text import Gap, PartialList, find_gap, get_visible_start
+from lab.observe.container_logs import Instance
+from lab.observe.containers import sum_restarts
+from lab.observe.starvation import to_gap
+from lab.observe.timeline import UNKNOWN_CONTAINER, Event, Kind
+from lab.rules.messages import REJECTED
+from lab.stages.common import container_values, pod_values
+from lab.stages.common.declarations import (
+    NONE,
+    NOT_COMPARED,
+    SAMPLED,
+    Alias,
+    Collection,
+    Each,
+    Field,
+    FieldPerKey,
+    Include,
+    Keys,
+    Nested,
+    Record,
+    Rule,
+    Scalar,
+    locate_by_title,
+    locate_pod,
+)
+from lab.workloads.steps.containers import Ending, StepContainer, read_gone_containers
+from lab.workloads.steps.observation import CommandResult, NodeStatus, PodSnapshot, Snapshot, StepResult, StepResults
+
+SHUTDOWN = Rule(is_sampled=True, noise=5.0)
+WATCH_GAP = Gap("may lack a pod, because the watch of the API server had a gap", "measure again")
+CONTAINER_TITLE = locate_by_title("container {}")
+
+
+@dataclass(frozen=True, slots=True)
+class MeasuredContainer:
+    """A container after a step, and its state on the node."""
+
+    record: StepContainer
+    measured: pod_values.PodContainer
+
+
+def _doubt_pod(pod: PodSnapshot) -> Gap | None:
+    return to_gap(pod.delay)
+
+
+def _doubt_any_pod(state: Snapshot) -> Gap | None:
+    return next(filter(None, map(_doubt_pod, state.pods.values())), None)
+
+
+def _doubt_hangs(step: StepResult) -> Gap | None:
+    return _doubt_any_pod(step.state) if step.hangs and step.state else None
+
+
+def _locate_hangs(step: StepResult) -> str:
+    return step.locate("hangs.txt")
+
+
+@dataclass(frozen=True, slots=True)
+class Eviction:
+    """The kubelet's decision to evict a pod, and its position among those of the step."""
+
+    position: int
+    event: Event
+
+
+def _view_newly_ready(state: Snapshot) -> list[str]:
+    names = dict.fromkeys(_list_pods(state, Kind.READY))
+    return PartialList(names, WATCH_GAP) if state.has_gap else list(names)
+
+
+def _list_newly_ready(state: Snapshot) -> list[str] | None:
+    names = _view_newly_ready(state)
+    return None if state.has_gap and not names else names
+
+
+def _select_containers(pod: PodSnapshot) -> dict[str, MeasuredContainer]:
+    measured = pod_values.select_containers(pod.observed)
+    return {name: MeasuredContainer(record, measured[name]) for name, record in pod.containers.items()}
+
+
+def _select_gone_pods(state: Snapshot) -> dict[str, Ending]:
+    return {name: ending for name, ending in state.endings.items() if name not in state.pods}
+
+
+def _select_evictions(state: Snapshot) -> dict[int, Eviction]:
+    events = state.select(Kind.EVICTING)
+    return {position: Eviction(position, event) for position, event in enumerate(events, start=1)}
+
+
+def _list_pods(state: Snapshot, kind: Kind) -> tuple[str, ...]:
+    return tuple(event.pod for event in state.select(kind))
+
+
+def _list_killed_containers(state: Snapshot) -> tuple[str, ...] | None:
+    kills = state.select(Kind.OOM_KILL)
+    if any(event.container == UNKNOWN_CONTAINER for event in kills):
+        return None
+    return tuple(_name_victim(event) for event in kills)
+
+
+def _name_victim(event: Event) -> str:
+    return f"{event.pod}/{event.container}" if event.container else event.pod
+
+
+def _list_preempted(state: Snapshot) -> list[str] | None:
+    """The scheduler's victims are deleted, so only events tell of them."""
+    return list(_list_pods(state, Kind.PREEMPTED)) if state.has_api_events else None
+
+
+def _view_rejected(state: Snapshot) -> list[str] | Gap:
+    """Only the start of its message tells that a pod was rejected."""
+    for pod in state.pods.values():
+        gap = find_gap(pod.message)
+        start = get_visible_start(pod.message)
+        may_be_rejected = start != REJECTED and REJECTED.startswith(start)
+        if gap and may_be_rejected:
+            return replace(gap, remedy="read the pod's reason instead")
+    return list(_list_pods(state, Kind.REJECTED))
+
+
+def _view_log(instance: Instance) -> Mapping[str, Any]:
+    return instance.log.view
+
+
+def _declare_stream(name: str, stream: str, select: Callable[[CommandResult], str]) -> Field[StepResult]:
+    """Claims read what is visible of a masked or cut stream. Reports leave it out, because two may only look equal."""
+
+    def view(step: StepResult) -> str | None:
+        return select(step.command) if step.command else None
+
+    def read(step: StepResult) -> str | None:
+        is_cut = step.command is not None and stream in step.command.cut
+        text = view(step)
+        return None if is_cut or find_gap(text) else text
+
+    return Field(name, read, _locate_answer, view=view)
+
+
+def _locate_answer(step: StepResult) -> str:
+    return step.locate("answer.json")
+
+
+def _convert_reason(reason: str | None) -> tuple[Scalar, str]:
+    """A status without a reason was read, so it is not a missing value."""
+    return reason or NONE, ""
+
+
+def _describe_resources(keys: Keys) -> Each:
+    return Each(None, "resource", keys.get("resource"))
+
+
+def _declare_condition(name: str) -> Field[NodeStatus]:
+    return Field(name, lambda node: node.conditions[name], lambda node: node.locate_condition(name))
+
+
+def _declare_resources(name: str) -> Field[NodeStatus]:
+    return Field(name, lambda node: node.resources.get(name), lambda node: node.locate(name), shape=_describe_resources)
+
+
+SHUTDOWN_TIME = Record[Ending](
+    [
+        Field(
+            "shutdown_s",
+            lambda ending: ending.shutdown_s,
+            lambda ending: ending.source,
+            unit="s",
+            rule=SHUTDOWN,
+            doubt=lambda ending: to_gap(ending.starvation),
+        )
+    ]
+)
+
+NEWEST_LOG = Record[Instance](
+    [
+        Field("log", Instance.read_values, table_order=4, view=_view_log),
+        Field("log_tail", lambda instance: instance.log.join_tail(), Instance.locate, rule=NOT_COMPARED),
+    ]
+)
+PREVIOUS_LOG = Record[Instance]([Field("previous_log", Instance.read_values, view=_view_log)])
+LOGS = Record[Sequence[Instance]](
+    [
+        Include(NEWEST_LOG, lambda instances: instances[-1] if instances else None),
+        Include(PREVIOUS_LOG, lambda instances: instances[-2] if len(instances) > 1 else None),
+    ]
+)
+COMMAND = Record[StepResult](
+    [
+        Field("exit_code", lambda step: step.command and step.command.exit_code, _locate_answer),
+        _declare_stream("output", "stdout", lambda command: command.output),
+        _declare_stream("error_output", "stderr", lambda command: command.error_output),
+    ]
+)
+
+EXIT = Include[StepContainer](
+    Record([container_values.EXIT_CODE]), lambda container: container if container.termination else None
+)
+CONTAINER_LOGS = Include[StepContainer](LOGS, lambda container: container.logs)
+CONTAINER_RECORD = Record[Any](
+    [container_values.RESTARTS, replace(container_values.ENDED, convert=_convert_reason)],
+    extras=[
+        EXIT,
+        container_values.READY,
+        container_values.STARTED,
+        CONTAINER_LOGS,
+        replace(container_values.REASON, rule=NOT_COMPARED),
+        replace(container_values.OOM_KILLS, rule=pod_values.COUNTER),
+        replace(container_values.RUN_TIME, rule=SHUTDOWN),
+    ],
+)
+CONTAINER = Record[MeasuredContainer](
+    [Include(pod_values.CONTAINER, lambda item: item.measured), Include(CONTAINER_RECORD, lambda item: item.record)],
+    locate=CONTAINER_TITLE,
+)
+
+POD = Record[PodSnapshot](
+    [
+        Include(pod_values.POD_ITSELF, lambda pod: pod.observed),
+        Collection("containers", CONTAINER, _select_containers, "container"),
+        Include(pod_values.VOLUMES, lambda pod: pod.observed),
+        # That of the first container. A pod's only container has this row itself.
+        Field(
+            "",
+            lambda pod: pod.observed.containers[0].oom_score_adj,
+            lambda pod: pod.observed.containers[0].oom_source,
+            quantity="oom_score_adj",
+            applies=lambda pod: len(pod.observed.containers) > 1,
+        ),
+        Field("uid", lambda pod: pod.listed.uid, lambda pod: pod.listed.source("metadata", "uid"), rule=NOT_COMPARED),
+        Field("phase", lambda pod: pod.listed.status.phase, lambda pod: pod.locate("phase"), doubt=_doubt_pod),
+        Field(
+            "reason",
+            lambda pod: pod.listed.status.reason,
+            lambda pod: pod.locate("reason"),
+            convert=_convert_reason,
+        ),
+        Field("message", lambda pod: pod.message, lambda pod: pod.locate("message"), rule=NOT_COMPARED),
+        Field(
+            "restarts",
+            lambda pod: sum_restarts(list(pod.containers.values())),
+            lambda pod: pod.locate("containerStatuses"),
+            doubt=_doubt_pod,
+        ),
+        Field("resize", lambda pod: pod.listed.resize, lambda pod: pod.locate("conditions")),
+    ],
+    extras=[
+        Include(SHUTDOWN_TIME, lambda pod: pod.ending),
+        Field("ready", lambda pod: pod.listed.status.is_ready, lambda pod: pod.locate("conditions"), doubt=_doubt_pod),
+        Alias(Field("qos", lambda pod: pod.listed.status.qos_class)),
+    ],
+    locate=locate_pod,
+)
+
+GONE_CONTAINER = Record[StepContainer]([EXIT], extras=[CONTAINER_LOGS], locate=CONTAINER_TITLE)
+GONE_POD = Record[Ending](
+    [
+        Include(SHUTDOWN_TIME, lambda ending: ending),
+        Collection("containers", GONE_CONTAINER, read_gone_containers, "container"),
+    ],
+    locate=locate_pod,
+)
+
+NODE = Record[NodeStatus](
+    [FieldPerKey("condition", lambda node: node.conditions, _declare_condition)],
+    extras=[_declare_resources("capacity"), _declare_resources("allocatable")],
+)
+
+EVICTION = Record[Eviction](
+    [Field("", lambda entry: entry.position, lambda entry: entry.event.source, quantity="evicted as number")],
+    locate=lambda place, number, entry: replace(place, pod=entry.event.pod),
+)
+
+STATE = Record[Snapshot](
+    [
+        Nested("node", NODE, lambda state: state.node),
+        Field(
+            "available_mib",
+            lambda state: state.available_mib,
+            lambda state: f"{state.number}-available.txt:1",
+            unit="MiB",
+            rule=SAMPLED,
+        ),
+        Field(
+            "killed",
+            lambda state: _list_pods(state, Kind.OOM_KILL),
+            lambda state: state.locate_first(Kind.OOM_KILL),
+            quantity="OOM-killed pods",
+        ),
+        Field(
+            "killed_containers",
+            _list_killed_containers,
+            lambda state: state.locate_first(Kind.OOM_KILL),
+            quantity="OOM-killed containers",
+        ),
+        Field(
+            "evicted",
+            lambda state: None if state.ranking is None else _list_pods(state, Kind.EVICTING),
+            lambda state: state.locate_first(Kind.EVICTING),
+        ),
+        Field("ranked", lambda state: state.ranking, lambda state: state.ranking_source),
+        Collection(
+            "pods",
+            POD,
+            lambda state: state.pods,
+            "pod",
+            unlisted=Collection("pods", GONE_POD, _select_gone_pods),
+        ),
+        Field("programs", lambda state: state.binaries, rule=NOT_COMPARED),
+        Collection("", EVICTION, _select_evictions),
+    ],
+    extras=[
+        Field("preempted", _list_preempted, lambda state: state.locate_first(Kind.PREEMPTED)),
+        Field(
+            "rejected",
+            lambda state: list(_list_pods(state, Kind.REJECTED)),
+            lambda state: state.locate_first(Kind.REJECTED),
+            view=_view_rejected,
+        ),
+        Field(
+            "became_ready",
+            _list_newly_ready,
+            lambda state: state.locate_first(Kind.READY) or f"{state.number}-pods.json:1",
+            view=_view_newly_ready,
+            rule=NOT_COMPARED,
+            doubt=_doubt_any_pod,
+        ),
+    ],
+)
+
+STEP = Record[StepResult](
+    [
+        Field("number", lambda step: step.number, rule=NOT_COMPARED),
+        Field("verb", lambda step: step.action, rule=NOT_COMPARED),
+        Field("to", lambda step: ", ".join(step.upgrade.values()), rule=NOT_COMPARED),
+        Field("answer", lambda step: step.answer, _locate_answer),
+        Field(
+            "message",
+            lambda step: None if step.answer is None else step.message,
+            _locate_answer,
+            rule=NOT_COMPARED,
+        ),
+        # These texts contain times and UIDs, so the diff compares only whether there is one.
+        Field("problem", lambda step: step.problem, lambda step: step.locate("problem.txt"), rule=NOT_COMPARED),
+        Field("", lambda step: not step.problem, lambda step: step.locate("problem.txt"), quantity="finished"),
+        Field("hangs", lambda step: step.hangs, _locate_hangs, rule=NOT_COMPARED, doubt=_doubt_hangs),
+        Field("", lambda step: bool(step.hangs), _locate_hangs, quantity="has stuck pods", doubt=_doubt_hangs),
+        Include(STATE, lambda step: step.state),
+    ],
+    extras=[
+        Field(
+            "duration_s",
+            lambda step: step.duration_s if step.state else None,
+            lambda step: step.locate("duration.txt"),
+            unit="s",
+            rule=SAMPLED,
+            doubt=lambda step: to_gap(step.slowdown),
+        ),
+        Include(COMMAND, lambda step: step if step.action == "exec" else None),
+    ],
+    locate=lambda place, name, step: replace(place, step=str(name), repetition=step.number),
+)
+
+
+def _select_steps(results: StepResults) -> dict[Any, StepResult]:
+    """A step that is named by a number is addressed by that number."""
+    return {step.name: step for step in results.steps.values()}
+
+
+RECORD = Record[StepResults]([Collection("steps", STEP, _select_steps, "step")])

@@ -1,0 +1,224 @@
+"""What the watch stage saw of pods and their containers."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from lab.core.partial_text import Gap
+from lab.kubernetes.status import Status
+from lab.manifest.workloads import Object
+from lab.observe.containers import ContainerRecord
+from lab.observe.probes import OpenProbe, ProbeState
+from lab.observe.starvation import Starvation
+from lab.observe.timeline import Event, Kind
+from lab.rules.defaults import read_pod
+from lab.rules.downward_api import find_node_sized_variables
+from lab.rules.expected import REGULAR_CONTAINER, SIDECAR
+from lab.stages.common.admission import Admission
+from lab.stages.common.contention import MachineLoad
+from lab.workloads.watch.shutdown import Shutdown
+
+FULL = 0.9
+"""The share of its limit from which a cgroup counts as the one that ran out of memory."""
+
+
+class ContainerPhase(enum.Enum):
+    """Where the current instance of a container stands."""
+
+    WAITING = enum.auto()
+    RUNNING = enum.auto()
+    TERMINATED = enum.auto()
+    STALE = enum.auto()
+    """It has exited, but its status still says that it runs."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Usage:
+    """The counters of a pod, or of all instances of a container. Unless ``is_exact``, they are lower bounds."""
+
+    limit_mib: float | None = None
+    peak_mib: float | None = None
+    throttled_periods: int | None = None
+    periods: int | None = None
+    oom_kills: int | None = None
+    is_exact: bool = False
+    source: str = ""
+    cpu_s: float | None = None
+
+    @property
+    def is_full(self) -> bool:
+        """Whether its peak is close enough to its limit to have caused an OOM kill."""
+        return bool(self.limit_mib and self.peak_mib and self.peak_mib >= FULL * self.limit_mib)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WatchedContainer(ContainerRecord):
+    """A container at the end of the watch. Its log is that of its last termination, if it had one."""
+
+    kind: str = REGULAR_CONTAINER
+    phase: ContainerPhase = ContainerPhase.WAITING
+    message: str = ""
+    usage: Usage = Usage()
+    log: Mapping[str, float | str | None] | None = None
+    log_view: Mapping[str, float | str | Gap] | None = None
+    tail: Sequence[str] | None = None
+    log_tail: str | None = None
+    sources: Mapping[str, str] = field(default_factory=dict)
+    restart_policy: str = "Always"
+    open_probes: Sequence[OpenProbe] = ()
+    cores: float | None = None
+    """Its average CPU usage while its instances ran."""
+
+    def locate(self, name: str) -> str:
+        """Return the raw line of a value."""
+        return self.usage.source if name == "oom_kills" else self.sources.get(name, "")
+
+    @property
+    def is_running(self) -> bool:
+        """Whether it runs at the end of the watch."""
+        return self.phase is ContainerPhase.RUNNING
+
+    @property
+    def was_signalled(self) -> bool:
+        """Whether it still runs after its stop signal. The kubelet logs that even if it drops its events."""
+        signal = self.find(Kind.SIGNALLED)
+        return (
+            self.is_running and signal is not None and self.status is not None and signal.container_id == self.status.id
+        )
+
+    @property
+    def has_failing_probe(self) -> bool:
+        """Whether the last result of a probe was a failure that no starved node explains."""
+        return any(item.state is ProbeState.FAILING and not item.starvation for item in self.open_probes)
+
+    @property
+    def has_succeeded(self) -> bool:
+        """Whether its last instance has exited with code 0."""
+        return self.phase is ContainerPhase.TERMINATED and self.exit_code == 0
+
+    def describe_state(self) -> str:
+        """Return its state in a few words; empty if it has no status."""
+        if self.phase is ContainerPhase.STALE:
+            return "exited, status pending"
+        return self.status.describe_state() if self.status else ""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether it was killed, failed or restarted. A sidecar is killed whenever its pod completes."""
+        is_killed = self.find(Kind.OOM_KILL, Kind.PROBE_KILL)
+        has_error_code = self.exit_code and self.kind != SIDECAR
+        return bool(is_killed or self.restarts or has_error_code)
+
+    @property
+    def is_at_fault(self) -> bool:
+        """Whether it has failed in a way that no starved node explains: by an OOM kill, or by its own exit."""
+        if self.delay is None or not self.has_failed:
+            return self.has_failed
+        signalled = {event.container_id for event in self.events if event.kind is Kind.SIGNALLED}
+        ended = {event.container_id for event in self.events if event.kind is Kind.TERMINATED}
+        terminations = self.status.terminations if self.status else ()
+        ended -= {state.id for state in terminations if state.meaning.has_timed_out}
+        probe_kills = sum(event.count for event in self.events if event.kind is Kind.PROBE_KILL)
+        has_own_exit = len(ended) > max(len(ended & signalled), probe_kills)
+        return has_own_exit or self.find(Kind.OOM_KILL) is not None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class WatchedPod:
+    """A pod in one repetition. ``problem`` says why it does not run; ``invalid`` why its timings do not count."""
+
+    containers: Mapping[str, WatchedContainer]
+    qos: str | None = None
+    qos_source: str = ""
+    status: Status | None = None
+    status_source: str = ""
+    message: str | None = None
+    """That of its status, with its gaps."""
+    ready_s: float | None = None
+    """From the start of its first container until it first became ready."""
+    in_hook: str = ""
+    """The container that is still in its postStart hook."""
+    shutdown: Shutdown | None = None
+    is_cpu_shared: bool = False
+    """Whether it has a pod-level CPU limit."""
+    usage: Usage = Usage()
+    problem: str = ""
+    warnings: Sequence[str] = ()
+    events: Sequence[Event] = ()
+    invalid: Sequence[str] = ()
+    has_services: bool = False
+    node_causes: Sequence[str] = ()
+    """How the node may have made it fail."""
+    jvm_kills: Sequence[str] = ()
+    """How the node's kernel may have decided the OOM kill of a JVM."""
+    starvation: Starvation | None = None
+    """The evidence that the node was starved over the whole watch."""
+    slow_start: Starvation | None = None
+    """The evidence that the node delayed it until it first became ready."""
+    spec: Object = field(default_factory=dict)
+    created_s: float | None = None
+    end_s: float = 0.0
+    """When the watch ended. Like the other points in time, it is a Unix time on the node's clock."""
+    is_problem_own: bool = False
+    """Whether Kubernetes has given a reason for its ``problem`` that is not a fault of the node."""
+    ignored_sub_paths: Sequence[str] = ()
+    """The image volumes whose ``subPath`` the node's runtime ignores."""
+    admission: Admission | None = None
+    """What the API server said about its workload. Only `lab try` reads that."""
+
+    def find_first_s(self, kind: Kind) -> float | None:
+        """Return the time of its first event of a kind."""
+        return min((event.time_s for event in self.events if event.kind is kind and event.time_s), default=None)
+
+    @property
+    def started_s(self) -> float | None:
+        """When its first container started."""
+        return self.find_first_s(Kind.STARTED)
+
+    def find_end_s(self) -> float | None:
+        """Return when its last container ended, or else the end of the watch."""
+        if self.status is None or not self.status.is_finished:
+            return self.end_s
+        return max(
+            (event.time_s for event in self.events if event.kind is Kind.TERMINATED and event.time_s), default=None
+        )
+
+    @property
+    def node_sized_variables(self) -> list[str]:
+        """The warnings about variables that got the size of the lab's node."""
+        return list(find_node_sized_variables(self.spec, read_pod(self.spec))) if self.spec else []
+
+    @property
+    def delay(self) -> Starvation | None:
+        """The evidence that the node may have decided the state of one of its containers."""
+        return next((container.delay for container in self.containers.values() if container.delay), None)
+
+    @property
+    def was_evicted(self) -> bool:
+        """Whether the kubelet ended it after it had started."""
+        kinds = {event.kind for event in self.events}
+        return Kind.EVICTED in kinds and any(container.was_created for container in self.containers.values())
+
+    @property
+    def has_trouble(self) -> bool:
+        """Whether a container has failed, or is neither ready nor completed."""
+        for container in self.containers.values():
+            is_ready_or_completed = container.ready or container.exit_code == 0
+            if container.has_failed or not is_ready_or_completed:
+                return True
+        return False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Watched:
+    """The pods of every repetition. ``loads`` has this machine's load in every window with a neighbour."""
+
+    runs: Sequence[Mapping[str, WatchedPod]]
+    duration_s: float
+    is_user_mode: bool
+    loads: Sequence[MachineLoad]
+    has_services: bool = False
+    watched_s: float = 0.0
+    """How long the longest window really lasted, including the start of its pods."""

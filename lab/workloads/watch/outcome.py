@@ -1,0 +1,474 @@
+"""Decide what became of a pod, as Kubernetes would. Wording, colour, order and exit codes derive from the result.
+
+Bad news and good news both need evidence, and "cannot tell" is what remains. For example, this pod is *not* ready,
+although each of its containers is fine, because its Ready condition is False::
+
+    migrate: exited with code 0     proxy: running and ready     ->  NOT_READY, with a finding KEPT_RUNNING for proxy
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from lab.core.model import EXIT_FALSIFIED, EXIT_OK, EXIT_UNKNOWN
+from lab.manifest.workloads import Object, list_mappings
+from lab.observe.events import Hook, Probe
+from lab.observe.probes import LAG_S, OpenProbe, ProbeState, Schedule, read_schedule
+from lab.observe.starvation import Starvation
+from lab.observe.timeline import Kind, Limit
+from lab.rules.expected import INIT, REGULAR_CONTAINER, SIDECAR
+from lab.rules.statuses import REMOVED, START_ERROR
+from lab.workloads.watch.expectations import Expectations, Peers
+from lab.workloads.watch.observation import ContainerPhase, WatchedContainer, WatchedPod
+from lab.workloads.watch.shutdown import DEFAULT_GRACE_S
+
+BARE_POD = Expectations()
+ROUNDING_S = 1
+"""The API server rounds times down to seconds."""
+CONTROLLER_LAG_S = 2
+"""A controller learns of a pod's end so much later, and its deadline runs on."""
+
+
+class Verdict(enum.IntEnum):
+    """The answer about a pod, the worst first."""
+
+    FAILED = enum.auto()
+    NOT_READY = enum.auto()
+    UNKNOWN = enum.auto()
+    READY = enum.auto()
+    COMPLETED = enum.auto()
+
+
+class Cause(enum.Enum):
+    """What a finding says."""
+
+    # These decide FAILED.
+    ENDED_BY_KUBELET = enum.auto()
+    OOM_KILL = enum.auto()
+    PROBE_KILL = enum.auto()
+    HOOK_KILL = enum.auto()
+    START_ERROR = enum.auto()
+    ERROR_EXIT = enum.auto()
+    RESTART_OF_ALL = enum.auto()
+    RESTART = enum.auto()
+    INIT_RETRY = enum.auto()
+    COMING_RESTART = enum.auto()
+    BEING_KILLED = enum.auto()
+    DEADLINE = enum.auto()
+    # These say what came of such a failure.
+    AFTER_RETRY = enum.auto()
+    JOB_FAILS = enum.auto()
+    JOB_RETRIES = enum.auto()
+    JOB_COMPLETES = enum.auto()
+    # These decide NOT_READY.
+    OBSTACLE = enum.auto()
+    NOT_CREATED = enum.auto()
+    STILL_INITIALIZING = enum.auto()
+    NEVER_READY = enum.auto()
+    NO_LONGER_READY = enum.auto()
+    FAILING_PROBE = enum.auto()
+    KEPT_RUNNING = enum.auto()
+    OVER_QUOTA = enum.auto()
+    # These say why the lab cannot tell.
+    STARVED = enum.auto()
+    UNCLEAR_STATE = enum.auto()
+    UNCLEAR_PROBE = enum.auto()
+    READINESS_GATE = enum.auto()
+    UNFINISHED = enum.auto()
+    NEAR_DEADLINE = enum.auto()
+    NO_PROBE_RESULT = enum.auto()
+    YOUNG_KUBELET = enum.auto()
+    MAY_NEED_PEERS = enum.auto()
+    # These only qualify a verdict.
+    PROBE_ERROR = enum.auto()
+    PROBE_NOT_SEEN = enum.auto()
+    PROBE_UNREPORTED = enum.auto()
+    NOT_YET_AVAILABLE = enum.auto()
+    COMING_DEADLINE = enum.auto()
+    UNAPPLIED_FIELDS = enum.auto()
+    IGNORED_SUB_PATH = enum.auto()
+    DISTINCT_PODS = enum.auto()
+    STUCK_ROLLOUT = enum.auto()
+    PARTIAL_MANIFEST = enum.auto()
+
+
+_UP_TO_THE_PROGRAM = (
+    Cause.PROBE_KILL,
+    Cause.HOOK_KILL,
+    Cause.ERROR_EXIT,
+    Cause.RESTART,
+    Cause.COMING_RESTART,
+    Cause.BEING_KILLED,
+    Cause.DEADLINE,
+    Cause.JOB_FAILS,
+    Cause.JOB_RETRIES,
+    Cause.STILL_INITIALIZING,
+    Cause.NEVER_READY,
+    Cause.NO_LONGER_READY,
+    Cause.FAILING_PROBE,
+    Cause.KEPT_RUNNING,
+    Cause.UNFINISHED,
+)
+"""What can follow when a program does not find its peers. An OOM kill or a missing command cannot."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """A piece of evidence about a pod, or about its ``container``."""
+
+    cause: Cause
+    container: str = ""
+    probe: Probe | None = None
+    limit: Limit | None = None
+    elapsed_s: float | None = None
+    needed_s: float | None = None
+    """How long a watch has to last to decide it."""
+    starvation: Starvation | None = None
+    schedule: Schedule | None = None
+    alone: Outcome | None = None
+    """What became of a pod without its peers."""
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """A verdict, the findings that decide it, and the ``reservations`` that qualify it."""
+
+    verdict: Verdict = Verdict.UNKNOWN
+    findings: tuple[Finding, ...] = ()
+    reservations: tuple[Finding, ...] = ()
+    expectations: Expectations = BARE_POD
+
+    @property
+    def is_good(self) -> bool:
+        """Whether the pod is ready or has completed."""
+        return self.verdict in (Verdict.READY, Verdict.COMPLETED)
+
+    @property
+    def is_plain(self) -> bool:
+        """Whether it is good without any reservation."""
+        return self.is_good and not self.reservations
+
+    @property
+    def exit_code(self) -> int:
+        """That of `lab try --real-images` for this pod alone."""
+        if self.verdict is Verdict.FAILED:
+            return EXIT_FALSIFIED
+        return EXIT_OK if self.is_good else EXIT_UNKNOWN
+
+
+def decide(pod: WatchedPod, expected: Expectations = BARE_POD) -> Outcome:
+    """Return the outcome of a pod at the end of its watch."""
+    outcome = replace(_find_verdict(pod, expected), expectations=expected)
+    if _may_need_peers(pod, outcome):
+        outcome = _cannot_tell(Finding(Cause.MAY_NEED_PEERS, alone=outcome))
+    admission = pod.admission
+    # The pods of a Job take turns.
+    if admission and admission.admitted_pods is not None and not expected.is_job:
+        verdict = min(outcome.verdict, Verdict.NOT_READY)
+        findings = outcome.findings if outcome.verdict is verdict else ()
+        outcome = Outcome(verdict, (*findings, Finding(Cause.OVER_QUOTA)))
+    if outcome.is_good and admission and admission.owner_rejection:
+        outcome = _cannot_tell(Finding(Cause.PARTIAL_MANIFEST))
+    reservations = list(outcome.reservations)
+    if outcome.is_good and expected.peers in (Peers.NAMED, Peers.ORDERED):
+        reservations.append(Finding(Cause.DISTINCT_PODS))
+    if outcome.is_good and admission and admission.is_rollout_stuck:
+        reservations.append(Finding(Cause.STUCK_ROLLOUT))
+    if expected.unapplied:
+        reservations.append(Finding(Cause.UNAPPLIED_FIELDS))
+    if pod.ignored_sub_paths:
+        reservations.append(Finding(Cause.IGNORED_SUB_PATH))
+    return replace(outcome, reservations=tuple(reservations), expectations=expected)
+
+
+def _may_need_peers(pod: WatchedPod, outcome: Outcome) -> bool:
+    peers = outcome.expectations.peers
+    is_alone_in_a_cluster = peers is Peers.ORDERED and pod.find_first_s(Kind.READY) is None
+    if peers is Peers.NONE or is_alone_in_a_cluster or not outcome.findings:
+        return False
+    return all(finding.cause in _UP_TO_THE_PROGRAM for finding in outcome.findings)
+
+
+def _find_verdict(pod: WatchedPod, expected: Expectations) -> Outcome:
+    if failures := tuple(_iter_failures(pod)):
+        return Outcome(Verdict.FAILED, (*failures, *_iter_sequel(pod, expected, failures)))
+    for name, container in pod.containers.items():
+        is_working = container.is_running and not (container.has_failed or container.was_signalled)
+        if container.delay and not (expected.must_complete and is_working):
+            return _cannot_tell(Finding(Cause.STARVED, name, starvation=container.delay))
+    if pod.problem:
+        return Outcome(Verdict.NOT_READY if pod.is_problem_own else Verdict.UNKNOWN, (Finding(Cause.OBSTACLE),))
+    if killing := _check_signals(pod):
+        return killing
+    outcome = Outcome(Verdict.COMPLETED)
+    if not _has_completed(pod):
+        outcome = _check_containers(pod, expected) or _check_probes(pod, expected) or _check_readiness(pod, expected)
+    overrun = _check_deadline(pod, expected)
+    return overrun if overrun and overrun.verdict <= outcome.verdict else outcome
+
+
+def _cannot_tell(finding: Finding) -> Outcome:
+    return Outcome(Verdict.UNKNOWN, (finding,))
+
+
+def _select(pod: WatchedPod, kind: str) -> dict[str, WatchedContainer]:
+    return {name: container for name, container in pod.containers.items() if container.kind == kind}
+
+
+def _iter_failures(pod: WatchedPod) -> Iterator[Finding]:
+    has_run = any(container.was_created for container in pod.containers.values())
+    if pod.was_evicted or (has_run and pod.status and pod.status.reason):
+        yield Finding(Cause.ENDED_BY_KUBELET)
+    for name, container in pod.containers.items():
+        if container.is_at_fault:
+            yield from _iter_faults(pod, name, container)
+        elif _will_restart(pod, container):
+            yield Finding(Cause.COMING_RESTART, name)
+
+
+def _iter_faults(pod: WatchedPod, name: str, container: WatchedContainer) -> Iterator[Finding]:
+    kills = []
+    if oom_kill := container.find(Kind.OOM_KILL):
+        # A pod's limit is by default the sum of its containers' limits, and the kernel may reach it first.
+        is_derived = pod.usage.limit_mib in (None, container.usage.limit_mib)
+        is_own = oom_kill.limit is Limit.POD and is_derived and container.usage.is_full
+        kills.append(Finding(Cause.OOM_KILL, name, limit=Limit.CONTAINER if is_own else oom_kill.limit))
+    probe_kill = container.find(Kind.PROBE_KILL)
+    if probe_kill and not container.delay:
+        kills.append(Finding(Cause.PROBE_KILL, name, probe=probe_kill.probe))
+    if any(event.hook is Hook.POST_START for event in container.events):
+        kills.append(Finding(Cause.HOOK_KILL, name))
+    if kills:
+        yield from kills
+    elif container.reason == START_ERROR:
+        yield Finding(Cause.START_ERROR, name)
+    elif container.exit_code and not (probe_kill and container.delay):
+        yield Finding(Cause.ERROR_EXIT, name)
+    elif container.kind == INIT and container.has_succeeded and list_error_codes(container):
+        yield Finding(Cause.INIT_RETRY, name)
+    else:
+        yield Finding(Cause.RESTART_OF_ALL if container.reason == REMOVED else Cause.RESTART, name)
+
+
+def list_error_codes(container: WatchedContainer) -> list[int]:
+    """Return the distinct codes with which its instances have failed."""
+    codes = [event.exit_code for event in container.events if event.kind is Kind.TERMINATED and event.exit_code]
+    return list(dict.fromkeys(codes))
+
+
+def _iter_sequel(pod: WatchedPod, expected: Expectations, failures: Sequence[Finding]) -> Iterator[Finding]:
+    if expected.must_complete:
+        yield from _iter_job_reaction(pod, expected)
+    elif all(failure.cause is Cause.INIT_RETRY for failure in failures):
+        yield Finding(Cause.AFTER_RETRY)
+
+
+def _will_restart(pod: WatchedPod, container: WatchedContainer) -> bool:
+    """A sidecar is stopped for good once the other containers have ended."""
+    has_ended = container.exit_code is not None and container.phase in (
+        ContainerPhase.TERMINATED,
+        ContainerPhase.WAITING,
+    )
+    if not has_ended or container.delay or pod.status is None or pod.status.is_finished:
+        return False
+    if container.kind == SIDECAR:
+        return any(other.exit_code is None for other in _select(pod, REGULAR_CONTAINER).values())
+    return container.kind == REGULAR_CONTAINER and container.restart_policy == "Always"
+
+
+def _iter_job_reaction(pod: WatchedPod, expected: Expectations) -> Iterator[Finding]:
+    """See ``pastBackoffLimitOnFailure`` and ``exceedsBackoffLimit`` in pkg/controller/job/job_controller.go."""
+    overrun = _check_deadline(pod, expected) if expected.is_job else None
+    if overrun:
+        if overrun.verdict is Verdict.FAILED:
+            yield from overrun.findings
+        return
+    limit = expected.backoff_limit
+    if limit is None or pod.status is None:
+        return
+    counts_restarts = pod.spec.get("restartPolicy") == "OnFailure"
+    if counts_restarts and pod.status.restarts >= max(1, limit):
+        # The controller only sees the restarts of a pod that still runs.
+        if not pod.status.is_finished:
+            yield Finding(Cause.JOB_FAILS)
+    elif _has_completed(pod):
+        yield Finding(Cause.JOB_COMPLETES)
+    elif pod.status.phase == "Failed":
+        yield Finding(Cause.JOB_RETRIES if limit else Cause.JOB_FAILS)
+
+
+def _has_completed(pod: WatchedPod) -> bool:
+    """The phase changes only after the sidecars have stopped, but how they stop does not matter."""
+    if pod.status is None or pod.status.phase == "Failed":
+        return False
+    if pod.status.phase == "Succeeded":
+        return True
+    regular = _select(pod, REGULAR_CONTAINER).values()
+    return bool(_select(pod, SIDECAR)) and all(container.has_succeeded for container in regular)
+
+
+def _check_signals(pod: WatchedPod) -> Outcome | None:
+    """The kubelet also stops the sidecars of a pod that has completed."""
+    names = [name for name, container in pod.containers.items() if container.was_signalled]
+    if not names or _has_completed(pod):
+        return None
+    if pod.starvation:
+        return _cannot_tell(Finding(Cause.STARVED, names[0], starvation=pod.starvation))
+    return Outcome(Verdict.FAILED, tuple(Finding(Cause.BEING_KILLED, name) for name in names))
+
+
+def _check_deadline(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+    """A cluster may create a pod faster than the lab's node, so only the time since its first start can blame it."""
+    if expected.deadline_s is None or pod.started_s is None:
+        return None
+    end_s = pod.find_end_s() if expected.is_job else pod.find_first_s(Kind.READY)
+    if end_s is None:
+        return None
+    own_s = end_s - pod.started_s
+    if own_s - _find_probe_slack_s(pod, expected) > expected.deadline_s + ROUNDING_S:
+        if starvation := _find_slowdown(pod):
+            return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=own_s, starvation=starvation))
+        return Outcome(Verdict.FAILED, (Finding(Cause.DEADLINE, elapsed_s=own_s),))
+    if _has_completed(pod) and pod.status and not pod.status.is_finished:
+        # A sidecar may take the whole grace period to stop.
+        end_s += pod.spec.get("terminationGracePeriodSeconds", DEFAULT_GRACE_S)
+    total_s = expected.turns * (end_s - (pod.created_s or pod.started_s) + CONTROLLER_LAG_S)
+    if total_s > expected.deadline_s:
+        return _cannot_tell(Finding(Cause.NEAR_DEADLINE, elapsed_s=total_s))
+    return None
+
+
+def _find_probe_slack_s(pod: WatchedPod, expected: Expectations) -> int:
+    """Return by how much a young kubelet may have delayed the pod's readiness, if no probe has failed."""
+    if expected.is_job or any(event.kind is Kind.PROBE_FAILED for event in pod.events):
+        return 0
+    periods = []
+    for name in pod.containers:
+        schedules = [read_schedule(_get_spec(pod, name), probe) for probe in (Probe.STARTUP, Probe.READINESS)]
+        periods += [schedule.period_s for schedule in schedules if schedule]
+    return max(periods, default=0)
+
+
+def _get_spec(pod: WatchedPod, name: str) -> Object:
+    containers = list_mappings(pod.spec, "initContainers") + list_mappings(pod.spec, "containers")
+    return next((container for container in containers if container["name"] == name), {})
+
+
+def _find_slowdown(pod: WatchedPod) -> Starvation | None:
+    slowdowns = [container.slowdown for container in pod.containers.values()]
+    return next(filter(None, [pod.starvation, pod.slow_start, *slowdowns]), None)
+
+
+def _check_containers(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+    """Name the first container that keeps the pod from being ready. A Job need not be ready."""
+    for name, container in pod.containers.items():
+        if container.ready or container.has_succeeded:
+            continue
+        if container.ready is None:
+            return _cannot_tell(Finding(Cause.UNCLEAR_STATE, name))
+        if not container.was_created:
+            return Outcome(Verdict.NOT_READY, (Finding(Cause.NOT_CREATED, name),))
+        if not container.is_running:
+            return _cannot_tell(Finding(Cause.UNCLEAR_STATE, name))
+        if container.kind == INIT:
+            return Outcome(Verdict.NOT_READY, (Finding(Cause.STILL_INITIALIZING, name),))
+        must_be_ready = not expected.must_complete and not _list_completed(pod)
+        if silent := _find_silent_probe(pod, name):
+            holds_back_others = container.kind == SIDECAR and silent.probe is Probe.STARTUP
+            if must_be_ready or holds_back_others:
+                return _cannot_tell(silent)
+        if must_be_ready:
+            cause = Cause.NO_LONGER_READY if pod.find_first_s(Kind.UNREADY) else Cause.NEVER_READY
+            return Outcome(Verdict.NOT_READY, (Finding(cause, name),))
+    return None
+
+
+def _find_silent_probe(pod: WatchedPod, name: str) -> Finding | None:
+    """Return the probe that a running container waits for, unless it has failed.
+
+    A kubelet runs a plain readiness probe as soon as the container runs. Only one that is younger than the period
+    first sleeps for a random part of it: see ``run`` in pkg/kubelet/prober/worker.go.
+    """
+    container = pod.containers[name]
+    spec = _get_spec(pod, name)
+    startup = read_schedule(spec, Probe.STARTUP)
+    has_started = container.status is not None and container.status.started
+    probe = Probe.STARTUP if startup and not has_started else Probe.READINESS
+    schedule = read_schedule(spec, probe)
+    kinds = (Kind.PROBE_FAILED, Kind.PROBE_ERROR)
+    failed = {
+        event.container for event in (*pod.events, *container.events) if event.kind in kinds and event.probe is probe
+    }
+    if schedule is None or name in failed or pod.find_first_s(Kind.UNREADY):
+        return None
+    if "" in failed:
+        return Finding(Cause.UNCLEAR_PROBE, name, probe=probe)
+    start = container.find(Kind.STARTED)
+    running_s = pod.end_s - (start.time_s or pod.end_s) if start else 0
+    is_plain = not startup and not schedule.delay_s and schedule.successes == 1
+    cause = Cause.YOUNG_KUBELET if is_plain and LAG_S < running_s < schedule.period_s else Cause.NO_PROBE_RESULT
+    needed_s = schedule.delay_s + schedule.compute_time_s(schedule.successes)
+    return Finding(cause, name, probe=probe, needed_s=needed_s, schedule=schedule)
+
+
+def _list_completed(pod: WatchedPod) -> list[str]:
+    return [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.has_succeeded]
+
+
+def _check_probes(pod: WatchedPod, expected: Expectations) -> Outcome | None:
+    """A Job may complete before a failing probe has any effect."""
+    if expected.must_complete:
+        return None
+    failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
+    if own := tuple(finding for finding in failing if not finding.starvation):
+        return Outcome(Verdict.NOT_READY, own)
+    undecided = [*failing, *_list_open_probes(pod, ProbeState.UNCLEAR, Cause.UNCLEAR_PROBE)]
+    if not undecided:
+        return None
+    first = undecided[0]
+    return _cannot_tell(replace(first, cause=Cause.STARVED) if first.starvation else first)
+
+
+def _list_open_probes(pod: WatchedPod, state: ProbeState, cause: Cause) -> list[Finding]:
+    def build(name: str, item: OpenProbe) -> Finding:
+        needed_s = item.decided_s - (pod.started_s or item.decided_s)
+        return Finding(cause, name, probe=item.probe, needed_s=needed_s, starvation=item.starvation)
+
+    findings = []
+    for name, container in pod.containers.items():
+        findings += [build(name, item) for item in container.open_probes if item.state is state]
+    return findings
+
+
+def _check_readiness(pod: WatchedPod, expected: Expectations) -> Outcome:
+    """No container has failed, and each one runs or has completed."""
+    running = [name for name, container in _select(pod, REGULAR_CONTAINER).items() if container.is_running]
+    if running and _list_completed(pod):
+        return Outcome(Verdict.NOT_READY, tuple(Finding(Cause.KEPT_RUNNING, name) for name in running))
+    if running and expected.must_complete:
+        unfinished = Finding(Cause.UNFINISHED, elapsed_s=pod.end_s - (pod.started_s or pod.end_s))
+        failing = _list_open_probes(pod, ProbeState.FAILING, Cause.FAILING_PROBE)
+        threats = [finding for finding in failing if finding.probe is Probe.LIVENESS and not finding.starvation]
+        return Outcome(Verdict.UNKNOWN, (unfinished, *threats))
+    if running and pod.status and pod.status.is_ready:
+        return Outcome(Verdict.READY, reservations=tuple(_list_reservations(pod, expected)))
+    if running and pod.spec.get("readinessGates"):
+        return _cannot_tell(Finding(Cause.READINESS_GATE))
+    return Outcome()
+
+
+def _list_reservations(pod: WatchedPod, expected: Expectations) -> Sequence[Finding]:
+    findings = [
+        Finding(Cause.PROBE_ERROR, name) for name, item in pod.containers.items() if item.find(Kind.PROBE_ERROR)
+    ]
+    findings += _list_open_probes(pod, ProbeState.NOT_SEEN, Cause.PROBE_NOT_SEEN)
+    findings += _list_open_probes(pod, ProbeState.UNREPORTED, Cause.PROBE_UNREPORTED)
+    ready_times = [event.time_s for event in pod.events if event.kind is Kind.READY and event.time_s]
+    available_s = max(ready_times, default=pod.end_s) + expected.min_ready_s
+    if expected.min_ready_s and available_s > pod.end_s:
+        findings.append(Finding(Cause.NOT_YET_AVAILABLE, needed_s=available_s - (pod.started_s or pod.end_s)))
+    if pod.spec.get("activeDeadlineSeconds"):
+        findings.append(Finding(Cause.COMING_DEADLINE))
+    return findings

@@ -1,0 +1,432 @@
+"""Parse the raw output of the watch stage."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from lab.core.formatting import MIB
+from lab.core.model import JSON, Raw
+from lab.core.partial_text import TextReader
+from lab.kubernetes.status import ContainerStatus
+from lab.observe.container_logs import ContainerLog
+from lab.observe.containers import Run, count_restarts, find_slowdown, select_events
+from lab.observe.delays import find_delays
+from lab.observe.engine import Engine
+from lab.observe.events import ApiEvent, parse_api_events
+from lab.observe.lines import Record, filter_by_kind, parse_records
+from lab.observe.pods import Container, ListedPod, parse_pod_list
+from lab.observe.probes import EVENT_BURST, Life, OpenProbe, ProbeState, find_open_probes
+from lab.observe.starvation import Starvation, Waits
+from lab.observe.timeline import PROBE_KILL_S, Event, Evidence, Kind, Timeline, find_creation_s, parse_time
+from lab.rules.expected import REGULAR_CONTAINER
+from lab.rules.quantities import parse_memory_bytes
+from lab.rules.statuses import STARTING
+from lab.stages.common.contention import MachineLoad, compute_load, find_load_problems
+from lab.stages.common.startup import IMAGE_FAULTS, describe_hook, explain_stuck, find_running_hook
+from lab.workloads.watch import shutdown
+from lab.workloads.watch.observation import ContainerPhase, Usage, Watched, WatchedContainer, WatchedPod
+
+LEAST_RUN_S = 2.0
+"""A container that ran for less has no average CPU usage."""
+_ROUTINE_EVENTS = ("MissingClusterDNS", "FailedScheduling", "BackOff", "Failed", "Unhealthy")
+"""Events that every pod has, or that its status or its timeline repeat."""
+
+
+def parse(raw: Raw) -> Watched:
+    """Parse every window. A pod that was not measured has containers without values."""
+    plan = json.loads(raw["plan.json"])
+    loads = []
+    watched_s = 0.0
+    waits = Waits.from_raw(raw)
+    has_services = plan.get("services", False)
+    runs: dict[int, dict[str, WatchedPod]] = {}
+    for number, entry in enumerate(plan["windows"], start=1):
+        run = runs.setdefault(entry["repetition"], {})
+        window = None
+        if f"watch-{number}.jsonl" in raw:
+            window = _Window(raw, number, plan["neighbour"], waits)
+            watched_s = max(watched_s, window.duration_s)
+            if window.load:
+                loads.append(window.load)
+        for name in entry["pods"]:
+            containers = dict.fromkeys(plan["containers"][name], WatchedContainer())
+            if window is None:
+                run[name] = WatchedPod(containers=containers, problem="not measured")
+            elif name in window.pods:
+                run[name] = window.read_pod(name, has_services)
+            else:
+                problem = window.not_created.get(name, "was deleted or preempted")
+                run[name] = WatchedPod(
+                    containers=containers, problem=problem, is_problem_own=name in window.not_created
+                )
+    is_user_mode = plan["engine"] == "user-mode"
+    return Watched(
+        runs=list(runs.values()),
+        duration_s=plan["duration_s"],
+        is_user_mode=is_user_mode,
+        loads=loads,
+        has_services=has_services,
+        watched_s=watched_s,
+    )
+
+
+class _Window:
+    def __init__(self, raw: Raw, number: int, neighbour: str | None, waits: Waits) -> None:
+        self._file = f"watch-{number}.jsonl"
+        self._reader = TextReader.from_raw(raw)
+        pods_file = f"pods-{number}.json"
+        self._records = parse_records(raw[self._file], "pod-watch")
+        self._api_events = parse_api_events(raw[f"events-{number}.json"])
+        self._warnings = [event for event in self._api_events if event.is_warning]
+        instances = {}
+        for record in self._select("cgroup"):
+            if record.get("id"):
+                instances[record["id"]] = (record["uid"], record["container"])
+        timeline = Timeline()
+        self._events = timeline.add(replace(Evidence.from_window(raw, number), containers=instances))
+        listed = parse_pod_list(raw[pods_file], pods_file)
+        self.pods = {pod.name: pod for pod in listed if pod.is_measured}
+        self._exited = {
+            record["id"] for record in self._select("cgroup") if record.get("id") and not record.get("populated")
+        }
+        controller = json.loads(raw[f"controller-{number}.json"])
+        self.not_created = controller["not_created"]
+        snapshots = controller["snapshots"]
+        lab_start_s: float = snapshots[0]["wall"] if snapshots else 0.0
+        lab_end_s: float = snapshots[-1]["wall"] if snapshots else 0.0
+        self.duration_s = lab_end_s - lab_start_s
+        # The script prints one record when it starts, and the others when it is stopped.
+        script_start, script_stop, *_ = self._records
+        self._script_start_s: float = script_start["t"]
+        self.end_s: float = script_stop["t"]
+        self.start_s = self.end_s - self.duration_s
+        lead_s = _estimate_lead_s(least_s=lab_end_s - self.end_s, most_s=lab_start_s - self._script_start_s)
+        self._waits = waits.align(lead_s)
+        self._shutdowns = shutdown.parse(raw, timeline, self.pods, self._waits, self._exited, self.end_s)
+        self.load: MachineLoad | None = None
+        self._invalid: list[str] = []
+        if neighbour:
+            self.load = compute_load(snapshots, lab_start_s, lab_end_s)
+            self._invalid = find_load_problems(self.load)
+            if not _has_run_throughout(self.pods.get(neighbour)):
+                self._invalid.append("the neighbour did not run throughout")
+        self._engine = Engine.from_raw(raw)
+
+    def read_pod(self, name: str, has_services: bool) -> WatchedPod:
+        pod = self.pods[name]
+        # Init containers and sidecars come first.
+        ordered = sorted(pod.containers, key=lambda container: container.kind == REGULAR_CONTAINER)
+        delays = self._find_delays(pod)
+        containers = {item.name: self._read_container(pod, item, delays.get(item.name)) for item in ordered}
+        usage = self._read_usage(pod, pod.spec, 1)
+        containers = _add_oom_kills(containers, usage)
+        in_hook = find_running_hook(pod.item, self._api_events)
+        problem = describe_hook(in_hook) if in_hook else self._find_problem(pod)
+        events = [event for event in self._events if event.uid == pod.uid]
+        warnings = self._summarize_warnings(pod)
+        watched = WatchedPod(
+            containers=containers,
+            qos=pod.status.qos_class,
+            qos_source=pod.source("status", "qosClass"),
+            status=pod.status,
+            status_source=pod.source("status"),
+            message=self._reader.read_message(pod.status.message),
+            ready_s=_compute_ready_s(events),
+            in_hook=in_hook,
+            shutdown=self._shutdowns.get(name),
+            is_cpu_shared="cpu" in _get_limits(pod.spec),
+            usage=usage,
+            problem=problem,
+            warnings=warnings,
+            events=events,
+            invalid=self._invalid,
+            has_services=has_services,
+            starvation=self._waits.find(self.start_s, self.end_s),
+            slow_start=self._find_slow_start(pod, events),
+            spec=pod.spec,
+            created_s=find_creation_s(pod, self._script_start_s),
+            end_s=self.end_s,
+            is_problem_own=bool(problem) and self._is_problem_own(pod),
+            ignored_sub_paths=self._engine.list_ignored_sub_paths(pod.spec),
+        )
+        if not watched.has_trouble:
+            return watched
+        jvm_kills = self._engine.explain_jvm_kills(pod.spec, events)
+        return replace(watched, node_causes=self._find_node_causes(pod, watched), jvm_kills=jvm_kills)
+
+    def _find_delays(self, pod: ListedPod) -> dict[str, Starvation]:
+        """A pod that the kubelet has ended, or cannot start for another reason than a timeout, is not merely late."""
+        has_container = any(container.status.id for container in pod.containers)
+        obstacle = None if has_container else explain_stuck(pod.item, self._warnings)
+        if pod.status.reason or (obstacle and not obstacle.is_timeout):
+            return {}
+        return find_delays(pod, self._events, self._waits, self.end_s)
+
+    def _find_slow_start(self, pod: ListedPod, events: Sequence[Event]) -> Starvation | None:
+        period = _find_start_period(events)
+        return self._waits.find(*period, pod.uid) if period else None
+
+    def _find_problem(self, pod: ListedPod) -> str:
+        if pod.status.reason:
+            return f"{pod.status.reason}: {pod.status.message.strip()}"
+        if any(container.status.id for container in pod.containers):
+            return ""
+        stuck = explain_stuck(pod.item, self._warnings)
+        return stuck.text if stuck else "did not start in time"
+
+    def _is_problem_own(self, pod: ListedPod) -> bool:
+        stuck = explain_stuck(pod.item, self._api_events)
+        return stuck is not None and not stuck.is_node_fault
+
+    def _select_warnings(self, pod: ListedPod) -> list[ApiEvent]:
+        return [event for event in self._warnings if event.uid == pod.uid]
+
+    def _summarize_warnings(self, pod: ListedPod) -> list[str]:
+        """Return the messages of unusual events. Of those with the same reason and beginning, the last one counts."""
+        messages = {}
+        for event in self._select_warnings(pod):
+            if event.reason in _ROUTINE_EVENTS:
+                continue
+            message = event.message
+            beginning, _, _ = message.partition(":")
+            messages[event.reason, beginning] = message.strip(": \n")
+        return list(messages.values())
+
+    def _find_node_causes(self, pod: ListedPod, watched: WatchedPod) -> list[str]:
+        messages = [watched.problem]
+        messages += [event.message for event in self._select_warnings(pod)]
+        log: list[str] = []
+        for container in watched.containers.values():
+            messages.append(container.message)
+            log += container.tail or ()
+        return self._engine.explain(pod.spec, messages, log, watched.events)
+
+    def _select(self, kind: str, **fields: str) -> list[Record]:
+        records = filter_by_kind(self._records, kind)
+        return [record for record in records if fields.items() <= record.items()]
+
+    def _locate(self, record: Record) -> str:
+        return f"{self._file}:{record['line']}"
+
+    def _read_usage(self, pod: ListedPod, spec: Mapping[str, Any], instances: int) -> Usage:
+        limit = parse_memory_bytes(_get_limits(spec).get("memory", "0"))
+        usage = Usage(limit_mib=round(limit / MIB, 1) if limit else None)
+        cgroups = self._select("cgroup", uid=pod.uid, container=spec.get("name", ""))
+        records = [record for record in cgroups if "peak" in record]
+        if not records:
+            return usage
+
+        def add(key: str) -> int | None:
+            counts = [record.get(key) for record in records]
+            return None if None in counts else sum(filter(None, counts))
+
+        usage_usec = add("usage_usec")
+        highest = max(records, key=lambda record: record["peak"])
+        return replace(
+            usage,
+            peak_mib=round(highest["peak"] / MIB, 1),
+            throttled_periods=add("nr_throttled"),
+            periods=add("nr_periods"),
+            oom_kills=add("oom_kill"),
+            is_exact=len(records) >= instances and all(record["final"] for record in records),
+            source=self._locate(highest),
+            cpu_s=None if usage_usec is None else usage_usec / 1e6,
+        )
+
+    def _read_container(self, pod: ListedPod, container: Container, delay: Starvation | None) -> WatchedContainer:
+        if not container.path:
+            return WatchedContainer(kind=container.kind, delay=delay)
+        status = container.status
+        ended = status.last_termination
+        phase = self._read_phase(status)
+        is_stale = phase is ContainerPhase.STALE
+        events = select_events(self._events, pod.uid, container.name)
+        termination = _select_termination(status, events)
+        cgroups = self._select("cgroup", uid=pod.uid, container=container.name)
+        restarts = count_restarts(status, was_seen=bool(cgroups))
+        instance_id = termination.container_id if termination else status.id
+        instances = self._select("instance", id=instance_id)
+        instance = instances[0] if instances else None
+        run = _read_run(instance) if instance else None
+        usage = self._read_usage(pod, container.spec, (restarts or 0) + 1)
+        log = ContainerLog.from_records(self._select("log", id=instance_id), self._reader)
+        return WatchedContainer(
+            kind=container.kind,
+            phase=phase,
+            ready=None if is_stale or _waits_for_node(pod, status) else status.ready,
+            restarts=restarts,
+            reason=None if is_stale and not ended.reason else status.reason,
+            exit_code=termination.exit_code if termination else ended.exit_code,
+            message=_select_message(status),
+            run_s=run.duration_s if termination and run else None,
+            usage=usage,
+            log=log.values if instance else None,
+            log_view=log.view if instance else None,
+            tail=log.tail if instance else None,
+            log_tail=log.join_tail() if instance else None,
+            status=status,
+            sources=self._locate_values(pod, container, instance, log, termination),
+            events=_add_counted_kill(pod, container.name, events, usage),
+            delay=delay,
+            slowdown=find_slowdown(run, self._waits),
+            restart_policy=container.spec.get("restartPolicy") or pod.spec.get("restartPolicy", "Always"),
+            open_probes=self._find_open_probes(pod, container, events) if phase is ContainerPhase.RUNNING else (),
+            cores=self._compute_cores(pod, container, usage),
+        )
+
+    def _find_open_probes(self, pod: ListedPod, container: Container, events: Sequence[Event]) -> list[OpenProbe]:
+        running = container.status.state.running
+        ready = pod.status.find("Ready")
+        life = Life(
+            started_s=parse_time(running.started_at if running else None) or self.start_s,
+            ready_s=parse_time(ready.last_transition_time) if pod.status.is_ready else None,
+            end_s=self.end_s,
+            has_dropped_events=sum(event.count for event in self._select_warnings(pod)) >= EVENT_BURST,
+            pod_events=[event for event in self._events if event.uid == pod.uid and not event.container],
+        )
+        probes = []
+        for item in find_open_probes(container.spec, events, life):
+            is_failing = item.state in (ProbeState.FAILING, ProbeState.UNCLEAR)
+            starvation = (
+                self._waits.find(item.since_s - PROBE_KILL_S, item.since_s + 1, pod.uid) if is_failing else None
+            )
+            probes.append(replace(item, starvation=starvation))
+        return probes
+
+    def _compute_cores(self, pod: ListedPod, container: Container, usage: Usage) -> float | None:
+        """Return None unless the run time of every instance is known."""
+        run_s = 0.0
+        for cgroup in self._select("cgroup", uid=pod.uid, container=container.name):
+            instance = next(iter(self._select("instance", id=cgroup["id"])), None)
+            if instance is None or not instance["started_ns"]:
+                return None
+            if cgroup.get("populated"):
+                run_s += instance["t"] - instance["started_ns"] / 1e9
+            elif run := _read_run(instance):
+                run_s += run.duration_s
+            else:
+                return None
+        # The runtime's own start counts against the cgroup too, and would dominate a short run.
+        return usage.cpu_s / run_s if usage.cpu_s is not None and run_s >= LEAST_RUN_S else None
+
+    def _read_phase(self, status: ContainerStatus) -> ContainerPhase:
+        if status.is_running:
+            return ContainerPhase.STALE if status.id in self._exited else ContainerPhase.RUNNING
+        return ContainerPhase.TERMINATED if status.state.terminated else ContainerPhase.WAITING
+
+    def _locate_values(
+        self, pod: ListedPod, container: Container, instance: Record | None, log: ContainerLog, end: Event | None
+    ) -> dict[str, str]:
+        path = container.path
+        key = "state" if container.status.state.terminated else "lastState"
+        reason_source = pod.source(*path, key, "terminated", "reason") or pod.source(*path, "state")
+        instance_source = self._locate(instance) if instance else ""
+        sources = {
+            "ready": pod.source(*path, "ready"),
+            "restarts": pod.source(*path, "restartCount"),
+            "reason": reason_source,
+            "ended": reason_source,
+            "exit_code": pod.source(*path, key, "terminated", "exitCode"),
+            "started": pod.source(*path, "started"),
+            "run_s": instance_source,
+            "instance": instance_source,
+        }
+        if end and container.status.last_termination.meaning.is_placeholder:
+            sources["exit_code"] = end.source
+        for name, line in log.value_lines.items():
+            sources[f"log {name}"] = f"{self._file}:{line}"
+        return sources
+
+
+def _estimate_lead_s(*, least_s: float, most_s: float) -> float:
+    """Return how far this machine's clock is ahead of the node's: the smallest offset within the bounds."""
+    return min(max(0.0, least_s), most_s)
+
+
+def _select_termination(status: ContainerStatus, events: Sequence[Event]) -> Event | None:
+    """Return the termination that the status ends with. The logs are read later, and may already have another."""
+    if not status.terminations:
+        return None
+    ended = status.last_termination
+    running_id = status.id if status.is_running else None
+    for event in reversed(events):
+        if event.kind is not Kind.TERMINATED or event.container_id == running_id:
+            continue
+        if ended.meaning.is_placeholder or event.container_id == ended.id:
+            return event
+    return None
+
+
+def _select_message(status: ContainerStatus) -> str:
+    ended = status.last_termination
+    if status.terminations:
+        return "" if ended.meaning.is_placeholder else ended.message
+    return status.state.waiting.message if status.state.waiting else ""
+
+
+def _add_oom_kills(containers: Mapping[str, WatchedContainer], pod_usage: Usage) -> dict[str, WatchedContainer]:
+    """The pod's counter includes those of its containers and outlives them, so it can prove them complete."""
+    total = sum(container.usage.oom_kills or 0 for container in containers.values())
+    are_complete = pod_usage.is_exact and pod_usage.oom_kills == total
+    counted = {}
+    for name, container in containers.items():
+        is_known = are_complete or container.usage.is_exact
+        counted[name] = replace(container, oom_kills=container.usage.oom_kills if is_known else None)
+    return counted
+
+
+def _add_counted_kill(pod: ListedPod, container: str, events: Sequence[Event], usage: Usage) -> Sequence[Event]:
+    """The status and the kernel's log do not show every kill that the cgroup counts."""
+    if not usage.oom_kills or any(event.kind is Kind.OOM_KILL for event in events):
+        return events
+    kill = Event(kind=Kind.OOM_KILL, time_s=None, pod=pod.name, uid=pod.uid, container=container)
+    return [kill, *events]
+
+
+def _find_start_period(events: Sequence[Event]) -> tuple[float, float] | None:
+    """Return when the first container started, and when the pod first became ready."""
+    starts = [event.time_s for event in events if event.kind is Kind.STARTED and event.time_s]
+    times = [event.time_s for event in events if event.kind is Kind.READY and event.time_s]
+    return (min(starts), min(times)) if times and starts else None
+
+
+def _compute_ready_s(events: Sequence[Event]) -> float | None:
+    period = _find_start_period(events)
+    if period is None:
+        return None
+    started_s, ready_s = period
+    return max(0.0, ready_s - started_s)
+
+
+def _has_run_throughout(pod: ListedPod | None) -> bool:
+    if pod is None or pod.status.restarts:
+        return False
+    return all(item.status.is_running for item in pod.containers if item.kind == REGULAR_CONTAINER)
+
+
+def _waits_for_node(pod: ListedPod, status: ContainerStatus) -> bool:
+    """Return whether it is up to the node, and not to the pod, that a container does not run."""
+    waiting = status.state.waiting
+    if waiting is None:
+        return False
+    is_first = waiting.reason in STARTING and not any(item.status.ids for item in pod.containers)
+    return is_first or waiting.reason in IMAGE_FAULTS
+
+
+def _read_run(instance: Record) -> Run | None:
+    started_ns: int = instance["started_ns"] or 0
+    if started_ns <= 0:
+        return None
+    finished_ns: int = instance["finished_ns"] or 0
+    if finished_ns <= started_ns:
+        return None
+    duration_s = round((finished_ns - started_ns) / 1e9, 3)
+    return Run(started_ns / 1e9, finished_ns / 1e9, duration_s)
+
+
+def _get_limits(spec: Mapping[str, Any]) -> JSON:
+    limits: JSON = spec.get("resources", {}).get("limits", {})
+    return limits

@@ -1,0 +1,218 @@
+"""Put the outcome of a pod into words. Nothing reads these words back."""
+
+from __future__ import annotations
+
+import itertools
+from typing import assert_never
+
+from lab.core.formatting import count
+from lab.observe.timeline import Kind, Limit
+from lab.rules.expected import INIT, REGULAR_CONTAINER
+from lab.workloads.watch.observation import Usage, WatchedContainer, WatchedPod
+from lab.workloads.watch.outcome import Cause, Finding, Outcome, Verdict, decide, list_error_codes
+
+_COUNTING_PODS = (Cause.MAY_NEED_PEERS, Cause.DISTINCT_PODS, Cause.OVER_QUOTA)
+"""Their sentences have the number of pods."""
+_WITHOUT_FINDING = {
+    Verdict.READY: "ready",
+    Verdict.COMPLETED: "completed",
+    Verdict.UNKNOWN: "cannot tell: at the end of the watch, its status said neither that it is ready nor that it ended",
+}
+
+
+def format_memory(usage: Usage) -> str:
+    """Return a text such as ``255.8 of 256 MiB``."""
+    if usage.peak_mib is None:
+        return "not measured"
+    limit = f" of {usage.limit_mib:g}" if usage.limit_mib else ""
+    text = f"{usage.peak_mib:g}{limit} MiB"
+    return text if usage.is_exact else f"at least {text}"
+
+
+def describe_outcome(pod: WatchedPod, outcome: Outcome | None = None) -> str:
+    """Say in one sentence, without its subject, what became of a pod. By default, it is judged as a bare pod."""
+    outcome = outcome or decide(pod)
+    text = _describe_verdict(pod, outcome)
+    is_counted = any(finding.cause in _COUNTING_PODS for finding in (*outcome.findings, *outcome.reservations))
+    if outcome.expectations.pods > 1 and pod.started_s and not is_counted:
+        text = f"{text.rstrip('. ')} ({_count_pods(outcome)} ran)"
+    if not outcome.reservations:
+        return text
+    reservations = "; ".join(_describe(pod, outcome, finding) for finding in outcome.reservations)
+    return f"{text.rstrip('. ')}, but {reservations}"
+
+
+def _count_pods(outcome: Outcome, number: int | None = 1) -> str:
+    return f"{number} of {count(outcome.expectations.pods, 'pod')}"
+
+
+def _describe_verdict(pod: WatchedPod, outcome: Outcome) -> str:
+    clauses = []
+    for name, findings in itertools.groupby(outcome.findings, lambda finding: finding.container):
+        clauses += _describe_findings(pod, outcome, name, list(findings))
+    text = "; ".join(clause.rstrip(". ") for clause in clauses[:-1])
+    return f"{text}; {clauses[-1]}".removeprefix("; ") if clauses else _WITHOUT_FINDING[outcome.verdict]
+
+
+def _describe_findings(pod: WatchedPod, outcome: Outcome, name: str, findings: list[Finding]) -> list[str]:
+    """The failures of one container share a subject."""
+    if name and outcome.verdict is Verdict.FAILED:
+        faults = [_describe_fault(pod, pod.containers[name], finding) for finding in findings]
+        noun = "init container" if pod.containers[name].kind == INIT else "container"
+        return [f"{noun} {name} {' and '.join(faults)}"]
+    return [_describe(pod, outcome, finding) for finding in findings]
+
+
+def _describe_fault(pod: WatchedPod, container: WatchedContainer, finding: Finding) -> str:
+    if finding.cause is Cause.OOM_KILL:
+        return _describe_oom_kill(pod, container, finding.limit)
+    if finding.cause is Cause.INIT_RETRY:
+        codes = " or ".join(map(str, list_error_codes(container)))
+        times = "once" if container.restarts == 1 else f"{container.restarts} times"
+        return f"exited with code {codes} {times}"
+    start_error = "the runtime timed out" if container.has_timed_out else "its command could not be run"
+    return {
+        Cause.PROBE_KILL: f"was killed after its {finding.probe} probe failed",
+        Cause.HOOK_KILL: "was killed after its postStart hook failed",
+        Cause.START_ERROR: f"never started: {start_error}",
+        Cause.ERROR_EXIT: f"exited with code {container.exit_code}",
+        Cause.RESTART_OF_ALL: "was restarted with all containers",
+        Cause.RESTART: "restarted",
+        Cause.BEING_KILLED: "is being killed by the kubelet, usually because of a probe or an eviction",
+        Cause.COMING_RESTART: f"exited with code {container.exit_code}, and will be restarted",
+    }[finding.cause]
+
+
+def _describe_oom_kill(pod: WatchedPod, container: WatchedContainer, limit: Limit | None) -> str:
+    peak = format_memory(container.usage)
+    match limit:
+        case Limit.CONTAINER:
+            return f"was OOM-killed at its limit (peak: {peak})"
+        case Limit.POD:
+            return f"was OOM-killed at the pod's limit (peak: {peak}; of the pod: {format_memory(pod.usage)})"
+        case Limit.NODE:
+            return f"was OOM-killed because the node ran out of memory (peak: {peak})"
+        case None:
+            return f"was OOM-killed (peak: {peak})"
+    assert_never(limit)
+
+
+def _describe(pod: WatchedPod, outcome: Outcome, finding: Finding) -> str:
+    name = finding.container
+    container = pod.containers.get(name, WatchedContainer())
+    expected = outcome.expectations
+    match finding.cause:
+        case Cause.ENDED_BY_KUBELET:
+            return pod.problem or "was evicted"
+        case Cause.OBSTACLE:
+            has_started = pod.in_hook or pod.find_first_s(Kind.STARTED)
+            return pod.problem if has_started else f"never started: {pod.problem}"
+        case Cause.NOT_CREATED:
+            return f"container {name} never started: {container.message or container.describe_state()}"
+        case Cause.STILL_INITIALIZING:
+            return f"never started: init container {name} is still running"
+        case Cause.NEVER_READY:
+            return f"container {name} never became ready"
+        case Cause.NO_LONGER_READY:
+            return f"container {name} is no longer ready"
+        case Cause.FAILING_PROBE:
+            return f"the {finding.probe} probe of container {name} is failing"
+        case Cause.KEPT_RUNNING:
+            return _describe_kept_running(pod, outcome, name)
+        case Cause.DEADLINE | Cause.NEAR_DEADLINE:
+            return _describe_deadline(outcome, finding)
+        case Cause.AFTER_RETRY:
+            if pod.status and pod.status.phase == "Succeeded":
+                return "the pod has completed"
+            return "the pod is ready" if pod.status and pod.status.is_ready else "the pod is not ready"
+        case Cause.OVER_QUOTA:
+            assert pod.admission is not None
+            return f"not ready: its quota admits only {_count_pods(outcome, pod.admission.admitted_pods)}"
+        case Cause.MAY_NEED_PEERS:
+            assert finding.alone is not None
+            alone = _describe_verdict(pod, finding.alone)
+            return f"cannot tell: only {_count_pods(outcome)} ran, and it may need its peers (alone: {alone})"
+        case Cause.DISTINCT_PODS:
+            return f"only {_count_pods(outcome)} ran, and the others may behave differently"
+        case Cause.STUCK_ROLLOUT:
+            return "its quota will stop the next rollout"
+        case Cause.PARTIAL_MANIFEST:
+            return "its pod did not fail, but the API server rejects the manifest as it is"
+        case Cause.YOUNG_KUBELET | Cause.NO_PROBE_RESULT:
+            return _describe_silent_probe(finding)
+        case Cause.JOB_FAILS:
+            return f"with backoffLimit {expected.backoff_limit}, the Job fails"
+        case Cause.JOB_RETRIES:
+            return f"the Job would try up to {count(expected.backoff_limit or 0, 'more pod')}"
+        case Cause.JOB_COMPLETES:
+            return "the Job completes all the same"
+        case Cause.STARVED:
+            assert finding.starvation is not None
+            question = _ask(container, outcome)
+            return f"cannot tell whether container {name} {question}, because {finding.starvation.summarize()}"
+        case Cause.UNCLEAR_STATE:
+            return f"cannot tell: the state of container {name} is {container.describe_state() or 'not reported'}"
+        case Cause.UNCLEAR_PROBE:
+            return f"cannot tell whether the {finding.probe} probe of container {name} still fails"
+        case Cause.COMING_DEADLINE:
+            return f"the kubelet will end it after its activeDeadlineSeconds of {pod.spec['activeDeadlineSeconds']}"
+        case Cause.READINESS_GATE:
+            return "cannot tell: its containers are ready, but nothing in the lab sets its readinessGates"
+        case Cause.UNFINISHED:
+            waiting = ", and Helm waits for that" if expected.is_hook else ""
+            return f"has not completed after {finding.elapsed_s:.0f} s{waiting}"
+        case Cause.PROBE_ERROR:
+            return f"a probe of container {name} could not run, and the kubelet ignored that"
+        case Cause.PROBE_NOT_SEEN:
+            return f"the {finding.probe} probe of container {name} may not have run yet"
+        case Cause.PROBE_UNREPORTED:
+            return f"the kubelet drops its events, so the {finding.probe} probe of container {name} may be failing"
+        case Cause.NOT_YET_AVAILABLE:
+            return f"not yet for its minReadySeconds of {expected.min_ready_s}"
+        case Cause.UNAPPLIED_FIELDS:
+            return f"the lab ran one pod, without applying {', '.join(expected.unapplied)}"
+        case Cause.IGNORED_SUB_PATH:
+            volumes = ", ".join(pod.ignored_sub_paths)
+            return f"the node's containerd is older than 2.2, and ignores the subPath of image volume {volumes}"
+        case _:
+            return f"container {name} {_describe_fault(pod, container, finding)}"
+
+
+def _describe_silent_probe(finding: Finding) -> str:
+    schedule = finding.schedule
+    assert schedule is not None
+    subject = f"cannot tell: the {finding.probe} probe of container {finding.container}"
+    if finding.cause is Cause.YOUNG_KUBELET:
+        return f"{subject} has not run yet, as the lab's kubelet is younger than its period of {schedule.period_s} s"
+    delay = f"an initial delay of {schedule.delay_s} s and " if schedule.delay_s else ""
+    return f"{subject} has no result yet, with {delay}a period of {schedule.period_s} s"
+
+
+def _ask(container: WatchedContainer, outcome: Outcome) -> str:
+    if container.has_timed_out:
+        return "starts"
+    if outcome.expectations.must_complete and not container.has_failed:
+        return "completes"
+    return "passes its probes" if container.has_failed or container.ready else "becomes ready"
+
+
+def _describe_kept_running(pod: WatchedPod, outcome: Outcome, name: str) -> str:
+    regular = {key: item for key, item in pod.containers.items() if item.kind == REGULAR_CONTAINER}
+    completed = ", ".join(key for key, item in regular.items() if item.has_succeeded)
+    effect = "not completed" if outcome.expectations.must_complete else "not ready"
+    return f"{effect}: container {name} still runs after {completed} completed"
+
+
+def _describe_deadline(outcome: Outcome, finding: Finding) -> str:
+    expected = outcome.expectations
+    field = "activeDeadlineSeconds" if expected.is_job else "progressDeadlineSeconds"
+    deadline = f"its {field} of {expected.deadline_s}"
+    elapsed = f"{finding.elapsed_s:.0f} s"
+    if finding.starvation:
+        return f"cannot tell whether it meets {deadline}, because {finding.starvation.summarize()}"
+    if finding.cause is Cause.NEAR_DEADLINE:
+        subject = f"{expected.turns} such pods in turn take" if expected.turns > 1 else "it took"
+        return f"cannot tell whether it meets {deadline}: with the start on this node, {subject} about {elapsed}"
+    if expected.is_job:
+        return f"it ran for {elapsed}, past {deadline}, so the Job fails with DeadlineExceeded"
+    return f"it was ready only after {elapsed}, past {deadline}, so `kubectl rollout status` fails"
