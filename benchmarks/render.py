@@ -13,7 +13,7 @@ from typing import Any
 
 from tabulate import tabulate
 
-from lab.manifest.charts import Charts
+from lab.manifest.known_charts import Charts
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.read import find_files
 from lab.manifest.render import Rendering

@@ -2,59 +2,17 @@
 
 from __future__ import annotations
 
-import functools
 import os
 import re
 from contextlib import suppress
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from lab.core.texts import UnreadableText, read_text
 from lab.manifest.read import Item, read
 
-if TYPE_CHECKING:
-    from lab.manifest.templates.coverage import ChartTemplates
-
 CHART_FILE = "Chart.yaml"
 _PART = re.compile(r"^(?:templates|charts|files)/|\.md(?:\.gotmpl)?$")
-_DEFAULTS = (CHART_FILE, "values.yaml", "values.schema.json")
-
-
-class Charts:
-    """The charts of an input. Each is read at most once."""
-
-    def __init__(self) -> None:
-        self.find = functools.cache(find_chart)
-        self.is_template = functools.cache(self._is_template)
-        self.list_helm_flags = functools.cache(list_helm_flags)
-        self._templates: dict[str, ChartTemplates] = {}
-
-    def open(self, chart: str) -> ChartTemplates:
-        """Return the templates of the chart in a directory or an archive."""
-        from lab.manifest.templates.chart import Chart
-        from lab.manifest.templates.coverage import ChartTemplates
-
-        path = os.path.normpath(chart)
-        if path not in self._templates:
-            self._templates[path] = ChartTemplates(Chart.open(path))
-        return self._templates[path]
-
-    def is_part(self, file: str, chart: str) -> bool:
-        """Return whether a file is a usual part of a chart, or a template that the chart renders with ``tpl``."""
-        if is_part(file, chart):
-            return True
-        name = _name_in_chart(file, chart)
-        files = self.open(chart).chart
-        return not name.startswith("../") and files.may_read(name) and "{{" in (files.read(name) or "")
-
-    def _is_template(self, file: str) -> bool:
-        """Return whether a chart may render a file."""
-        chart = self.find(os.path.dirname(file))
-        if chart is None:
-            return False
-        if "templates" in _name_in_chart(file, chart).split("/"):
-            return True
-        return os.path.basename(file) not in _DEFAULTS and self.is_part(file, chart)
+DEFAULT_FILES = (CHART_FILE, "values.yaml", "values.schema.json")
 
 
 def find_chart(folder: str) -> str | None:
@@ -90,13 +48,14 @@ def list_helm_flags(chart: str) -> list[str] | None:
 
 def is_part(file: str, chart: str) -> bool:
     """Return whether a file is a template, a subchart, the default values or the documentation of a chart."""
-    name = _name_in_chart(file, chart)
+    name = name_in_chart(file, chart)
     if name.startswith("../"):
         return False
-    return name in _DEFAULTS or _PART.search(name) is not None
+    return name in DEFAULT_FILES or _PART.search(name) is not None
 
 
-def _name_in_chart(file: str, chart: str) -> str:
+def name_in_chart(file: str, chart: str) -> str:
+    """Return the path of a file relative to a chart."""
     return os.path.relpath(file, chart).replace(os.sep, "/")
 
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from lab.core.texts import format_file_name
 from lab.manifest import charts, releases
+from lab.manifest.known_charts import Charts
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.listing import is_manifest
 from lab.manifest.read import Item, format_argument
@@ -32,7 +33,7 @@ class Ledger:
         subcommand: str,
         paths: Sequence[str],
         *,
-        known_charts: charts.Charts,
+        known_charts: Charts,
         kustomizations: Kustomizations,
         rendering: Rendering | None,
         scopes: Scopes,

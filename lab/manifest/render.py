@@ -14,6 +14,7 @@ from lab.core.formatting import group_pairs
 from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import builds, charts, helm, tools
 from lab.manifest.fragments import has_sign_of_pods
+from lab.manifest.known_charts import Charts
 from lab.manifest.kustomize import NAMES, Kustomizations, find_file_name
 from lab.manifest.read import MANIFEST_SUFFIXES, RenderedText, format_argument, identify_file
 from lab.manifest.references import References, may_fetch_schema
@@ -57,7 +58,7 @@ class Rendering:
         self,
         files: Sequence[str],
         kustomizations: Kustomizations,
-        known_charts: charts.Charts,
+        known_charts: Charts,
         namespace: str | None,
         minors: helm.Minors,
     ) -> None:
@@ -198,7 +199,7 @@ def _list_parents(path: str) -> Iterator[str]:
         child = parent
 
 
-def _select_charts(files: Sequence[str], known_charts: charts.Charts) -> list[str]:
+def _select_charts(files: Sequence[str], known_charts: Charts) -> list[str]:
     """Return the charts of the input without their subcharts, and those of which the input has only a part."""
     chart_files = [file for file in files if os.path.basename(file) == charts.CHART_FILE]
     found = [os.path.dirname(file) or "." for file in chart_files]
@@ -227,7 +228,7 @@ def _select_roots(files: Sequence[str], kustomizations: Kustomizations) -> list[
     return list(dict.fromkeys([*kustomizations.roots, *roots]))
 
 
-def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors, known_charts: charts.Charts) -> Unit:
+def _plan_chart(chart: str, namespace: str | None, minors: helm.Minors, known_charts: Charts) -> Unit:
     command = ["helm", "template", os.path.abspath(chart)]
     if namespace:
         command.append(f"--namespace={namespace}")
@@ -290,7 +291,7 @@ def _is_plain_workload(file: str) -> bool:
     return False
 
 
-def list_commands(unit: Unit, known_charts: charts.Charts, stack: ExitStack) -> list[list[str]]:
+def list_commands(unit: Unit, known_charts: Charts, stack: ExitStack) -> list[list[str]]:
     """Return the commands of a unit. They may name a temporary copy, which lasts as long as ``stack``."""
     commands = list(unit.commands.values())
     if unit.is_chart and (copy := stack.enter_context(copies.complete(known_charts.open(unit.root).chart))):
@@ -299,7 +300,7 @@ def list_commands(unit: Unit, known_charts: charts.Charts, stack: ExitStack) -> 
     return commands
 
 
-def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
+def _render(units: Sequence[Unit], known_charts: Charts) -> None:
     with ExitStack() as stack:
         commands = [command for unit in units for command in list_commands(unit, known_charts, stack)]
         results = iter(tools.run_all(commands))
@@ -318,7 +319,7 @@ def _render(units: Sequence[Unit], known_charts: charts.Charts) -> None:
         unit.has_failed = bool(unit.error) and all(result.has_run for result in by_minors.values())
 
 
-def _attribute(chart: str, source: str, known_charts: charts.Charts) -> str:
+def _attribute(chart: str, source: str, known_charts: Charts) -> str:
     """Return the file of a template, or Chart.yaml if that is no YAML file, as in an archive."""
     template = known_charts.open(chart).by_source.get(source)
     if template and template.is_in_chart and source.endswith(MANIFEST_SUFFIXES):

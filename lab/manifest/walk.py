@@ -16,6 +16,7 @@ from lab.core.texts import UnreadableText, format_file_name, read_text
 from lab.manifest import charts, fragments
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.fields import find_unknown_fields
+from lab.manifest.known_charts import Charts
 from lab.manifest.kustomize import Kustomizations
 from lab.manifest.ledger import Ledger
 from lab.manifest.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
@@ -67,11 +68,11 @@ class Walker:
         render: bool = False,
         minors: tuple[int, ...] = (),
         exclusions: Exclusions | None = None,
-        known_charts: charts.Charts | None = None,
+        known_charts: Charts | None = None,
     ) -> None:
         self.exclusions = exclusions or Exclusions()
         self.omissions = Omissions(self.exclusions.paths)
-        self.charts = known_charts or charts.Charts()
+        self.charts = known_charts or Charts()
         self._listing = Listing(paths, self.exclusions)
         self.problems = list(self._listing.problems)
         self._repositories = Repositories(paths)

@@ -9,7 +9,7 @@ from itertools import chain
 
 from lab.core.formatting import group_pairs
 from lab.report.finding import PLACEHOLDER
-from lab.stages.common.contract import Entry
+from lab.stages.common.tables import Entry
 
 PAGE_PX = 830
 """The width of a Markdown file on GitHub."""

@@ -12,7 +12,7 @@ from lab.core.model import Cell
 from lab.report.finding import Finding
 from lab.report.grids import Column, Grid, fits_page
 from lab.report.versions import name_cells
-from lab.stages.common.contract import Entry, Section, Table
+from lab.stages.common.tables import Entry, Section, Table
 
 Key = TypeVar("Key")
 Row = tuple[str, ...]

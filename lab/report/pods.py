@@ -12,7 +12,7 @@ from lab.report.finding import Finding
 from lab.report.grids import Grid
 from lab.report.pivot import merge_tables
 from lab.rules.expected import REGULAR_CONTAINER
-from lab.stages.common.contract import Entry, Labels, Table, label_pods
+from lab.stages.common.tables import Entry, Labels, Table, label_pods
 
 POD_LIST = re.compile(r"(\d+-)?pods(-.+)?\.json")
 OWN_PODS = ("probe",)

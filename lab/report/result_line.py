@@ -12,7 +12,7 @@ from lab.core.model import Outcome, Verdict
 from lab.report.finding import MAX_REASON_CHARS, WORST_FIRST
 from lab.results.reading import Reading
 from lab.stages import by_name
-from lab.stages.common.contract import Entry, Labels
+from lab.stages.common.tables import Entry, Labels
 
 MAX_ITEMS = 3
 """The number of values, and of claims with one verdict, that a line names."""

@@ -20,7 +20,7 @@ from lab.report.versions import REFERENCE, explain_gates, name_cells, name_exact
 from lab.results.choice import format_attempt, get_slot
 from lab.results.reading import Reading
 from lab.stages.common import admission
-from lab.stages.common.contract import Entry
+from lab.stages.common.tables import Entry
 
 OUTCOME_LABELS = {
     Outcome.HELD: "✅ held",

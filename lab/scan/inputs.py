@@ -16,6 +16,7 @@ from lab.core.version import parse_minor
 from lab.manifest import charts
 from lab.manifest.exclusions import Exclusions
 from lab.manifest.fragments import EMBEDDED, RELEVANT
+from lab.manifest.known_charts import Charts
 from lab.manifest.origins import HELM
 from lab.manifest.podspecs import search
 from lab.manifest.quantities import fill_placeholders, find_invalid_quantity
@@ -65,7 +66,7 @@ class Scan:
         *,
         render: bool = False,
         exclusions: Exclusions | None = None,
-        known_charts: charts.Charts | None = None,
+        known_charts: Charts | None = None,
     ) -> None:
         self.namespace = namespace
         minor = None if version is None else parse_minor(version)

@@ -27,9 +27,10 @@ from lab.rules.cgroups import WEIGHT
 from lab.stages import qos_class
 from lab.stages.common import displacement, inside
 from lab.stages.common.context import REJECTED, StageContext
-from lab.stages.common.contract import UNKNOWN, Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Collection, Field, Record, Scalar
 from lab.stages.common.pod_values import CGROUP, POD, PODS, Cgroup, convert_file
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table, Tone, format_known, label_pods
 
 FAILURES_FILE = "not-running.json"
 

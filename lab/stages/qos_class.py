@@ -13,9 +13,10 @@ from lab.rules import cgroups
 from lab.rules.qos import Behaviour, classify
 from lab.stages.common import displacement, inside
 from lab.stages.common.context import POD_START_S, StageContext, describe_failures
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Field, Record
 from lab.stages.common.pod_values import PODS
+from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
 
 pods = partial(Experiment.select_pods, stage="class")
 

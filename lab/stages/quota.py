@@ -15,8 +15,9 @@ from lab.core.model import ParseError, Raw
 from lab.experiment import Experiment
 from lab.nodes.host import Deadline
 from lab.stages.common.context import StageContext, poll
-from lab.stages.common.contract import Entry, Labels, Stage, Table, Tone, format_known, label_pods
+from lab.stages.common.contract import Stage
 from lab.stages.common.declarations import Collection, Field, Record, locate_pod
+from lab.stages.common.tables import Entry, Labels, Table, Tone, format_known, label_pods
 
 QUOTA_NAMESPACE = "lab-quota"
 POD_OVERRIDES: dict[str, Any] = {"namespace": QUOTA_NAMESPACE, "scheduled": False}

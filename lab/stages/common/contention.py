@@ -9,8 +9,10 @@ from typing import Any
 
 from lab.nodes.contract import Node
 from lab.observe.cpu_times import subtract_cpu_times
-from lab.stages.common.contract import MAX_OTHER_WORK, format_range
+from lab.stages.common.tables import format_range
 
+MAX_OTHER_WORK = 0.1
+"""The cores that anything except the node and its control plane may use while durations are measured."""
 FREE_CORE_SHARE = 0.5
 """The fraction of the free cores that other work may use in addition."""
 MAX_VCPU_WAIT = 0.1

@@ -1,4 +1,4 @@
-"""The interface of a stage, and helpers for implementing it.
+"""The interface of a stage.
 
 Only ``collect`` does I/O. It saves raw output before anything parses it, so a stored attempt can always be re-judged.
 """
@@ -14,7 +14,9 @@ from typing_extensions import TypeVar
 from lab.core.model import Cell, Raw, Stamp, sha256_text
 from lab.experiment import Experiment
 from lab.experiment.schema import NodeSettings
+from lab.stages.common.contention import MAX_OTHER_WORK
 from lab.stages.common.declarations import Record, Value
+from lab.stages.common.tables import Columns, Labels, Table
 
 if TYPE_CHECKING:
     from matplotlib.axes import Axes
@@ -22,18 +24,6 @@ if TYPE_CHECKING:
     from lab.stages.common.context import StageContext
 
 ObservationT = TypeVar("ObservationT", default=Any)
-Labels = Mapping[str, str]
-"""Display labels by pod name, in display order."""
-Columns = Sequence[tuple[str, Any]]
-"""The label and the observation of every cell in a figure."""
-Tone = Literal["good", "bad", "bad-if-changed", ""]
-"""How reports highlight a value. ``bad-if-changed`` is bad only if a version without that tone has another value."""
-Section = Literal["main", "details", "diagnostics"]
-"""Where reports show a table. Details support the result; diagnostics describe the conditions of the measurement."""
-UNKNOWN = "unknown"
-"""The text of a value that was not measured."""
-MAX_OTHER_WORK = 0.1
-"""The cores that anything except the node and its control plane may use while durations are measured."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,79 +43,6 @@ class Setup:
     cells: Sequence[Cell]
     expressions: Sequence[str] = ()
     node: NodeSettings | None = None
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Measurement:
-    """A number that varies between runs. Versions within ``tolerance`` of each other are shown as one range."""
-
-    value: float
-    tolerance: float
-    template: str
-    unit: str = ""
-
-    def format(self, values: Sequence[float]) -> str:
-        """Format the range of several values of this quantity, such as ``0.06 to 0.08 cores``."""
-        text = _join_ends(values, self.template, " to ")
-        return f"{text} {self.unit}".strip()
-
-
-@dataclass(frozen=True, slots=True)
-class Entry:
-    """One value of a table, formatted. ``column`` is empty in a table with a single value per row and version.
-
-    Reports omit a row or a column in which every entry ``is_default``, such as ``memory.min`` of 0.
-    """
-
-    row: tuple[str, ...]
-    text: str
-    column: str = ""
-    tone: Tone = ""
-    is_default: bool = False
-    measurement: Measurement | None = None
-
-    @classmethod
-    def from_measurement(
-        cls, row: tuple[str, ...], measurement: Measurement | None, column: str, tone: Tone = ""
-    ) -> Entry:
-        """Return the entry of a measurement, which is None if it is missing."""
-        if measurement is None:
-            return cls(row, UNKNOWN, column)
-        text = measurement.format([measurement.value])
-        return cls(row, text, column, tone, measurement=measurement)
-
-    @property
-    def is_known(self) -> bool:
-        """Whether the value was measured."""
-        return self.text != UNKNOWN
-
-    def agrees_with(self, other: Entry) -> bool:
-        """Return whether two versions have the same value, or measurements that differ only by noise."""
-        if self.measurement is None or other.measurement is None:
-            return self.text == other.text
-        distance = abs(self.measurement.value - other.measurement.value)
-        tolerance = max(self.measurement.tolerance, other.measurement.tolerance)
-        return self.measurement.unit == other.measurement.unit and distance <= tolerance
-
-
-@dataclass(frozen=True, slots=True)
-class Table:
-    """One version's share of a table. ``index`` has the headers of the entries' ``row``.
-
-    Versions that differ get a column each, or a row each if the table ``has_versions_in_rows``.
-    """
-
-    index: tuple[str, ...]
-    entries: Sequence[Entry]
-    section: Section = "main"
-    caption: str = ""
-    has_versions_in_rows: bool = False
-
-    @classmethod
-    def from_diagnostics(cls, texts: Mapping[str, str]) -> Table:
-        """Return a table of diagnostics with a row per key."""
-        entries = [Entry((name,), text) for name, text in texts.items()]
-        return cls(("Diagnostic",), entries, section="diagnostics")
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -242,35 +159,3 @@ class Stage(Generic[ObservationT]):
             return objects | self.settings(experiment)
         # The order decides which pod gets which CPU, and which one no longer fits on the node or in a quota.
         return objects | {f"stages/{self.name}.pods": list(self.pods(experiment))}
-
-
-def label_pods(pods: Mapping[str, Any], labels: Labels) -> list[tuple[str, str]]:
-    """Return the name and label of every pod in the experiment's order, with unknown pods last."""
-    known = [(name, label) for name, label in labels.items() if name in pods]
-    unknown = [(name, name) for name in pods if name not in labels]
-    return known + unknown
-
-
-def format_known(value: object) -> str:
-    """Format a value that is None if it was not measured."""
-    if value is None:
-        return UNKNOWN
-    if isinstance(value, float):
-        return f"{value:g}"
-    return str(value)
-
-
-def format_range(samples: Sequence[float | None], template: str = "{:.1f}") -> str:
-    """Format the lowest and the highest of the known samples, or one value if they look the same."""
-    known = [value for value in samples if value is not None]
-    if not known:
-        return UNKNOWN
-    return _join_ends(known, template, "-")
-
-
-def _join_ends(values: Sequence[float], template: str, separator: str) -> str:
-    lowest = template.format(min(values))
-    highest = template.format(max(values))
-    if lowest == highest:
-        return lowest
-    return f"{lowest}{separator}{highest}"

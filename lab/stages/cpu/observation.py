@@ -12,7 +12,7 @@ from typing import Any
 from lab.core.model import Raw
 from lab.kubernetes.node_facts import parse_node_facts
 from lab.observe.pods import parse_lab_pods
-from lab.stages.common.contract import format_range
+from lab.stages.common.tables import format_range
 from lab.stages.cpu.window import WindowUsage, compute_steal_difference, parse_window
 
 

@@ -11,7 +11,7 @@ from lab.rules import cgroups
 from lab.rules.defaults import parse_resource_list, read_pod
 from lab.rules.pods import compute_pod_request
 from lab.stages.common.contention import NEIGHBOURS, summarize_load
-from lab.stages.common.contract import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
+from lab.stages.common.tables import Columns, Entry, Labels, Measurement, Table, Tone, format_range, label_pods
 from lab.stages.cpu import steal
 from lab.stages.cpu.observation import Shares, ValidWindow, compute_ratio, group_cores, is_complete, select_valid
 from lab.stages.cpu.window import WindowUsage

@@ -10,7 +10,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from lab.stages.common.contract import Disturbance, format_range
+from lab.stages.common.contract import Disturbance
+from lab.stages.common.tables import format_range
 from lab.stages.cpu.observation import Shares, Window, describe_pod_steal, group_steal, is_complete
 from lab.stages.cpu.window import MAX_STEAL_DIFFERENCE, compute_steal_difference
 

@@ -13,8 +13,7 @@ from lab.core.model import ParseError
 from lab.observe.cpu_times import subtract_cpu_times
 from lab.observe.lines import Record, filter_by_kind, parse_records
 from lab.rules import cgroups
-from lab.stages.common.contention import NEIGHBOURS, MachineLoad, compute_load, find_load_problems
-from lab.stages.common.contract import MAX_OTHER_WORK
+from lab.stages.common.contention import MAX_OTHER_WORK, NEIGHBOURS, MachineLoad, compute_load, find_load_problems
 
 MAX_OTHER_CORES = 0.6
 """The cores that other work may use, from benchmarks/cpu_threshold.py. Each window records the limit that applied."""

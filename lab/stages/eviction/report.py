@@ -10,7 +10,7 @@ from lab.core.formatting import MIB, format_mib
 from lab.rules import ranking
 from lab.rules.cgroups import BEST_EFFORT
 from lab.rules.ranking import RankedPod
-from lab.stages.common.contract import UNKNOWN, Entry, Labels, Measurement, Table, format_known, format_range
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Measurement, Table, format_known, format_range
 from lab.stages.eviction.observation import Evictions
 from lab.stages.eviction.repetition import Repetition
 

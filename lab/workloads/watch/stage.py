@@ -14,8 +14,9 @@ from lab.observe.starvation import Starvation
 from lab.observe.timeline import Kind
 from lab.rules.statuses import OOM_KILLED
 from lab.stages.common.contention import summarize_load
-from lab.stages.common.contract import UNKNOWN, Entry, Labels, Options, Stage, Table
+from lab.stages.common.contract import Options, Stage
 from lab.stages.common.real_images import UNREPRESENTATIVE, strip_secrets
+from lab.stages.common.tables import UNKNOWN, Entry, Labels, Table
 from lab.workloads.watch.collect import SCRIPT, collect, select_pods, select_watched, validate
 from lab.workloads.watch.observation import Watched, WatchedContainer, WatchedPod
 from lab.workloads.watch.parser import parse
