@@ -21,12 +21,12 @@ from tabulate import tabulate
 
 from lab.core.model import Raw
 from lab.results.store import read_text
-from lab.tryout.limits.choice import find_need
-from lab.tryout.limits.narration import describe_trial
-from lab.tryout.limits.search import Search
-from lab.tryout.limits.state import Standing
-from lab.tryout.limits.trials import Target, read_trial
-from lab.tryout.rounds import parse_round
+from lab.tools.tryout.limits.choice import find_need
+from lab.tools.tryout.limits.narration import describe_trial
+from lab.tools.tryout.limits.search import Search
+from lab.tools.tryout.limits.state import Standing
+from lab.tools.tryout.limits.trials import Target, read_trial
+from lab.tools.tryout.rounds import parse_round
 
 IMAGE = "lab.local/programs:1"
 WRITTEN_MIB = {

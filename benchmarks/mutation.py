@@ -41,7 +41,7 @@ AREAS = {
     ),
     "outcome": (
         {"lab.workloads.watch.outcome": ["*"]},
-        ["tests/workloads/watch/test_outcome.py", "tests/tryout/test_outcomes.py"],
+        ["tests/workloads/watch/test_outcome.py", "tests/tools/tryout/test_outcomes.py"],
     ),
     "starvation": (
         {"lab.observe.starvation": ["*"]},
@@ -74,8 +74,8 @@ AREAS = {
         ],
     ),
     "limits": (
-        {f"lab.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
-        ["tests/tryout/limits"],
+        {f"lab.tools.tryout.limits.{name}": ["*"] for name in ("bounds", "choice", "search", "sharing", "trials")},
+        ["tests/tools/tryout/limits"],
     ),
     "revisions": ({"lab.results.identity.revisions": ["*"]}, ["tests/results"]),
     "masking": (

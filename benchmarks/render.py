@@ -13,10 +13,10 @@ from typing import Any
 
 from tabulate import tabulate
 
-from lab.manifest.known_charts import Charts
-from lab.manifest.kustomize import Kustomizations
 from lab.manifest.read import find_files
-from lab.manifest.render import Rendering
+from lab.tools.helm.known_charts import Charts
+from lab.tools.inputs.render import Rendering
+from lab.tools.kustomize.kustomizations import Kustomizations
 
 LAB = [sys.executable, "-m", "lab"]
 KEYS = {"scan": "findings", "why": "pods"}

@@ -13,8 +13,8 @@ import platformdirs
 import psutil
 import pytest
 
-from lab.explain.why import list_known_minors
 from lab.observe import starvation
+from lab.tools.why.computing import list_known_minors
 from tests import reaper
 from tests.engines import Engine, select_qemu
 

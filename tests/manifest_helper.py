@@ -1,8 +1,8 @@
 """Load workloads as `lab try` does."""
 
-from lab.manifest.load import collect_workloads
 from lab.manifest.read import Item, read
-from lab.manifest.walk import Source, Walker
+from lab.tools.inputs.load import collect_workloads
+from lab.tools.inputs.walk import Source, Walker
 
 
 def load_workloads(path, extra_kinds=(), namespace=None):

@@ -11,7 +11,7 @@ import yaml
 from lab.kubernetes.kubectl import Kubectl
 from lab.nodes.host import finish_command
 from lab.stages.common.context import StageContext
-from lab.tryout import adhoc
+from lab.tools.tryout import adhoc
 from tests.manifest_helper import parse_workloads
 
 HOME = "lab-home-1"

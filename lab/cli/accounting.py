@@ -4,9 +4,11 @@ import sys
 from collections.abc import Collection, Iterable
 
 from lab.core.formatting import wrap
-from lab.manifest.exclusions import Exclusions
 from lab.manifest.read import Problem
-from lab.manifest.unevaluated import (
+from lab.terminal import console
+from lab.terminal.progress import sanitize, write_stderr
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.unevaluated import (
     Omissions,
     Unevaluated,
     format_count,
@@ -15,8 +17,6 @@ from lab.manifest.unevaluated import (
     format_remedies,
     suggest_rendering,
 )
-from lab.terminal import console
-from lab.terminal.progress import sanitize, write_stderr
 
 
 def show_unevaluated(entries: Iterable[Unevaluated], *, details: bool = False) -> None:

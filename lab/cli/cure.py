@@ -29,8 +29,8 @@ def cure(
     This command changes nothing. To apply its output:
       lab cure | kubectl apply -f -
     """
-    from lab.cluster.client import ClusterReader, KubectlError
-    from lab.scan import cure as cures
+    from lab.tools.cluster.client import ClusterReader, KubectlError
+    from lab.tools.scan import cure as cures
 
     asks_cluster = live or context is not None or kubeconfig is not None
     if target == "runner":

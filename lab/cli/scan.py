@@ -13,13 +13,13 @@ from rich.text import Text
 from lab import __version__
 from lab.cli import accounting
 from lab.core.model import EXIT_FALSIFIED, EXIT_OK, UsageError
-from lab.manifest.exclusions import Exclusions
 from lab.terminal import console
 from lab.terminal.console import JsonOption
+from lab.tools.common.exclusions import Exclusions
 
 if TYPE_CHECKING:
-    from lab.scan.answer import Report
-    from lab.scan.inputs import Scan
+    from lab.tools.scan.answer import Report
+    from lab.tools.scan.inputs import Scan
 
 LINE_STYLES = {"affected": "red", "possible": "yellow", "fine": "green", "fix": "cyan", "plain": ""}
 ContextOption = Annotated[str | None, typer.Option("--context", help="The kubeconfig context to use.")]
@@ -70,8 +70,8 @@ def scan(
       1  affected or possibly affected
       2  unreadable or missing input
     """
-    from lab.scan import formats
-    from lab.scan.inputs import Scan
+    from lab.tools.scan import formats
+    from lab.tools.scan.inputs import Scan
 
     if as_json and output not in (None, "json"):
         console.warn(f"-o {output} has no effect with --json")
@@ -101,7 +101,7 @@ def scan(
     if helm:
         _add_charts(scanner, helm, values or ())
     if live:
-        from lab.cluster.client import ClusterReader
+        from lab.tools.cluster.client import ClusterReader
 
         scanner.add_cluster(ClusterReader(context, kubeconfig, scanner.namespace))
     report = scanner.finish()
@@ -120,7 +120,7 @@ def scan(
 
 
 def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> None:
-    from lab.manifest.values_files import open_values
+    from lab.tools.helm.values_files import open_values
 
     with open_values(values) as files:
         for chart in dict.fromkeys(charts):
@@ -128,7 +128,7 @@ def _add_charts(scanner: Scan, charts: Sequence[str], values: Sequence[str]) -> 
 
 
 def _print_text(report: Report, *, details: bool, has_lists: bool) -> None:
-    from lab.scan.terminal import render_lines, render_unused_values
+    from lab.tools.scan.terminal import render_lines, render_unused_values
 
     terminal = console.output()
     lines = list(render_lines(report, terminal.width, details=details))
@@ -159,7 +159,7 @@ def _print_remarks(report: Report, output: Format, *, details: bool) -> None:
 
 
 def _print_document(report: Report, output: Format) -> None:
-    from lab.scan import formats
+    from lab.tools.scan import formats
 
     if output == "yaml":
         import yaml

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from lab.nodes.contract import Provider
     from lab.runner.lab import Lab
     from lab.runner.plan import Plan
-    from lab.tryout.sizing import Size
+    from lab.tools.tryout.sizing import Size
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -125,10 +125,10 @@ def _parse_archives(texts: Sequence[str]) -> dict[str, str]:
 
 def make_plan(workloads: Sequence[Workload], folder: Path, flags: TryFlags, nodes: NodeFlags) -> tuple[Plan, Lab]:
     """Build the plan and its services, for a temporary experiment in ``folder``."""
-    from lab.tryout import adhoc
-    from lab.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE
-    from lab.tryout.networks import keep_networks
-    from lab.tryout.sizing import Size, add_room_to_grow
+    from lab.tools.tryout import adhoc
+    from lab.tools.tryout.limits.stage import LIFE_STAGE, SAMPLING_STAGE, SEARCH_STAGE
+    from lab.tools.tryout.networks import keep_networks
+    from lab.tools.tryout.sizing import Size, add_room_to_grow
 
     size = Size(flags.node_cpus or 0, flags.parse_memory_mib())
     provider = _choose_provider(flags, nodes, size)
@@ -201,7 +201,7 @@ def _find_cpu_limit(flags: TryFlags, provider: type[Provider]) -> int | None:
 
 def _build_tables(flags: TryFlags, size: Size) -> dict[str, JSON]:
     """Return the tables that an experiment would have in ``cases.toml``."""
-    from lab.tryout.adhoc import DEFAULT_EVICTION
+    from lab.tools.tryout.adhoc import DEFAULT_EVICTION
 
     tables: dict[str, JSON] = {
         "kubelet": {},

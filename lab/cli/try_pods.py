@@ -24,13 +24,13 @@ from lab.core.model import (
     combine_exit_codes,
 )
 from lab.core.texts import printable
-from lab.manifest.load import collect_workloads
-from lab.manifest.unevaluated import Omissions, Unevaluated, UnevaluatedReason
-from lab.manifest.walk import Walker
 from lab.manifest.workloads import ACCOUNT, PROGRAM_KINDS, Workload
 from lab.rules.validation import find_validation_errors
 from lab.terminal import console
-from lab.tryout import renderings
+from lab.tools.common.unevaluated import Omissions, Unevaluated, UnevaluatedReason
+from lab.tools.inputs.load import collect_workloads
+from lab.tools.inputs.walk import Walker
+from lab.tools.tryout import renderings
 from lab.workloads.watch.helm_hooks import is_installed, list_hooks
 
 # The headings in --help. The common options have none, and come first.
@@ -167,7 +167,7 @@ def _list_minors(flags: TryFlags) -> tuple[int, ...]:
     if not flags.render:
         return ()
     if flags.live:
-        from lab.tryout.dry_run import read_minor
+        from lab.tools.tryout.dry_run import read_minor
 
         return (read_minor(_list_kubectl_flags(flags)),)
     return renderings.list_minors(_choose_versions(flags))
@@ -191,7 +191,7 @@ def _skip_hooks(workloads: list[Workload]) -> list[Workload]:
 
 
 def _try_on_cluster(workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags) -> int:
-    from lab.tryout.dry_run import dry_run
+    from lab.tools.tryout.dry_run import dry_run
 
     code = dry_run(workloads, _list_kubectl_flags(flags))
     show_unevaluated(skipped)
@@ -226,8 +226,8 @@ def _try_renderings(
 def _try_on_nodes(
     workloads: Sequence[Workload], skipped: Sequence[Unevaluated], flags: TryFlags, nodes: NodeFlags
 ) -> int:
-    from lab.tryout.output import answer
-    from lab.tryout.run import run_pods
+    from lab.tools.tryout.output import answer
+    from lab.tools.tryout.run import run_pods
 
     valid = []
     code = EXIT_OK

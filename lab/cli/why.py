@@ -13,24 +13,24 @@ import typer
 from lab.cli import accounting
 from lab.cli.scan import ContextOption, ExcludeOption, KubeconfigOption, RenderOption
 from lab.cli.setup import parse_node_memory
-from lab.cluster.client import ClusterReader
 from lab.core.formatting import encode_json, merge_encoded
 from lab.core.model import EXIT_OK, EXIT_USAGE, UsageError, mask_secrets
-from lab.explain import table
-from lab.explain.diagnosis import diagnose
-from lab.explain.explanation import DEFAULT_NODE_MEMORY
-from lab.explain.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
-from lab.explain.selection import PodSelection, select_from_cluster, select_from_files
-from lab.explain.why import assume_node, list_known_minors, parse_minors
-from lab.manifest.exclusions import Exclusions
-from lab.manifest.load import NO_PODS
-from lab.manifest.unevaluated import Unevaluated, UnevaluatedReason
 from lab.rules.formulas import format_legend
 from lab.terminal import console
-from lab.terminal.why_tree import show_explanation
+from lab.tools.cluster.client import ClusterReader
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
+from lab.tools.inputs.load import NO_PODS
+from lab.tools.why import table
+from lab.tools.why.computing import assume_node, list_known_minors, parse_minors
+from lab.tools.why.diagnosis import diagnose
+from lab.tools.why.explanation import DEFAULT_NODE_MEMORY
+from lab.tools.why.inventory import Case, Explainer, PodRecord, is_named, merge_replicas, rank_by_incidents
+from lab.tools.why.selection import PodSelection, select_from_cluster, select_from_files
+from lab.tools.why.terminal import show_explanation
 
 if TYPE_CHECKING:
-    from lab.explain.live import LiveReport
+    from lab.tools.why.live import LiveReport
 
 MAX_TREES = 3
 """More workloads than this are shown as a table."""

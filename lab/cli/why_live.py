@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from lab.cluster.client import ClusterReader
 from lab.core.formatting import count, format_gib, format_mib
 from lab.core.texts import printable
-from lab.explain.live import Candidate, CgroupComparison, LiveReport, add_node_evidence, inspect_pod
-from lab.explain.selection import PodSelection
-from lab.explain.tree import format_value
 from lab.manifest.workloads import Workload
 from lab.rules.cgroups import LINEAR
 from lab.terminal import console
+from lab.tools.cluster.client import ClusterReader
+from lab.tools.why.live import Candidate, CgroupComparison, LiveReport, add_node_evidence, inspect_pod
+from lab.tools.why.selection import PodSelection
+from lab.tools.why.tree import format_value
 
 SHOWN_CANDIDATES = 10
 

@@ -4,7 +4,7 @@ import pytest
 
 from lab.core.model import UsageError
 from lab.experiment.files import read_folder
-from lab.terminal.why_tree import show_caveats
+from lab.tools.why.terminal import show_caveats
 from tests.manifest_helper import load_workloads
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.manifest.walk import Walker
+from lab.tools.inputs.walk import Walker
 from tests.cli.test_accounting import EMPTY_BLOCK, K, limits, pod, run, run_json, write
 from tests.cli.test_render import AFFECTED, folder, list_classes, needs_kubectl  # noqa: F401
 

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.scan import formats
+from lab.tools.scan import formats
 from tests.cli.conftest import POD
 from tests.conftest import ROOT
 from tests.platform_helper import run_lab

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.scan.other_values import MAX_REDUCTIONS, MAX_SEARCHES
+from lab.tools.scan.other_values import MAX_REDUCTIONS, MAX_SEARCHES
 from tests.cli.test_accounting import run, run_json, write
 from tests.cli.test_disabled_templates import LINES, define, list_disabled
 from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_helm  # noqa: F401

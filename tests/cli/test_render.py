@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from lab.manifest import tools
+from lab.tools.common import programs
 from tests.cli.test_accounting import EMPTY_BLOCK, K, limits, pod, run, run_json, write
 
 needs_kubectl = pytest.mark.skipif(shutil.which("kubectl") is None, reason="kubectl is not on PATH")
@@ -154,7 +154,7 @@ def test_a_failure_has_the_reason_of_the_tool_and_its_files_are_read(calls):
 
 def test_a_tool_that_hangs_is_stopped(calls, monkeypatch):
     write({**chart("app", web=pod()), "app/hangs": ""})
-    monkeypatch.setattr(tools, "TIMEOUT_S", 0.1)
+    monkeypatch.setattr(programs, "TIMEOUT_S", 0.1)
 
     assert list_skipped("scan . --render") == [("app", "helm did not finish in 0.1 s")]
 

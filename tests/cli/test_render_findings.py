@@ -13,11 +13,11 @@ import pytest
 
 from lab.cli import try_pods
 from lab.core.model import Interrupted
-from lab.explain import table
-from lab.explain.inventory import Explainer
-from lab.explain.selection import select_from_files
-from lab.manifest import tools
 from lab.nodes.host import Deadline, wait_until
+from lab.tools.common import programs
+from lab.tools.why import table
+from lab.tools.why.inventory import Explainer
+from lab.tools.why.selection import select_from_files
 from tests.cli.test_accounting import EMPTY_BLOCK, K, pod, run, run_json, write
 from tests.cli.test_render import AFFECTED, calls, chart, folder, list_findings, needs_kubectl  # noqa: F401
 
@@ -195,14 +195,14 @@ def wait_for_exit(pid):
 
 @pytest.mark.parametrize("line", ["scan . --render --strict", "scan --helm app"])
 def test_a_tool_is_stopped_with_its_children_at_a_limit(script, monkeypatch, line):
-    monkeypatch.setattr(tools, "MAX_OUTPUT_MIB", 1)
+    monkeypatch.setattr(programs, "MAX_OUTPUT_MIB", 1)
     script("sleep 600 & echo $! >child; yes")
     code, output = run(line)
     assert code != 0
     assert "helm printed more than 1 MiB" in output
     assert wait_for_exit(wait_for_child())
 
-    monkeypatch.setattr(tools, "TIMEOUT_S", 0.2)
+    monkeypatch.setattr(programs, "TIMEOUT_S", 0.2)
     script("sleep 600 & wait")
     assert "helm did not finish in 0.2 s" in run(line)[1]
 
@@ -332,8 +332,8 @@ def test_a_narrow_table_names_the_chart_below_its_row(calls):
 
 def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatch):
     script("sleep 600 & echo $! >child; wait")
-    monkeypatch.setattr(tools, "TIMEOUT_S", 30)
-    finish = tools._Runner._finish
+    monkeypatch.setattr(programs, "TIMEOUT_S", 30)
+    finish = programs._Runner._finish
     # The signal can arrive while the pool still starts this thread, and the pool then does not wait for it.
     finished = Future()
 
@@ -343,9 +343,9 @@ def test_a_signal_that_reaches_a_worker_thread_stops_the_tool(script, monkeypatc
         finished.set_result(finish(*arguments))
         return finished.result()
 
-    monkeypatch.setattr(tools._Runner, "_finish", signal_and_finish)
+    monkeypatch.setattr(programs._Runner, "_finish", signal_and_finish)
     with pytest.raises(Interrupted):
-        tools.run_all([["helm"]])
+        programs.run_all([["helm"]])
     assert finished.result(timeout=60).error == f"helm exited with {-signal.SIGKILL}"
 
 
@@ -364,7 +364,7 @@ def test_each_version_gets_the_pod_spec_that_is_rendered_for_it(calls, monkeypat
     assert run("try . --render --versions 1.34,v1.35.4,1.36")[0] == 0
     assert runs == [("1.34", 2, None), ("v1.35.4,1.36", 2, "Always")]
 
-    monkeypatch.setattr("lab.tryout.dry_run.read_minor", lambda flags: 34)
+    monkeypatch.setattr("lab.tools.tryout.dry_run.read_minor", lambda flags: 34)
     monkeypatch.setattr(try_pods, "_try_on_cluster", lambda workloads, skipped, flags: record(workloads, (), flags, ()))
     run("try . --render --live")
     assert runs[-1] == ("", 2, None)

@@ -4,7 +4,7 @@ import pytest
 
 from lab.cli.main import main
 from lab.kubernetes import releases
-from lab.tryout import adhoc
+from lab.tools.tryout import adhoc
 
 
 @pytest.mark.parametrize(("flags", "minors"), [([], [36, 37]), (["--keep"], [38])])

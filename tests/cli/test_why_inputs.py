@@ -9,12 +9,12 @@ import pytest
 import yaml
 
 from lab.cli.main import main
-from lab.cluster.client import ClusterReader, KubectlError
-from lab.explain import inventory, table
-from lab.explain.selection import select_from_files
-from lab.explain.why import explain_workload
 from lab.manifest.workloads import Title
-from lab.terminal.why_tree import show_caveats
+from lab.tools.cluster.client import ClusterReader, KubectlError
+from lab.tools.why import inventory, table
+from lab.tools.why.computing import explain_workload
+from lab.tools.why.selection import select_from_files
+from lab.tools.why.terminal import show_caveats
 from tests.cli.test_why import limit_range, make, pod
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.cli.main import main
-from lab.cluster.client import ClusterReader, KubectlError
+from lab.tools.cluster.client import ClusterReader, KubectlError
 from tests.conftest import ROOT
 
 TIME = "2026-12-01T10:00:00Z"

@@ -15,7 +15,7 @@ import pytest
 from lab.core.model import combine_exit_codes
 from lab.manifest.pods import make_pod_name
 from lab.results.store import Store
-from lab.tryout.rounds import parse_round
+from lab.tools.tryout.rounds import parse_round
 from lab.workloads.watch.expectations import read_expectations
 from lab.workloads.watch.outcome import Verdict, decide
 from lab.workloads.watch.wording import describe_outcome

@@ -14,8 +14,8 @@ from lab.images.reference import Reference
 from lab.manifest.workloads import ACCOUNT, CONFIG_KINDS
 from lab.stages import select
 from lab.stages.common.contract import Setup
-from lab.tryout.adhoc import build_experiment
-from lab.tryout.sizing import measure_limits
+from lab.tools.tryout.adhoc import build_experiment
+from lab.tools.tryout.sizing import measure_limits
 from lab.workloads.watch.stage import manifests
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads

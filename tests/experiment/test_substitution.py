@@ -9,7 +9,7 @@ from lab.experiment import Experiment
 from lab.experiment.cases import Case
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import HANDLER, TABLE, substitute
-from lab.tryout.adhoc import build_experiment
+from lab.tools.tryout.adhoc import build_experiment
 from tests.conftest import NEWEST, ROOT
 from tests.manifest_helper import load_workloads
 

@@ -5,7 +5,7 @@ import json
 from lab.experiment.substitution.edited import SubstitutionEffect
 from lab.experiment.substitution.records import format_record, read_effects
 from lab.experiment.substitution.table import HANDLER, ROWS, TABLE
-from lab.tryout.adhoc import build_experiment
+from lab.tools.tryout.adhoc import build_experiment
 from tests.experiment.test_substitution import AWKWARD
 from tests.manifest_helper import load_workloads
 

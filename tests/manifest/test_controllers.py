@@ -6,7 +6,7 @@ import json
 import pytest
 
 from lab.manifest.pods import build_from_template, build_pod
-from lab.tryout.adhoc import build_experiment
+from lab.tools.tryout.adhoc import build_experiment
 from tests.manifest_helper import load_workloads
 
 INDEX = "batch.kubernetes.io/job-completion-index"

@@ -12,14 +12,15 @@ import pytest
 
 from lab.cli.main import main
 from lab.core.model import EXIT_NODE, EXIT_OK, EXIT_USAGE, UsageError
-from lab.explain import tree, why
 from lab.kubernetes.node_facts import parse_feature_gates, parse_node_facts
 from lab.manifest.pods import build_pod
 from lab.observe.events import read_event
 from lab.observe.node import build_node_rules, parse_snapshot
 from lab.rules.qos import Behaviour
 from lab.stages.common.startup import explain_stuck
-from lab.tryout.sizing import size_node
+from lab.tools.tryout.sizing import size_node
+from lab.tools.why import computing as why
+from lab.tools.why import tree
 from tests import reaper
 from tests.conftest import ROOT
 from tests.manifest_helper import load_workloads, parse_workloads

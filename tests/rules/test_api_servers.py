@@ -22,7 +22,6 @@ from lab.core.model import Cell, Gate
 from lab.experiment.cases import Case
 from lab.experiment.render import render_pod
 from lab.experiment.substitution.table import substitute
-from lab.explain.why import DEFAULT_NODE_MEMORY, assume_node, explain
 from lab.kubernetes.gates import resolve_gates
 from lab.kubernetes.releases import Releases
 from lab.kubernetes.upstream import Installation
@@ -35,6 +34,7 @@ from lab.rules.advice import apply_changes
 from lab.rules.defaults import apply_defaults, parse_resource_list
 from lab.rules.overhead import apply_overhead
 from lab.rules.validation import find_resource_errors, find_validation_errors
+from lab.tools.why.computing import DEFAULT_NODE_MEMORY, assume_node, explain
 from tests import pod_shapes
 from tests.conftest import NEWEST, has_version, require_version
 from tests.manifest_helper import parse_workloads

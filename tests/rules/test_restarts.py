@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.explain.incidents import read_incidents
 from lab.kubernetes.status import read_status
+from lab.tools.why.incidents import read_incidents
 
 LOST = {"terminated": {"reason": "ContainerStatusUnknown", "exitCode": 137}}
 DELETED = {"deletionTimestamp": "2026-01-01T00:00:00Z"}

@@ -49,7 +49,7 @@ from lab.runner.plan import Plan
 from lab.runner.run import run_batches
 from lab.stages import by_name
 from lab.stages.common.contract import Options
-from lab.tryout import adhoc
+from lab.tools.tryout import adhoc
 from tests.captures_helper import EXPERIMENT, ROOT, cell_of, claims, load
 
 OLD = cell_of("v1.34.12")

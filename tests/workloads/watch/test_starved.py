@@ -10,7 +10,7 @@ from lab.core.model import Outcome
 from lab.observe.memory import Thrashing
 from lab.observe.starvation import LOAD_FILE
 from lab.observe.timeline import Kind
-from lab.tryout.output import advice, shutdown
+from lab.tools.tryout.output import advice, shutdown
 from lab.workloads.watch import stage
 from lab.workloads.watch.expectations import Expectations
 from lab.workloads.watch.outcome import decide as decide_outcome

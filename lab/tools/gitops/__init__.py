@@ -1,0 +1,1 @@
+"""The sources and releases of Argo CD and Flux."""

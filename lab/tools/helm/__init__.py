@@ -1,0 +1,1 @@
+"""Helm charts: running helm, and reading templates to tell what its output does not show."""

@@ -1,0 +1,49 @@
+"""Read each chart of an input at most once."""
+
+from __future__ import annotations
+
+import functools
+import os
+from typing import TYPE_CHECKING
+
+from lab.tools.helm.charts import DEFAULT_FILES, find_chart, is_part, list_helm_flags, name_in_chart
+
+if TYPE_CHECKING:
+    from lab.tools.helm.coverage import ChartTemplates
+
+
+class Charts:
+    """The charts of an input. Each is read at most once."""
+
+    def __init__(self) -> None:
+        self.find = functools.cache(find_chart)
+        self.is_template = functools.cache(self._is_template)
+        self.list_helm_flags = functools.cache(list_helm_flags)
+        self._templates: dict[str, ChartTemplates] = {}
+
+    def open(self, chart: str) -> ChartTemplates:
+        """Return the templates of the chart in a directory or an archive."""
+        from lab.tools.helm.chart import Chart
+        from lab.tools.helm.coverage import ChartTemplates
+
+        path = os.path.normpath(chart)
+        if path not in self._templates:
+            self._templates[path] = ChartTemplates(Chart.open(path))
+        return self._templates[path]
+
+    def is_part(self, file: str, chart: str) -> bool:
+        """Return whether a file is a usual part of a chart, or a template that the chart renders with ``tpl``."""
+        if is_part(file, chart):
+            return True
+        name = name_in_chart(file, chart)
+        files = self.open(chart).chart
+        return not name.startswith("../") and files.may_read(name) and "{{" in (files.read(name) or "")
+
+    def _is_template(self, file: str) -> bool:
+        """Return whether a chart may render a file."""
+        chart = self.find(os.path.dirname(file))
+        if chart is None:
+            return False
+        if "templates" in name_in_chart(file, chart).split("/"):
+            return True
+        return os.path.basename(file) not in DEFAULT_FILES and self.is_part(file, chart)

@@ -1,0 +1,62 @@
+"""Tell whether helm might download a schema.
+
+Helm has no offline mode. It downloads what the schema of the values refers to
+(``pkg/chart/common/util/jsonschema.go``).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from typing import Any
+
+from lab.core.texts import UnreadableText, read_text
+
+_URL = re.compile(r"\s*https?:", re.IGNORECASE)
+_SCHEMA_REFERENCES = ("$ref", "$dynamicRef", "$recursiveRef")
+_BUILT_IN_DRAFT = re.compile(r"https?://json-schema\.org/(?:draft-0[467]/|draft/2019-09/|draft/2020-12/)?schema#?")
+
+
+def may_fetch_schema(chart: str) -> bool:
+    """Return whether validating the values of a chart or of its subcharts may download a schema."""
+    pending = [os.path.realpath(chart)]
+    visited = set()
+    while pending:
+        folder = pending.pop()
+        if folder in visited:
+            continue
+        visited.add(folder)
+        if _has_outside_reference(os.path.join(folder, "values.schema.json")):
+            return True
+        subcharts = os.path.join(folder, "charts")
+        if not os.path.isdir(subcharts):
+            continue
+        for name in os.listdir(subcharts):
+            if name.endswith(".tgz"):
+                return True
+            pending.append(os.path.realpath(os.path.join(subcharts, name)))
+    return False
+
+
+def _has_outside_reference(file: str) -> bool:
+    if not os.path.isfile(file):
+        return False
+    pairs: list[tuple[str, Any]] = []
+    try:
+        json.loads(read_text(file), object_pairs_hook=pairs.extend)
+    except (UnreadableText, ValueError, RecursionError):
+        return True
+    bases = []
+    for key, value in pairs:
+        if not isinstance(value, str):
+            continue
+        if key in _SCHEMA_REFERENCES and not value.startswith("#"):
+            return True
+        if key == "$schema" and not _BUILT_IN_DRAFT.fullmatch(value):
+            return True
+        if (key == "$id" and not value.startswith("#")) or (key == "id" and _URL.match(value)):
+            bases.append(value)
+    # Up to 3.18.4, Helm resolves even a local reference against its base, unless that is the plain ID of the file.
+    has_reference = any(key in _SCHEMA_REFERENCES for key, _ in pairs)
+    return has_reference and (len(bases) > 1 or any("#" in base.removesuffix("#") for base in bases))

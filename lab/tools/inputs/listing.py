@@ -1,0 +1,92 @@
+"""List the files that the arguments of a command name or contain, and tell what sort of file each is."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from lab.core.texts import UnreadableText, format_file_name, is_binary, read_text
+from lab.manifest.read import MANIFEST_SUFFIXES, Problem, find_files, identify_file
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.fragments import has_sign_of_pods, is_documentation, is_test
+from lab.tools.kustomize.kustomizations import NAMES
+
+ANY_SUFFIX = ("",)
+_VERSION_CONTROL = (".git", ".hg", ".svn", ".jj")
+_CACHE_MARKERS = ("CACHEDIR.TAG", "pyvenv.cfg")
+
+
+class ListedFile(NamedTuple):
+    """A file, and whether an argument names it."""
+
+    path: str
+    named: bool
+
+
+class Listing:
+    """The distinct files of some paths by their identity, and the directories that were not entered or not readable."""
+
+    def __init__(self, paths: Sequence[str], exclusions: Exclusions) -> None:
+        self._exclusions = exclusions
+        self.files: dict[object, ListedFile] = {}
+        self.unentered: list[str] = []
+        self.problems: list[Problem] = []
+        for path in paths:
+            if os.path.isdir(path):
+                for file in find_files(path, self._add_error, ANY_SUFFIX, on_skip=self._add_unentered):
+                    self._add(file, named=False)
+            else:
+                self._add(path, named=True)
+
+    def _add_unentered(self, folder: str) -> None:
+        if not is_tool_directory(folder) and not self._exclusions.exclude(folder, is_directory=True):
+            self.unentered.append(folder)
+
+    def _add(self, file: str, *, named: bool) -> None:
+        if self._exclusions.exclude(file):
+            return
+        key = identify_file(file)
+        first, was_named = self.files.get(key, (file, False))
+        # Of several links to a file, one that is evaluated must be kept.
+        is_better = not is_manifest(first) and is_manifest(file)
+        kept = file if is_better else first
+        self.files[key] = ListedFile(kept, named or was_named)
+
+    def _add_error(self, error: OSError) -> None:
+        if self._exclusions.exclude(error.filename, is_directory=True):
+            return
+        file = format_file_name(error.filename)
+        self.problems.append(Problem(file, None, f"cannot be read: {error.strerror}"))
+
+
+def is_manifest(file: str) -> bool:
+    """Return whether a file has the name of a manifest or of a kustomization."""
+    return file.lower().endswith(MANIFEST_SUFFIXES) or os.path.basename(file) in NAMES
+
+
+def is_text_file(path: str) -> bool:
+    """Return whether a path is a regular file that is not binary."""
+    return os.path.isfile(path) and not is_binary(path)
+
+
+def is_tool_directory(folder: str) -> bool:
+    """Return whether a directory belongs to version control, or is a cache or a virtual environment."""
+    if os.path.basename(folder) in _VERSION_CONTROL:
+        return True
+    return any(Path(folder, name).exists() for name in _CACHE_MARKERS)
+
+
+def may_create_pods(file: str) -> bool:
+    """Return whether a file is a kustomization, or text that may create or patch pods."""
+    if not is_text_file(file):
+        return False
+    if os.path.basename(file) in NAMES:
+        return True
+    if is_documentation(file) or is_test(file):
+        return False
+    with suppress(UnreadableText):
+        return has_sign_of_pods(read_text(file))
+    return False

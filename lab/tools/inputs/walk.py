@@ -1,0 +1,410 @@
+"""Walk the input of `lab scan`, `lab why` and `lab try`, and account for all of it.
+
+Every file and object is evaluated, has no sign of a pod, or is recorded as a problem or as not evaluated.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple
+
+from lab.core.model import UsageError
+from lab.core.texts import UnreadableText, format_file_name, read_text
+from lab.manifest.podspecs import search
+from lab.manifest.read import (
+    SUFFIXES,
+    Item,
+    Problem,
+    RenderedText,
+    find_files,
+    identify_file,
+    is_special_file,
+    read,
+)
+from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping, get_namespace, is_built_in
+from lab.rules.validation import find_structure_error
+from lab.tools.common import fragments
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.common.unevaluated import Omissions, Unevaluated, UnevaluatedReason
+from lab.tools.gitops.repositories import GitSource, Repositories, is_customized
+from lab.tools.helm import charts
+from lab.tools.helm.known_charts import Charts
+from lab.tools.inputs.fields import find_unknown_fields
+from lab.tools.inputs.listing import ANY_SUFFIX, Listing, is_manifest, is_text_file, may_create_pods
+from lab.tools.inputs.recorder import Ledger
+from lab.tools.inputs.scope import Placement, Scopes
+from lab.tools.kustomize.kustomizations import Kustomizations
+
+if TYPE_CHECKING:
+    from lab.tools.inputs.render import Rendering, Unit
+
+_ARCHIVES = (".tgz", ".tar", ".zip", ".gz", ".bz2", ".xz", ".zst")
+
+
+class Source(NamedTuple):
+    """The text of a file. Errors in it are harmless unless the user ``named`` it or it may contain a pod."""
+
+    text: str
+    file: str
+    named: bool = True
+
+
+class Walker:
+    """The input of a subcommand, restricted to a namespace if one is given. ``extra_kinds`` are kept as context.
+
+    With ``render``, the output of helm and kubectl replaces charts and kustomizations. Helm renders for ``minors``,
+    by default those that the empty block affects.
+    """
+
+    def __init__(
+        self,
+        paths: Sequence[str] = (),
+        subcommand: str = "why",
+        namespace: str | None = None,
+        extra_kinds: Iterable[str] = (),
+        *,
+        render: bool = False,
+        minors: tuple[int, ...] = (),
+        exclusions: Exclusions | None = None,
+        known_charts: Charts | None = None,
+    ) -> None:
+        self.exclusions = exclusions or Exclusions()
+        self.omissions = Omissions(self.exclusions.paths)
+        self.charts = known_charts or Charts()
+        self._listing = Listing(paths, self.exclusions)
+        self.problems = list(self._listing.problems)
+        self._repositories = Repositories(paths)
+        self._sources: list[tuple[Item, list[GitSource]]] = []
+        files = [listed.path for listed in self._listing.files.values()]
+        self._kustomizations = Kustomizations(files)
+        self.rendering: Rendering | None = None
+        if render:
+            from lab.tools.inputs import render as renderer
+
+            self.rendering = renderer.Rendering(files, self._kustomizations, self.charts, namespace, minors)
+        self.scopes = Scopes(self._kustomizations, namespace, extra_kinds, paths)
+        self.ledger = Ledger(
+            subcommand,
+            paths,
+            known_charts=self.charts,
+            kustomizations=self._kustomizations,
+            rendering=self.rendering,
+            scopes=self.scopes,
+        )
+        self._count = 0
+        self._reached: set[int] = set()
+        self._has_pod_without_namespace = False
+
+    def open(self) -> Iterator[Source]:
+        """Yield the text files and the rendered output, and record the rest."""
+        yield from self._open_rendered()
+        for path, named in self._listing.files.values():
+            if not self._is_replaced(path, is_named=named):
+                yield from self._open_file(path, named=named)
+        for folder in self._listing.unentered:
+            if not self._is_replaced(folder) and self._has_unread_pods(folder):
+                self.ledger.add_folder(folder)
+        for root in list(self._kustomizations.incomplete):
+            self.ledger.add_kustomization(root)
+        self._skip_sources()
+        self.ledger.update_releases()
+
+    @property
+    def unevaluated(self) -> Collection[Unevaluated]:
+        """What was not evaluated so far."""
+        return self.ledger.entries
+
+    def _open_file(self, path: str, *, named: bool) -> Iterator[Source]:
+        """Yield the text of a file, or record why it has none."""
+        file = "<stdin>" if path == "-" else format_file_name(os.path.normpath(path))
+        is_expected = named or file.lower().endswith(SUFFIXES)
+        if not is_expected and file.lower().endswith(_ARCHIVES):
+            self.ledger.add_file(file, UnevaluatedReason.ARCHIVE)
+            return
+        if is_expected and not named and is_special_file(path):
+            self.problems.append(Problem(file, None, "not a regular file; name it as an argument to read it"))
+            return
+        if not is_expected and not is_text_file(path):
+            return
+        try:
+            text = read_text(path)
+        except UnreadableText as error:
+            self.problems.append(Problem(file, None, error.cause, harmless=not is_expected))
+            if not is_expected:
+                self.omissions.unparsed.add(file)
+            return
+        if path == "-" and (not text or text.isspace()):
+            self.problems.append(Problem(file, None, "it is empty; did the previous command fail?"))
+            return
+        if os.path.basename(file) == charts.CHART_FILE:
+            self.ledger.add_file(file, UnevaluatedReason.CHART)
+        yield Source(text, file, named)
+
+    def _open_rendered(self) -> Iterator[Source]:
+        units = self.rendering.units if self.rendering else []
+        for unit in units:
+            if unit.error and unit.is_chart:
+                self.ledger.add_chart(unit.root)
+            elif unit.error:
+                self.ledger.add_kustomization(unit.root)
+            if unit.is_chart and unit.outputs:
+                yield from self._open_chart(unit)
+            else:
+                for file, texts in unit.outputs.items():
+                    yield from (Source(text, file) for text in texts)
+
+    def _open_chart(self, unit: Unit) -> Iterator[Source]:
+        from lab.tools.helm import accounting
+
+        templates = self.charts.open(unit.root)
+        excluded = accounting.list_excluded(templates, self.exclusions)
+        omitted = {id(text) for source in excluded for text in unit.by_source.get(source, ())}
+        for file, texts in unit.outputs.items():
+            yield from (Source(text, file) for text in texts if id(text) not in omitted)
+        command = self.ledger.format_rendering(unit.root, "--values=VALUES.yaml")
+        for entry in accounting.describe(templates, unit.by_source, excluded, command):
+            # The input may be only a part of the chart.
+            if self.is_listed(entry.file) or self.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+                self.ledger.add(entry)
+
+    def is_listed(self, file: str) -> bool:
+        """Return whether a file is a part of the input."""
+        return identify_file(file) in self._listing.files
+
+    def _skip_sources(self) -> None:
+        """A GitRepository of Flux may come after the objects that refer to it."""
+        for item, sources in self._sources:
+            if not all(self._repositories.is_in_input(source, item.file) for source in sources):
+                self.ledger.add_object(item, UnevaluatedReason.REPOSITORY)
+            elif any(is_customized(source, item.file) for source in sources):
+                self.ledger.add_object(item, UnevaluatedReason.OVERRIDES)
+        for entry in list(self.ledger.entries):
+            if entry.reason is UnevaluatedReason.COMPONENT and self._repositories.is_component(entry.file):
+                del self.ledger.entries[entry]
+
+    def find_unapplied(self, file: str, kind: str | None, name: str) -> str | None:
+        """Return a kustomization or a source that may add requests to an object of a file, and was not applied."""
+        return self._kustomizations.find_unapplied(file, kind, name) or self._repositories.find_customizer(file)
+
+    def _is_replaced(self, path: str, *, is_named: bool = False) -> bool:
+        return self.rendering is not None and self.rendering.is_replaced(path, is_named=is_named)
+
+    def _find_origin(self, file: str) -> Unit | None:
+        return self.rendering.find_origin(file) if self.rendering else None
+
+    def _has_unread_pods(self, folder: str) -> bool:
+        for file in find_files(folder, lambda error: None, ANY_SUFFIX):
+            if identify_file(file) in self._listing.files or self._is_replaced(file):
+                continue
+            if may_create_pods(file) and not self.exclusions.exclude(file):
+                return True
+        return False
+
+    def skip_text(self, text: str, file: str) -> None:
+        """Record text that is not parsed, if it may create pods."""
+        if fragments.is_documentation(file) and not self._is_named(file):
+            return
+        if not fragments.has_sign_of_pods(text):
+            return
+        if fragments.is_test(file) and not self._is_named(file):
+            self.omissions.tests[file] = None
+        elif fragments.is_source_code(file, text) or fragments.is_test(file):
+            self.ledger.add_file(file, UnevaluatedReason.CODE)
+        elif not file.lower().endswith(SUFFIXES) and not file.endswith(".jsonnet") and _is_plain_manifest(text):
+            self.ledger.add_file(file, UnevaluatedReason.UNNAMED)
+        else:
+            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
+
+    def _is_named(self, file: str) -> bool:
+        listed = self._listing.files.get(identify_file(file))
+        return listed is not None and listed.named
+
+    def skip_scalars(self, text: str, file: str) -> None:
+        """Record YAML without any mapping. Much code is valid as one long scalar."""
+        self.skip_text(re.sub(r"(?m)^[ \t]*#.*", "", text), file)
+
+    def skip_template_text(self, text: str, file: str) -> None:
+        """Record a part of a file that is a template, unless it cannot contain a pod."""
+        if self.is_chart_template(file) or _may_contain_pod(text):
+            self.ledger.add_file(file, UnevaluatedReason.UNRENDERED)
+
+    def is_unrendered(self, problem: Problem, source: Source) -> bool:
+        """Return whether a syntax error only shows that a file is a template. Outside of charts, not in a named one."""
+        from lab.tools.helm.actions import explains_error
+
+        if problem.is_template and self.is_chart_template(source.file):
+            return True
+        if source.named or problem.source is None or not fragments.RELEVANT.search(source.text):
+            return False
+        return explains_error(problem.source, problem.line)
+
+    def add_error(self, problem: Problem, source: Source) -> None:
+        """Record a syntax error. A template has one in most documents, so only its first is kept."""
+        document = problem.source.text if problem.source else source.text
+        is_relevant = fragments.RELEVANT.search(source.text) is not None
+        may_have_pod = is_relevant and (fragments.has_sign_of_pods(document) or _may_contain_pod(document))
+        problem = replace(problem, harmless=not (source.named or may_have_pod))
+        if problem.harmless and is_relevant and any(kind in document for kind in NAMESPACED_KINDS):
+            # It has no pod, but may change one.
+            self.ledger.add_file(source.file, UnevaluatedReason.UNRENDERED)
+        if problem.harmless:
+            self.omissions.unparsed.add(source.file)
+        last = self.problems[-1] if self.problems else None
+        is_repeated = last and last.is_template and (last.file, last.harmless) == (problem.file, problem.harmless)
+        if not (problem.is_template and is_repeated):
+            self.problems.append(problem)
+
+    def is_chart_template(self, file: str) -> bool:
+        """Return whether a file is a template that Helm has yet to render."""
+        return not self._find_origin(file) and self.charts.is_template(file)
+
+    def stream(self) -> Iterator[Workload]:
+        """Yield the numbered workloads of all manifests. Pass each to :meth:`place` once all were read."""
+        for source in self.open():
+            is_expected = source.named or is_manifest(source.file)
+            if not is_expected or source.file.lower().endswith((".tf", ".toml")):
+                self.skip_text(source.text, source.file)
+                continue
+            entry = None
+            for entry in read(source.text, source.file):
+                if isinstance(entry, Item):
+                    yield from self.split(entry, source.text.minors if isinstance(source.text, RenderedText) else ())
+                elif entry.source and self.is_unrendered(entry, source):
+                    self.skip_template_text(entry.source.text, source.file)
+                else:
+                    self.add_error(entry, source)
+            if entry is None:
+                self.skip_scalars(source.text, source.file)
+
+    def split(self, item: Item, minors: tuple[int, ...] = ()) -> Iterator[Workload]:
+        """Account for an object and yield its complete workloads."""
+        try:
+            matches = [match for match in search(item) if isinstance(match, Workload)]
+        except UsageError as error:
+            self.problems.append(Problem(item.file, item.first_line, str(error)))
+            return
+        for workload in self.account(item, matches):
+            if message := find_structure_error(workload.spec):
+                self.problems.append(Problem(*workload.location, f"{workload.title}: {message}"))
+            else:
+                self._count += 1
+                yield replace(workload, number=self._count, minors=minors)
+
+    def account(self, item: Item, matches: Sequence[Workload], *, is_evaluated: bool = False) -> list[Workload]:
+        """Return the complete workloads among an object's matches, and record whatever else it may lead to.
+
+        ``is_evaluated`` means that the caller has evaluated partial or embedded pod specs of the object.
+        """
+        obj = item.value
+        kind = _get_kind(item)
+        is_rendered = self._find_origin(item.file) is not None
+        if not is_rendered and (folder := self._kustomizations.find_owner(item.file)):
+            if matches or fragments.mentions_pods(obj):
+                for root in self._kustomizations.list_roots(folder):
+                    self.ledger.add_kustomization(root)
+            return []
+        if kind == "Kustomization":
+            self.ledger.flux.add(obj, item.file)
+        elif kind == "GitRepository":
+            self._repositories.add(obj)
+        elif kind is None and fragments.is_api_description(obj):
+            return []
+        elif kind is None and fragments.is_chart_test(obj) and not self._is_named(item.file):
+            if fragments.mentions_pods(obj):
+                self.omissions.tests[item.file] = None
+            return []
+        is_context = self.scopes.add(item, kind)
+        if kind == "Pod" and _is_stored_pod(matches):
+            # An API server has validated it, and a cluster has many.
+            return list(matches)
+        if not matches and fragments.affects_admission(obj, kind):
+            self.ledger.add_object(item, UnevaluatedReason.ADMISSION)
+            return []
+        whole = []
+        if kind and kind not in fragments.HELM_RELEASE_KINDS:
+            whole = [match for match in matches if not fragments.is_patch(match)]
+        unknown = list(find_unknown_fields(obj, kind))
+        # `lab why` and `lab try` reject such a workload instead.
+        if is_evaluated or not whole:
+            for path, message in unknown:
+                self.ledger.add_field(item, item.line(path), message)
+        sources = self._repositories.add_sources(obj, item.file)
+        if kind in fragments.HELM_RELEASE_KINDS:
+            self.ledger.add_release(item)
+        elif not is_context and not unknown:
+            has_patches = len(whole) < len(matches)
+            is_fragment = has_patches or (not matches and fragments.mentions_pods(obj))
+            if is_fragment:
+                self._skip_fragment(item, is_rendered=is_rendered, is_evaluated=is_evaluated)
+            if (is_evaluated or not is_fragment) and sources:
+                self._sources.append((item, sources))
+        if whole or is_context:
+            self._skip_patching_kustomizations(item, kind)
+        if not unknown:
+            return whole
+        errors = tuple(message for _, message in unknown)
+        return [replace(match, errors=errors) for match in whole]
+
+    def _skip_fragment(self, item: Item, *, is_rendered: bool, is_evaluated: bool) -> None:
+        """Record an object that leads to pods without describing them completely."""
+        may_be_values = "apiVersion" not in item.value and not is_rendered
+        if may_be_values and self.charts.find(os.path.dirname(item.file)):
+            self.ledger.add_file(item.file, UnevaluatedReason.UNRENDERED)
+        elif not is_evaluated:
+            reason = UnevaluatedReason.UNRENDERED if is_built_in(item.value) else UnevaluatedReason.CUSTOM
+            self.ledger.add_object(item, reason)
+
+    def _skip_patching_kustomizations(self, item: Item, kind: str | None) -> None:
+        for inclusion in self._kustomizations.find_inclusions(item.file):
+            if not inclusion.patches:
+                continue
+            name = str(get_mapping(item.value, "metadata").get("name"))
+            if any(patch.matches(kind, name) for patch in inclusion.patches):
+                self.ledger.add_kustomization(inclusion.root)
+
+    def place(self, file: str, namespace: str | None, kind: str | None = None, name: str = "") -> list[Placement]:
+        """See :meth:`lab.tools.inputs.scope.Scopes.place`."""
+        placements = self.scopes.place(file, namespace, kind, name)
+        if self.rendering:
+            placements = [self.rendering.restrict(file, placement) for placement in placements]
+        for placement in placements:
+            self._reached.update(map(id, placement.context))
+            if placement.namespace is None:
+                self._has_pod_without_namespace = True
+        return placements
+
+    def skip_context(self, unapplied: Iterable[str] = (), command: str = "") -> None:
+        """After :meth:`place`, record the objects whose pods are unclear, and those of kinds that are not applied."""
+        for obj in self.scopes.objects:
+            if id(obj) in self._reached:
+                if obj["kind"] in unapplied:
+                    self.ledger.add_unapplied(obj, command)
+            elif obj["kind"] in NAMESPACED_KINDS and self.scopes.is_selected(obj.file, get_namespace(obj)):
+                inclusions = self._kustomizations.find_inclusions(obj.file)
+                has_namespace = get_namespace(obj) or all(inclusion.namespace for inclusion in inclusions)
+                if self._has_pod_without_namespace or not has_namespace:
+                    self.ledger.add_unplaced(obj)
+
+
+def _get_kind(item: Item) -> str | None:
+    kind = item.value.get("kind") or item.kind
+    return kind if isinstance(kind, str) else None
+
+
+def _is_stored_pod(matches: Sequence[Workload]) -> bool:
+    return len(matches) == 1 and matches[0].is_stored and "containers" in matches[0].spec
+
+
+def _may_contain_pod(template: str) -> bool:
+    from lab.tools.helm.documents import may_contain_pod
+
+    return may_contain_pod(template)
+
+
+def _is_plain_manifest(text: str) -> bool:
+    if "apiVersion" not in text:
+        return False
+    return all(isinstance(item, Item) and "kind" in item.value for item in read(text, ""))

@@ -1,0 +1,1 @@
+"""Kustomizations: building them, and what can be said without a build."""

@@ -1,0 +1,269 @@
+"""Check the lines of unrendered Helm templates for a ``spec.resources`` that may be empty.
+
+This evaluates no condition and follows no include, so no match proves nothing.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from lab.manifest.read import SourceText
+from lab.tools.helm.actions import ACTION, ELSE, INDENT, get_keyword, is_silent, join_actions, update_scopes
+from lab.tools.helm.chart import Chart, Location
+from lab.tools.helm.coverage import ChartTemplates
+from lab.tools.scan.advice import TEMPLATE_NON_FIXES
+from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, SourceLine
+from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
+from lab.tools.scan.facts import EMPTY_BLOCK
+
+_KEY = re.compile(r"(\s*)((?:\{\{[^{}]*\}\})*)[\"']?resources[\"']?:\s*(.*)")
+_CONTAINERS = re.compile(r"\s*[\"']?containers[\"']?:")
+_PARENT = re.compile(r"\s*[\"']?(\w+)[\"']?:")
+_KIND = re.compile(r"kind:\s*[\"']?(\w+)")
+_WORKLOAD = re.compile(
+    r"apiVersion:\s*[\"']?(?:apps|batch)/|kind:\s*[\"']?(?:Deployment|StatefulSet|DaemonSet|(?:Cron)?Job|Rollout)\b"
+)
+_COMMENT = re.compile(r"(?:^|\s)#.*")
+_NO_QUANTITY = re.compile(r"(?:[{},]|[\"']?(?:requests|limits)[\"']?:(?:null|~)?)*")
+"""Matches text after its white space is removed."""
+_VALUE = re.compile(r"(?<![\w\"])(?:\$\w*(?=\.Values))?(\$\w[\w.]*|\.[\w.]*)")
+_INCLUDE = re.compile(r"\b(?:include|template) ")
+_DEFINED_BLOCK = re.compile(r'define ("[^"]+")[^}]*\}\}(?:\s|\{\{[^}]*\}\})*resources:')
+REMOVE_BLOCK = "remove the empty `resources` next to `containers`"
+
+
+class Block(NamedTuple):
+    """A key ``resources`` that may be empty: the index of its line, its value, and the conditions around it."""
+
+    position: int
+    value: str
+    scopes: tuple[str, ...]
+
+    @property
+    def is_literal(self) -> bool:
+        """Whether it is empty with any values."""
+        return not _list_printing([self.value])
+
+
+def diagnose_template(text: SourceText, file: str) -> Iterator[ScanDiagnosis]:
+    """Yield a diagnosis for each pod-level ``resources`` that may render empty."""
+    for block in find_blocks(text.text):
+        yield _diagnose_block(block, SourceLine(file, text.line(block.position)))
+
+
+def diagnose_chart(chart: Chart) -> Iterator[tuple[Location, Block, ScanDiagnosis]]:
+    """Yield the blocks in the templates of a chart and of its subcharts, and in the files that those may read."""
+    for part in dict.fromkeys(part for part, _ in chart.walk()):
+        files = {name: join_actions(part.read(name) or "") for name in part.list_read_files()}
+        for name, text in (files | part.templates).items():
+            for block in find_blocks(text):
+                location = part.location.join(name)
+                yield location, block, _diagnose_block(block, _locate(block, location))
+
+
+def locate_in_chart(finding: ScanDiagnosis, templates: ChartTemplates) -> ScanDiagnosis:
+    """Add the blocks of the document that a rendered finding comes from, if only one document can be that."""
+    template = templates.by_source.get(finding.template)
+    if template is None or finding.reason != EMPTY_BLOCK:
+        return finding
+    origins = [entry for entry in templates.split(template) if entry.may_render(finding.kind or "", finding.name or "")]
+    if len(origins) != 1:
+        return finding
+    blocks = [block for block in find_blocks(template.text) if origins[0].has_line(block.position)]
+    return replace(finding, sources=tuple(_locate(block, template.location) for block in blocks))
+
+
+def _locate(block: Block, location: Location) -> SourceLine:
+    if location.member:
+        return SourceLine(location.name, None, f"{location.member}:{block.position + 1}")
+    return SourceLine(location.name, block.position + 1)
+
+
+def find_blocks(text: str) -> Iterator[Block]:
+    """Yield each key ``resources`` of a pod spec that has no quantity, and no condition that names its value."""
+    lines = text.split("\n") if "resources" in text else []
+    for number, line in enumerate(lines):
+        match = _KEY.fullmatch(line) if "resources" in line else None
+        if match is None:
+            continue
+        spaces, actions, value = match.groups()
+        if _list_printing([actions]) or not _is_in_pod_spec(lines, number, len(spaces)):
+            continue
+        scopes: list[str] = []
+        for earlier in (*lines[:number], actions):
+            update_scopes(scopes, earlier)
+        below = [value, *_read_block(lines[number + 1 :], len(spaces))]
+        block = Block(number, "\n".join(_COMMENT.sub("", entry) for entry in below), tuple(scopes))
+        if _may_be_empty(block):
+            yield block
+
+
+def find_block_includes(chart: Chart, text: str) -> Iterator[tuple[str, ...]]:
+    """Yield the conditions around each line that names a named template whose text starts with ``resources``."""
+    names = _list_block_helpers(chart)
+    scopes: list[str] = []
+    for line in text.split("\n") if any(name in text for name in names) else ():
+        if any(name in line for name in names):
+            yield tuple(scopes)
+        update_scopes(scopes, line)
+
+
+@functools.lru_cache(1)
+def _list_block_helpers(chart: Chart) -> set[str]:
+    texts = [text for part, _ in chart.walk() for text in part.templates.values()]
+    return {name for text in texts for name in _DEFINED_BLOCK.findall(text)}
+
+
+def _may_be_empty(block: Block) -> bool:
+    literal = "".join(ACTION.sub("", block.value).split())
+    if not _NO_QUANTITY.fullmatch(literal):
+        return False
+    if block.is_literal or literal == "{}":
+        # A key without any text is null, which is not an empty block.
+        return bool(literal)
+    inner = [action for action in ACTION.findall(block.value) if get_keyword(action) in ("if", "with", "else")]
+    conditions = inner + [scope for scope in block.scopes if not scope.startswith((ELSE, "range"))]
+    named = {value for condition in conditions for value in _find_values(condition)}
+    if any(get_keyword(condition) == "with" for condition in conditions):
+        named.add(".")
+    printing = [
+        action for action in _list_printing([block.value]) if ".Values." in action or not _INCLUDE.search(action)
+    ]
+    return not all(_is_named(action, named) for action in printing)
+
+
+def _is_named(action: str, named: set[str]) -> bool:
+    """Return whether a value of an action, or a key of that value, is among some values."""
+    return any(f"{name}.".startswith(f"{value}.") for value in _find_values(action) for name in named)
+
+
+def _find_values(action: str) -> list[str]:
+    return _VALUE.findall(action.replace(")", ""))
+
+
+def _diagnose_block(block: Block, place: SourceLine) -> ScanDiagnosis:
+    if block.is_literal:
+        note = "this unrendered text has an empty block"
+        fix = REMOVE_BLOCK
+    else:
+        note = "its value may be empty, and the key is then rendered with an empty block"
+        fix = _suggest_guard(block.value)
+    return ScanDiagnosis(
+        file=place.file,
+        line=place.line,
+        member=place.member,
+        path="resources",
+        affected=None,
+        reason=TEMPLATE,
+        classes={},
+        note=note,
+        effects=BEST_EFFORT_EFFECTS,
+        fixes=(fix,),
+        no_help=TEMPLATE_NON_FIXES,
+    )
+
+
+def _suggest_guard(text: str) -> str:
+    """Suggest `if` rather than `with`: it does not rebind the dot, so the body can stay unchanged."""
+    rendered = {value for action in _list_printing([text]) for value in _find_values(action)}
+    rebinds_dot = _has_keyword([text], ("with", "range"))
+    is_known = len(rendered) == 1 and not rebinds_dot and "$" not in text
+    condition = f"if {rendered.pop()}" if is_known else "if …"
+    return f"render `resources` only if it has content: {{{{- {condition} }}}} before it, {{{{- end }}}} after it"
+
+
+def _measure_indent(line: str) -> int | None:
+    """Return a line's indentation; None if it is blank, a comment, or only actions."""
+    bare = ACTION.sub("", line).strip()
+    if not bare or bare.startswith("#"):
+        return None
+    return len(line) - len(line.lstrip())
+
+
+def _is_next_to_containers(lines: list[str], number: int, indent: int) -> bool:
+    for part in (reversed(lines[:number]), lines[number + 1 :]):
+        for line in part:
+            depth = _measure_indent(line)
+            if depth is not None and (depth < indent or line.startswith("---")):
+                break
+            if depth == indent and _CONTAINERS.match(line):
+                return True
+    return False
+
+
+def _is_in_pod_spec(lines: list[str], number: int, indent: int) -> bool:
+    """Tell by the keys around a line. In a custom resource, `resources` next to `containers` may mean anything."""
+    parents = _list_parents(lines, number, indent)
+    is_beside = _is_next_to_containers(lines, number, indent)
+    if parents[:1] != ["spec"] and not is_beside:
+        return False
+    document = _get_document(lines, number)
+    kinds = [match[1] for match in map(_KIND.match, document) if match]
+    if parents == ["spec", "template"]:
+        return is_beside or any(map(_WORKLOAD.match, document))
+    if parents == ["spec"] and kinds:
+        return "Pod" in kinds
+    return is_beside and (not kinds or parents[:1] == ["spec"])
+
+
+def _list_parents(lines: list[str], number: int, indent: int) -> list[str]:
+    """Return the two nearest keys above a line, starting with the inner one."""
+    parents: list[str] = []
+    for line in reversed(lines[:number]):
+        if line.startswith("---") or indent == 0 or len(parents) == 2:
+            break
+        depth = _measure_indent(line)
+        if depth is not None and depth < indent:
+            key = _PARENT.match(line)
+            parents.append(key[1] if key else "")
+            indent = depth
+    return parents
+
+
+def _get_document(lines: list[str], number: int) -> list[str]:
+    separators = [index for index, line in enumerate(lines) if line.startswith("---")]
+    start = max((index for index in separators if index < number), default=0)
+    end = min((index for index in separators if index > number), default=len(lines))
+    return lines[start:end]
+
+
+def _read_block(lines: list[str], indent: int) -> list[str]:
+    """Return the lines before the first that prints beside a key or further out, without the conditions of that."""
+    block = []
+    for line in lines:
+        if _ends_block(line, indent):
+            break
+        block.append(line)
+    while block and _is_only_control(block[-1]):
+        block.pop()
+    return block
+
+
+def _is_only_control(line: str) -> bool:
+    return _measure_indent(line) is None and not _list_printing([line])
+
+
+def _ends_block(line: str, indent: int) -> bool:
+    depth = _measure_indent(line)
+    if depth is not None:
+        return depth <= indent
+    if line.lstrip().startswith("#") or not _list_printing([line]):
+        return False
+    # The indentation of an action says little about its output.
+    is_indented = len(line) - len(line.lstrip()) > indent
+    added = INDENT.search(line)
+    if added and ("nindent" in line or not is_indented):
+        return int(added[1]) <= indent
+    return not is_indented and "indent" not in line
+
+
+def _has_keyword(lines: list[str], keywords: Sequence[str]) -> bool:
+    return any(get_keyword(action) in keywords for action in ACTION.findall("\n".join(lines)))
+
+
+def _list_printing(lines: list[str]) -> list[str]:
+    return [action for action in ACTION.findall("\n".join(lines)) if not is_silent(action)]

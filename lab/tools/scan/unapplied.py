@@ -1,0 +1,43 @@
+"""Doubt an empty block that is harmless only until something that the lab has not applied adds requests."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from lab.core.texts import printable
+from lab.rules.cgroups import BEST_EFFORT
+from lab.tools.inputs.walk import Walker
+from lab.tools.scan.diagnosis import ScanDiagnosis, adjust_to_cluster
+from lab.tools.scan.effects import BEST_EFFORT_EFFECTS
+from lab.tools.scan.facts import EMPTY_BLOCK
+
+
+def is_finding(diagnosis: ScanDiagnosis) -> bool:
+    """Return whether a diagnosis is anything but an all-clear."""
+    return diagnosis.affected is not False or diagnosis.after_upgrade or bool(diagnosis.warning)
+
+
+def lacks_only_requests(diagnosis: ScanDiagnosis) -> bool:
+    """Return whether a pod has an empty block, and any request would make it affected."""
+    return diagnosis.reason == EMPTY_BLOCK and diagnosis.right == BEST_EFFORT and not is_finding(diagnosis)
+
+
+def doubt(diagnosis: ScanDiagnosis, note: str, minor: int | None) -> ScanDiagnosis:
+    """Make such a pod a possible finding."""
+    from lab.tools.scan.templates import REMOVE_BLOCK
+
+    doubted = replace(
+        diagnosis, affected=None, classes={}, note=note, effects=BEST_EFFORT_EFFECTS, fixes=(REMOVE_BLOCK,)
+    )
+    return adjust_to_cluster(doubted, minor)
+
+
+def doubt_unapplied(diagnosis: ScanDiagnosis, walker: Walker, minor: int | None) -> ScanDiagnosis:
+    """Doubt a pod that a kustomization, Argo CD or Flux may give requests."""
+    if diagnosis.file == "cluster" or diagnosis.stored or not lacks_only_requests(diagnosis):
+        return diagnosis
+    for file in (diagnosis.file, *(source.file for source in diagnosis.sources)):
+        if place := walker.find_unapplied(file, diagnosis.kind, diagnosis.name or ""):
+            note = f"it requests nothing, but `{printable(place)}` was not applied and may add requests"
+            return doubt(diagnosis, note, minor)
+    return diagnosis

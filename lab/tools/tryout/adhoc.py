@@ -1,0 +1,208 @@
+"""Turn the workloads of `lab try` into an experiment and a plan, and select the readings that answer it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+
+from msgspec import structs
+
+from lab.core.model import JSON, Cell, UsageError
+from lab.experiment import NAMESPACE, Experiment
+from lab.experiment.cases import Case
+from lab.experiment.images import BUILT_IN, list_sources
+from lab.images.reference import Reference
+from lab.manifest.controllers import list_new_volumes
+from lab.manifest.owners import select_owner
+from lab.manifest.pods import MEASURED, build_pod, make_pod_name, select_metadata
+from lab.manifest.workloads import (
+    ACCOUNT,
+    SERVICE,
+    Object,
+    ScopeWarning,
+    Workload,
+    drop_nulls,
+    get_mapping,
+    get_namespace,
+)
+from lab.results.reading import Reading
+from lab.rules.quantities import parse_memory_bytes
+from lab.runner.lab import Lab
+from lab.runner.plan import Plan, new_run_id
+from lab.runner.schedule import set_parallel
+from lab.stages import by_name, kernel, select
+from lab.stages.common.contract import Options
+from lab.stages.cpu.stage import compute_required_cpus
+from lab.tools.inputs.scope import cite, select_security_labels
+from lab.tools.tryout import namespaces, sizing
+from lab.tools.tryout.namespaces import ADMITTING, get_name
+from lab.tools.tryout.rollouts import has_controller_among, select_rollout
+from lab.workloads.watch.helm_hooks import find_install_hook
+
+USED_MIB = 1000
+"""The host memory that a node uses while its pods are idle."""
+DEFAULT_EVICTION = {"evictionHard": {"memory.available": "100Mi"}}
+"""The kubelet's own threshold. The lab's would take 2 GiB from the allocatable memory."""
+
+
+def build_experiment(workloads: Sequence[Workload], folder: Path, **tables: JSON) -> Experiment:
+    """Return an experiment with a case for each workload and for the objects of each namespace.
+
+    Quotas and Pod Security judge the originals in a *home* namespace, as the pods that run differ in number and spec.
+    """
+    cases: dict[str, Case] = {}
+    homes: dict[object, str] = {}
+    for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
+        cases.setdefault(f"{namespace.name}.objects", _build_namespace(namespace.name, namespace.objects))
+        cases |= _build_services(namespace)
+        home = ""
+        if admitting := workload.get_context(*ADMITTING):
+            own_namespace = workload.namespace or get_namespace(admitting[0])
+            object_ids = tuple(id(obj) for obj in admitting)
+            home = homes.setdefault((own_namespace, object_ids), f"{NAMESPACE}-home-{len(homes) + 1}")
+            home_objects = workload.get_context("LimitRange", *ADMITTING)
+            cases.setdefault(f"{home}.objects", _build_namespace(home, home_objects))
+        cases[make_pod_name(workload)] = _build_pod_case(workload, namespace, home, workloads)
+    return Experiment.from_cases(folder, tables, cases)
+
+
+def _build_pod_case(
+    workload: Workload, namespace: namespaces.Namespace, home: str, workloads: Sequence[Workload]
+) -> Case:
+    pod = build_pod(workload)
+    if namespace.wanted:
+        annotations = get_mapping(pod["metadata"], "annotations")
+        pod["metadata"]["annotations"] = {**annotations, MEASURED: "true"}
+    has_quota = bool(workload.get_context("ResourceQuota"))
+    is_counted = has_quota and not has_controller_among(workload, workloads)
+    return Case(
+        name=make_pod_name(workload),
+        namespace=namespace.name,
+        spec=_read_account_settings(workload) | pod["spec"],
+        metadata=select_metadata(pod),
+        origin=workload.origin,
+        new_volumes=list_new_volumes(workload.owner),
+        home=home,
+        helm_hook=find_install_hook(workload),
+        owner=select_owner(workload),
+        replicas=workload.parallel_pods if is_counted else 0,
+        rollout=select_rollout(workload) if is_counted else None,
+    )
+
+
+def _read_account_settings(workload: Workload) -> JSON:
+    """The pod uses the default ServiceAccount, so it has to carry what its own one says about the token."""
+    name = workload.spec.get("serviceAccountName") or workload.spec.get("serviceAccount") or "default"
+    for account in workload.get_context(ACCOUNT):
+        if get_name(account) == name and account.get("automountServiceAccountToken") is False:
+            return {"automountServiceAccountToken": False}
+    return {}
+
+
+def add_namespace_warnings(workloads: Sequence[Workload]) -> list[Workload]:
+    """Return the workloads with warnings about the namespaces in which they will run."""
+    result = []
+    for workload, namespace in zip(workloads, namespaces.assign(workloads), strict=True):
+        warnings = (*workload.warnings, *map(ScopeWarning, namespaces.list_warnings(workload, namespace)))
+        result.append(replace(workload, warnings=warnings))
+    return result
+
+
+def _build_namespace(name: str, context: Sequence[Object]) -> Case:
+    """Return a namespace with the Pod Security labels and the other objects of a context."""
+    labels: JSON = {}
+    for obj in context:
+        if obj["kind"] == "Namespace":
+            labels.update(select_security_labels(obj))
+    objects: list[JSON] = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels or None}}
+    ]
+    for number, obj in enumerate(context):
+        if obj["kind"] not in ("Namespace", SERVICE):
+            objects.append(_strip_object(obj, number))
+    return Case(template="", namespace=name, objects=tuple(map(drop_nulls, objects)))
+
+
+def _build_services(namespace: namespaces.Namespace) -> dict[str, Case]:
+    """Return a case for each Service. As with kubectl, an invalid one does not keep the pods from running."""
+    cases = {}
+    for number, obj in enumerate(namespace.objects):
+        if obj["kind"] == SERVICE:
+            prepared = namespaces.prepare_service(obj)
+            service = drop_nulls(_strip_object(prepared, number))
+            name = f"{namespace.name}.service.{service['metadata']['name']}"
+            cases[name] = Case(
+                template="", namespace=namespace.name, objects=(service,), origin=cite(obj), is_optional=True
+            )
+    return cases
+
+
+def _strip_object(obj: Object, number: int) -> JSON:
+    """Return an object without its status, and with only a name as its metadata."""
+    return {**obj, "metadata": {"name": get_name(obj) or f"unnamed-{number}"}, "status": None}
+
+
+def add_archives(
+    experiment: Experiment, archives: Mapping[str, str], *, keep: bool
+) -> tuple[Experiment, dict[Reference, Path]]:
+    """Return the experiment with the archives that its pods use, and the others, which only a kept cluster can use."""
+    used = list_sources(experiment)
+    own = {}
+    others: dict[Reference, Path] = {}
+    for name, path in archives.items():
+        reference = Reference.parse(name)
+        if reference == BUILT_IN:
+            raise UsageError(f"--image-archive cannot replace the lab's own image {name}: choose another name")
+        if reference in used or not keep:
+            own[name] = Path(path)
+        elif reference not in others:
+            others[reference] = Path(path)
+        elif others[reference] != Path(path):
+            raise UsageError(f"two archives are given for the image {reference}; remove one")
+    return replace(experiment, images=own), others
+
+
+def fit_node(
+    experiment: Experiment, workloads: Sequence[Workload], chosen: sizing.Size, user_mode_cpus: int | None, *, cpu: bool
+) -> Experiment:
+    """Return the experiment with a node for its pods. ``user_mode_cpus`` is the maximum under User-Mode Linux."""
+    if cpu and len({experiment.cases[name].namespace for name in experiment.pods}) > 1:
+        raise UsageError("--cpu needs pods with the same LimitRanges: select one namespace with -n")
+    limits = sizing.measure_limits(workloads) if experiment.node.real_images else sizing.Size()
+    required_cpus = max(compute_required_cpus(experiment).values()) if cpu else 1
+    usable_cpus = min(limits.cpus, user_mode_cpus or limits.cpus)
+    least = sizing.Size(max(required_cpus, usable_cpus), limits.memory_mib)
+    cpus, memory_mib = sizing.size_node(workloads, user_mode_cpus, least, chosen)
+    pages = {} if user_mode_cpus else sizing.count_huge_pages(workloads)
+    if not chosen.memory_mib:
+        pages_bytes = sum(count * parse_memory_bytes(size) for size, count in pages.items())
+        memory_mib += pages_bytes >> 20
+    node = structs.replace(experiment.node, cpus=cpus, memory_mib=memory_mib, hugepages=pages)
+    return replace(experiment, node=node)
+
+
+def build_plan(lab: Lab, workloads: Sequence[Workload], cells: Sequence[Cell], *, cpu: bool, keep: bool) -> Plan:
+    """Return a quick run that reads the cgroups of the pods, or watches their own images."""
+    used_mib = USED_MIB
+    if lab.experiment.node.real_images:
+        stages = select(None, lab.experiment)
+        used_mib += sizing.measure_limits(workloads).memory_mib
+    elif cpu:
+        stages = (kernel.TRY_STAGE, by_name["cpu"])
+    else:
+        stages = (kernel.TRY_STAGE,)
+    plan = Plan(
+        run_id=new_run_id(),
+        cells=tuple(cells),
+        stages=stages,
+        options=Options(quick=True, reps=1),
+        seed=0,
+        keep="always" if keep else "never",
+    )
+    return set_parallel(plan, lab, None, used_mib)
+
+
+def is_usable(reading: Reading, experiment: Experiment) -> bool:
+    """Return whether a reading can be shown. Without real images, a pod that does not run is part of the answer."""
+    return reading.observation is not None and not (experiment.node.real_images and reading.problem)

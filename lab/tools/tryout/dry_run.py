@@ -1,0 +1,102 @@
+"""`lab try --live`: dry-run workloads and their pods on the user's cluster."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Sequence
+from dataclasses import replace
+
+from lab.core.model import EXIT_OK, JSON, NodeError
+from lab.core.texts import printable
+from lab.core.version import parse_minor
+from lab.kubernetes.kubectl import REJECTION
+from lab.manifest.owners import is_partial, select_owner
+from lab.manifest.pods import build_pod
+from lab.manifest.workloads import NAMESPACED_KINDS, Workload, get_mapping
+from lab.stages.common.admission import format_rejection, list_warnings
+from lab.terminal import console
+from lab.tools.cluster.client import ClusterReader, KubectlError, NoClusterError, read_error
+from lab.tools.why.computing import explain_stored
+from lab.tools.why.terminal import show_caveats
+
+_INVALID = re.compile(
+    r"^(Error from server \((BadRequest|Invalid)\)|The .* is invalid)|no matches for kind", re.MULTILINE
+)
+"""Other errors, such as a missing permission, are not about the workload."""
+
+
+def read_minor(flags: Sequence[str]) -> int:
+    """Return the minor version of the cluster."""
+    try:
+        return parse_minor(ClusterReader(None, None, flags=flags).get_version())
+    except (NoClusterError, KubectlError) as error:
+        raise NodeError(str(error)) from None
+
+
+def dry_run(workloads: Sequence[Workload], flags: Sequence[str]) -> int:
+    """Print the QoS classes from a server-side dry run, which includes the cluster's webhooks and LimitRanges."""
+    rows = []
+    try:
+        cluster = ClusterReader(None, None, flags=flags)
+        for workload in workloads:
+            qos, reason = _submit(workload, cluster)
+            rows.append([printable(workload.title), printable(qos), printable(reason)])
+    except (NoClusterError, KubectlError) as error:
+        raise NodeError(str(error)) from None
+    console.show_table(["pod", "QoS class on your cluster", "because"], rows)
+    for workload in workloads:
+        # The LimitRanges of the input do not apply here.
+        warnings = tuple(warning for warning in workload.warnings if warning.kind != "LimitRange")
+        show_caveats(replace(workload, context=(), warnings=warnings))
+    if any(workload.get_context(*NAMESPACED_KINDS, "Namespace") for workload in workloads):
+        console.show("Your cluster's LimitRanges, quotas and namespace labels apply, not those in the file.", "dim")
+    return EXIT_OK
+
+
+def _place(obj: JSON, workload: Workload, cluster: ClusterReader) -> JSON:
+    """kubectl rejects an object whose namespace differs from the flag."""
+    metadata = {key: value for key, value in get_mapping(obj, "metadata").items() if key != "namespace"}
+    if workload.namespace and not any(flag.startswith("--namespace") for flag in cluster.flags):
+        metadata["namespace"] = workload.namespace
+    return {**obj, "metadata": metadata}
+
+
+def _submit_owner(workload: Workload, cluster: ClusterReader) -> str:
+    """Return why the workload itself is invalid, or an empty string. Print any other error."""
+    owner = select_owner(workload)
+    if owner is None:
+        return ""
+    result = cluster.dry_run(_place(owner, workload, cluster))
+    stderr = result.stderr.decode(errors="replace")
+    # The API server looks for an object of the same name only after it has validated the new one.
+    if result.returncode == 0 or "(AlreadyExists)" in stderr:
+        return ""
+    reason = format_rejection(stderr)
+    if _INVALID.search(stderr) and not is_partial(owner):
+        return reason
+    console.show(printable(f"{workload.title}: only its pod is judged, as its own dry run failed: {reason}"), "yellow")
+    return ""
+
+
+def _submit(workload: Workload, cluster: ClusterReader) -> tuple[str, str]:
+    """Print the API server's warnings, and return the class and its reason."""
+    if rejection := _submit_owner(workload, cluster):
+        return "rejected", rejection
+    pod = _place(build_pod(workload), workload, cluster)
+    # The lab's name for the pod, such as db-1, may be that of a StatefulSet's pod in the cluster.
+    pod["metadata"]["generateName"] = f"{pod['metadata'].pop('name')}-"
+    result = cluster.dry_run(pod)
+    stderr = result.stderr.decode(errors="replace")
+    for warning in list_warnings(stderr):
+        console.show(printable(f"{workload.title}: API server warning: {warning}"), "yellow")
+    if result.returncode == 0:
+        pod = json.loads(result.stdout)
+        qos = str(pod["status"]["qosClass"])
+        return qos, explain_stored(pod["spec"], qos)
+    if REJECTION.search(stderr) or "Error from server" in stderr:
+        return "rejected", format_rejection(stderr)
+    detail = read_error(result).partition("; if you choose")[0]
+    if not detail:
+        detail = f"kubectl exited with {result.returncode}"
+    raise NodeError(f"cannot reach the cluster: {detail}")

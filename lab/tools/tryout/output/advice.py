@@ -1,0 +1,227 @@
+"""The lines of `lab try --real-images` about one workload: its outcome, and what to do about it.
+
+Advice needs evidence for its cause. A finding without any gets none, and the log of the failed instance follows it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from lab.core.formatting import MIB, format_size, group_pairs
+from lab.manifest.workloads import list_mappings
+from lab.observe.engine import LIST_CONTROLLERS
+from lab.observe.timeline import Kind, Limit
+from lab.rules.expected import INIT
+from lab.rules.quantities import parse_memory_bytes
+from lab.terminal import console
+from lab.tools.tryout.output import logs, shutdown
+from lab.tools.tryout.rounds import Round
+from lab.workloads.watch.expectations import Expectations
+from lab.workloads.watch.observation import WatchedContainer, WatchedPod
+from lab.workloads.watch.outcome import Cause, Finding, Outcome, Verdict, decide
+from lab.workloads.watch.wording import describe_outcome
+
+DURATION_STEP_S = 10
+LEAST_VOLUME_SHARE = 0.1
+"""A volume that held less of its pod's peak has not filled it."""
+FAR_BELOW = 0.5
+LEAST_SHORTFALL_MIB = 16
+"""A memory request is far below the usage if it is less than this share of it, and short by this much."""
+KEEP_RUNNING = "It is restarted whenever it ends; a program that ends belongs in a Job or an init container."
+_REMEDIES = {
+    Cause.BEING_KILLED: "A longer --duration shows how it ends.",
+    Cause.KEPT_RUNNING: "The kubelet stops only sidecars: init containers with `restartPolicy: Always`.",
+    Cause.UNFINISHED: "Use a longer --duration.",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """The outcome of a workload's pod on one version. ``doubts`` are clauses about its memory."""
+
+    watch: Round
+    name: str
+    outcome: Outcome
+    doubts: Sequence[str]
+
+    @classmethod
+    def from_round(cls, watch: Round, name: str, expected: Expectations) -> Answer:
+        """Judge a pod."""
+        outcome = decide(watch.pods[name], expected)
+        return cls(watch=watch, name=name, outcome=outcome, doubts=list(_iter_memory_doubts(watch, name, outcome)))
+
+    @property
+    def pod(self) -> WatchedPod:
+        """What was seen of the pod."""
+        return self.watch.pods[self.name]
+
+    @property
+    def is_qualified(self) -> bool:
+        """Whether there is more to say than its verdict."""
+        remarks = (self.outcome.reservations, self.doubts, shutdown.list_problems(self.pod), self.pod.starvation)
+        return any(remarks) or bool(list_low_requests(self.watch, self.name))
+
+
+def choose_style(answers: Sequence[Answer]) -> str:
+    """Return the colour of a workload's line, given its answer on each version."""
+    if any(answer.outcome.verdict < Verdict.UNKNOWN for answer in answers):
+        return "bold red"
+    is_clear = all(answer.outcome.is_good and not answer.is_qualified for answer in answers)
+    return "green" if is_clear else "yellow"
+
+
+def rank(answers: Sequence[Answer]) -> tuple[Verdict, bool]:
+    """Return a sort key that puts bad news first, and otherwise keeps the order of the input."""
+    verdict = min(Verdict.READY, *(answer.outcome.verdict for answer in answers))
+    return verdict, not any(answer.is_qualified for answer in answers)
+
+
+def describe(title: str, answers: Mapping[str, Answer]) -> str:
+    """Return the paragraph about a workload. ``answers`` are by version."""
+    outcomes = {version: _describe_answer(answer) for version, answer in answers.items()}
+    sentences = [f"{title}: {_join_versions(outcomes)}."]
+    for answer in answers.values():
+        sentences += _iter_advice(answer)
+    is_brief = not console.is_verbose()
+    problems = {
+        version: shutdown.describe_problems(answer.pod, is_brief=is_brief) for version, answer in answers.items()
+    }
+    if sentence := _join_versions(problems):
+        sentences.append(f"{_capitalize(sentence)}.")
+    for answer in answers.values():
+        sentences += [advice for _, advice in shutdown.list_problems(answer.pod, is_brief=is_brief) if advice]
+    *_, newest = answers.values()
+    sentences += list_low_requests(newest.watch, newest.name)
+    return " ".join(dict.fromkeys(sentences))
+
+
+def _capitalize(text: str) -> str:
+    return f"{text[0].upper()}{text[1:]}"
+
+
+def _join_versions(texts: Mapping[str, str]) -> str:
+    """Join the text of each version, and name the versions if they differ."""
+    versions = group_pairs((text, version) for version, text in texts.items())
+    if len(versions) == 1:
+        return next(iter(versions))
+    return "; ".join(f"on {' and '.join(names)}, {text}" for text, names in versions.items() if text)
+
+
+def _describe_answer(answer: Answer) -> str:
+    outcome = answer.outcome
+    text = describe_outcome(answer.pod, outcome).rstrip(". ")
+    if outcome.expectations.is_hook and answer.pod.has_trouble and _has_started_early(answer.pod, answer.watch):
+        text += ", but it started before all other pods were ready"
+    if not answer.doubts:
+        return text
+    joint = "but" if outcome.is_plain else "and"
+    return f"{text}, {joint} {'; '.join(answer.doubts)}"
+
+
+def _iter_memory_doubts(watch: Round, pod: str, outcome: Outcome) -> Iterator[str]:
+    for name in _list_thrashing(watch, pod):
+        thrashing = watch.find_thrashing(pod, name)
+        assert thrashing is not None
+        yield f"container {name} is short of memory: it {thrashing.describe()}"
+    for name, growth in watch.find_growth(pod).items():
+        yield f"the memory of container {name} is still rising: {growth.describe()}"
+    if outcome.verdict is Verdict.READY and watch.list_undersampled(pod):
+        yield "the watch was too short to tell whether its memory is still rising"
+
+
+def _list_thrashing(watch: Round, pod: str) -> list[str]:
+    containers = watch.pods[pod].containers.items()
+    return [name for name, container in containers if not container.has_failed and watch.find_thrashing(pod, name)]
+
+
+def _has_started_early(hook: WatchedPod, watch: Round) -> bool:
+    """Return whether a pod that started before the hook was neither ready nor completed at the hook's start."""
+    started_s = hook.started_s or math.inf
+    for pod in watch.pods.values():
+        has_completed = pod.status is not None and pod.status.phase == "Succeeded"
+        completed_s = pod.find_first_s(Kind.TERMINATED) if has_completed else None
+        done_s = min(pod.find_first_s(Kind.READY) or math.inf, completed_s or math.inf)
+        if (pod.started_s or math.inf) < started_s < done_s:
+            return True
+    return False
+
+
+def _iter_advice(answer: Answer) -> Iterator[str]:
+    findings = (*answer.outcome.findings, *answer.outcome.reservations)
+    for finding in findings:
+        if finding.starvation:
+            # One note has the figures and the advice for all workloads.
+            continue
+        if finding.cause is Cause.OOM_KILL:
+            yield from _iter_oom_advice(answer, finding)
+        elif finding.cause is Cause.ENDED_BY_KUBELET:
+            # The exit codes of its containers only follow from that.
+            return
+        elif finding.cause in (Cause.ERROR_EXIT, Cause.RESTART, Cause.COMING_RESTART):
+            yield from _iter_exit_advice(answer.pod, answer.pod.containers[finding.container])
+        elif finding.cause in _REMEDIES:
+            yield _REMEDIES[finding.cause]
+    if needed_s := max((finding.needed_s or 0 for finding in findings if not finding.starvation), default=0):
+        steps = math.floor(max(needed_s, answer.watch.duration_s) / DURATION_STEP_S) + 1
+        yield f"--duration {steps * DURATION_STEP_S} decides that."
+    if _list_thrashing(answer.watch, answer.name):
+        yield "Add --find-limit to test higher limits."
+    elif answer.watch.find_growth(answer.name):
+        yield "Use a longer --duration, or --find-limit."
+
+
+def _iter_oom_advice(answer: Answer, kill: Finding) -> Iterator[str]:
+    yield from _describe_volumes(answer, kill)
+    if answer.pod.jvm_kills:
+        yield f"That can depend on the node's kernel: compare with --kernel-parameter {LIST_CONTROLLERS}."
+    if kill.limit is Limit.NODE:
+        yield "Give the node more with --node-memory."
+    elif answer.pod.containers[kill.container].usage.limit_mib or answer.pod.usage.limit_mib:
+        yield "Add --find-limit to test higher limits."
+
+
+def _describe_volumes(answer: Answer, kill: Finding) -> list[str]:
+    """Say what the memory-backed volumes held that can count against a limit. The samples miss their last second."""
+    volumes = answer.watch.measure_volumes(answer.name)
+    usage = answer.pod.usage
+    if kill.limit not in (Limit.POD, Limit.NODE):
+        usage = answer.pod.containers[kill.container].usage
+        (container,) = [item for item in answer.watch.stored[answer.name].containers if item.name == kill.container]
+        writable = [
+            mount["name"] for mount in list_mappings(container.spec, "volumeMounts") if not mount.get("readOnly")
+        ]
+        volumes = {name: held_mib for name, held_mib in volumes.items() if name in writable}
+    sentences = []
+    for name, held_mib in volumes.items():
+        if held_mib and held_mib >= LEAST_VOLUME_SHARE * (usage.peak_mib or 0):
+            size = format_size(held_mib)
+            sentences.append(f"Memory-backed volume {name} held {size}, which counts for its writer and the pod.")
+    return sentences
+
+
+def _iter_exit_advice(pod: WatchedPod, container: WatchedContainer) -> Iterator[str]:
+    """A runtime can exit with an error when it gets no more memory, but only a full cgroup suggests that."""
+    if container.exit_code or logs.find_failed_exit(container):
+        if container.usage.is_full or pod.usage.is_full:
+            yield "Its peak was close to the memory limit: add --find-limit to test whether that is the cause."
+    elif container.exit_code == 0 and container.kind != INIT and container.restart_policy == "Always":
+        yield KEEP_RUNNING
+
+
+def list_low_requests(watch: Round, pod: str) -> list[str]:
+    """Return a sentence for each running container whose memory request is far below its usage."""
+    sentences = []
+    for name, samples in watch.list_running(pod).items():
+        request = watch.get_resources(pod, name).get("requests", {}).get("memory")
+        if not (request and samples):
+            continue
+        used_mib = samples[-1].used_mib
+        request_mib = parse_memory_bytes(request) / MIB
+        if request_mib < FAR_BELOW * used_mib and used_mib - request_mib >= LEAST_SHORTFALL_MIB:
+            sentences.append(
+                f"Container {name} uses {format_size(used_mib)} but requests {request}: "
+                "under memory pressure, the kubelet first evicts pods that exceed their requests."
+            )
+    return sentences

@@ -1,0 +1,110 @@
+"""The notes of `lab try --real-images` on what the lab changed, and on the node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+
+from lab.core.formatting import count, format_gib
+from lab.core.texts import printable
+from lab.experiment.substitution.table import list_applied
+from lab.kubernetes.node_facts import parse_node_facts
+from lab.manifest.owners import select_owner
+from lab.manifest.workloads import Workload
+from lab.results.reading import Reading
+from lab.stages.common.admission import Admission, read_admissions
+from lab.stages.common.context import REJECTED_OBJECTS
+from lab.terminal import console
+from lab.tools.tryout.output import substitutions
+from lab.workloads.watch.helm_hooks import PRE_INSTALL, find_install_hook
+from lab.workloads.watch.observation import Watched
+
+
+def get_watched(reading: Reading) -> Watched:
+    """Return the observation of a usable reading."""
+    assert isinstance(reading.observation, Watched)
+    return reading.observation
+
+
+def list_remarks(workload: Workload, admission: Admission | None) -> list[str]:
+    """Return what the API server said about an accepted pod, and the substitutions that decide its outcome."""
+    if admission is None or not admission.qos:
+        return []
+    deciding = substitutions.list_deciding(workload, admission, substitutions.WATCHED_VALUES)
+    if has_refused_replica(admission) and not console.is_verbose():
+        # That a rollout cannot complete only follows from the refusal.
+        admission = replace(admission, rollout="")
+    return [*_describe_hook(workload), *_describe_unjudged(workload), *admission.remarks, *deciding]
+
+
+def has_refused_replica(admission: Admission | None) -> bool:
+    """Return whether the API server admitted only some of a workload's replicas."""
+    return bool(admission and admission.replicas and admission.replicas["rejection"])
+
+
+def _describe_unjudged(workload: Workload) -> list[str]:
+    if workload.kind == "Pod" or select_owner(workload):
+        return []
+    return [f"the API server judged only its pod, and not the {workload.kind} itself"]
+
+
+def _describe_hook(workload: Workload) -> list[str]:
+    hook = find_install_hook(workload)
+    if not hook:
+        return []
+    turn = "before the other pods" if hook == PRE_INSTALL else "once the other pods are ready, or after --duration"
+    return [f"a Helm {hook} hook: it starts {turn}, and has to complete; the lab does not retry it"]
+
+
+def describe_network(has_services: Mapping[str, bool]) -> str:
+    """Say whether Services ran, given by version. One version can lack kube-proxy while another has it."""
+    without = [version for version, is_running in has_services.items() if not is_running]
+    if len(without) == len(has_services):
+        return "without Services or DNS"
+    if without:
+        return f"but without Services or DNS on {', '.join(without)} only, which can explain a difference"
+    return "with the Services of the input"
+
+
+def show_node(readings: Sequence[Reading], watched_s: float) -> None:
+    """Print where the pods ran: with ``--verbose``, or if the versions differ in their network."""
+    networks = {get_watched(run).has_services for run in readings}
+    if console.is_verbose() or len(networks) > 1:
+        console.show(_describe_node(readings, watched_s), "dim")
+
+
+def _describe_node(readings: Sequence[Reading], watched_s: float) -> str:
+    """Say for how long the pods were watched, and where."""
+    facts = parse_node_facts(readings[0].raw()["node-facts.txt"])
+    node = f"{count(facts.cpus, 'CPU')}, {format_gib(facts.memory_kib << 10)} and Linux {facts.kernel}"
+    network = describe_network({run.cell.version: get_watched(run).has_services for run in readings})
+    return f"Watched for up to {watched_s:.0f} s on a node with {node}, {network}."
+
+
+def show_changes(titles: Mapping[str, str], readings: Sequence[Reading]) -> None:
+    """Print the substitutions, unless every pod gets them, and the objects that could not be created."""
+    admitted = {}
+    rejections = []
+    for run in readings:
+        for name, admission in read_admissions(run.raw()).items():
+            if admission.qos and name in titles:
+                admitted[titles[name]] = admission
+        for line in run.raw().get(REJECTED_OBJECTS, "").splitlines():
+            rejections.append((run.cell.version, line))
+    rows = [row for admission in admitted.values() for row, _ in list_applied(admission.effects)]
+    if console.is_verbose() or not all(row.routine for row in rows):
+        substitutions.show(admitted)
+    for line in group_by_version(rejections, len(readings)):
+        console.show(line, "yellow")
+
+
+def group_by_version(lines: Iterable[tuple[str, str]], total: int) -> list[str]:
+    """Return every text once, with its versions unless it applies to all."""
+    by_text: dict[str, dict[str, None]] = {}
+    for version, text in lines:
+        by_text.setdefault(text, {})[version] = None
+    texts = []
+    for text, versions in by_text.items():
+        prefix = "" if len(versions) == total else f"{' and '.join(versions)}: "
+        texts.append(printable(prefix + text))
+    return texts

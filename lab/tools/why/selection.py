@@ -1,0 +1,212 @@
+"""Select the pods to explain from files or from a cluster."""
+
+import os
+import re
+import shlex
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from lab.core.version import parse_minor
+from lab.manifest.read import Item, Problem, format_argument
+from lab.manifest.workloads import Object, Title, Workload, get_mapping
+from lab.tools.cluster.client import ClusterReader, KubectlError
+from lab.tools.common.exclusions import Exclusions
+from lab.tools.inputs.load import list_version_warnings
+from lab.tools.inputs.walk import Walker
+from lab.tools.why.computing import FINISHED
+from lab.tools.why.incidents import Incident, is_eviction_or_oom_kill
+from lab.tools.why.inventory import PodRecord, is_named, make_record
+
+MAX_TRIED = 3
+"""`lab try` runs all pods of a file. For a longer list, the suggested command fetches one pod from the cluster."""
+
+
+@dataclass
+class PodSelection:
+    """The selected pods. A cluster provides its version, and ``pod`` and its node's memory if one pod is named."""
+
+    walker: Walker = field(default_factory=Walker)
+    records: list[PodRecord] = field(default_factory=list)
+    minors: tuple[int, ...] = ()
+    pod: Workload | None = None
+    node_memory: int | None = None
+    kubectl_flags: Sequence[str] = ()
+
+    def is_named_pod(self, record: PodRecord) -> bool:
+        """Return whether a record is that of ``pod``."""
+        if self.pod is None:
+            return False
+        return record.title == self.pod.subject and record.namespace == self.pod.namespace
+
+    def update_incidents(self, update: Callable[[Sequence[Incident]], Sequence[Incident]]) -> None:
+        """Replace the incidents of ``pod``, after its node was read."""
+        for index, record in enumerate(self.records):
+            if self.is_named_pod(record):
+                incidents = tuple(update(record.incidents))
+                self.records[index] = record._replace(incidents=incidents)
+        self.records = _add_try_commands(_mark_workloads(self.records), {}, self.kubectl_flags)
+
+
+def select_from_files(
+    paths: Sequence[str],
+    namespace: str | None,
+    name: str | None,
+    *,
+    render: bool = False,
+    minors: tuple[int, ...] = (),
+    exclusions: Exclusions | None = None,
+) -> PodSelection:
+    """Read manifests. Workloads without a namespace are placed in ``namespace``."""
+    walker = Walker(paths, "why", namespace, render=render, minors=minors, exclusions=exclusions)
+    records = [make_record(workload) for workload in walker.stream()]
+    records = _mark_workloads(records)
+    workloads_per_file = Counter(record.file for record in records)
+    if name:
+        records = [record for record in records if record.has_name(name)]
+    records = _place(walker, records)
+    records = _add_try_commands(records, workloads_per_file, ())
+    args = ["lab", "try", *map(format_argument, paths)]
+    if namespace:
+        args += ["-n", namespace]
+    walker.skip_context(("ResourceQuota", "Namespace"), shlex.join(args))
+    return PodSelection(walker, records)
+
+
+def _place(walker: Walker, records: Iterable[PodRecord]) -> list[PodRecord]:
+    """Return a record for each placement, with the objects that the rules apply."""
+    placed = []
+    for record in records:
+        kind, name = record.title
+        for namespace, objects, warnings in walker.place(record.file, record.namespace, kind, name):
+            warnings += list_version_warnings(record.minors)
+            context: tuple[Object, ...] = ()
+            if objects:
+                context = tuple(obj for obj in objects if obj["kind"] in ("LimitRange", "RuntimeClass"))
+            if namespace == record.namespace and not (context or warnings):
+                placed.append(record)
+            else:
+                placed.append(record._replace(namespace=namespace, context=context, warnings=warnings))
+    return placed
+
+
+def _mark_workloads(records: list[PodRecord]) -> list[PodRecord]:
+    """Mark the pods that have a problem, and their replicas and templates, which have the same limits."""
+    affected = set()
+    for record in records:
+        if record.incidents:
+            for title in _list_controllers(record):
+                affected.add((record.namespace, title))
+                # A manifest often has no namespace.
+                affected.add((None, title))
+    if not affected:
+        return records
+    marked = []
+    for record in records:
+        is_affected = (record.namespace, record.workload) in affected
+        marked.append(record._replace(withholds_advice=True) if is_affected else record)
+    return marked
+
+
+def _list_controllers(pod: PodRecord) -> Iterator[Title]:
+    """Yield the title of a pod's workload, and those that its generated name implies."""
+    yield pod.workload
+    if pod.workload.kind == "Deployment":
+        replica_set, _, _ = pod.title.name.rpartition("-")
+        yield Title("ReplicaSet", replica_set)
+    elif pod.workload.kind == "Job" and (match := re.fullmatch(r"(.+)-\d{8,}", pod.workload.name)):
+        yield Title("CronJob", match[1])
+
+
+def _add_try_commands(
+    records: Iterable[PodRecord], workloads_per_file: Mapping[str, int], kubectl_flags: Sequence[str]
+) -> list[PodRecord]:
+    """Give each incident the `lab try` command for its pod."""
+    result = []
+    for record in records:
+        if not record.incidents:
+            result.append(record)
+            continue
+        command = _format_try_command(record, workloads_per_file.get(record.file, 0), kubectl_flags)
+        incidents = tuple(incident._replace(try_command=command) for incident in record.incidents)
+        result.append(record._replace(incidents=incidents))
+    return result
+
+
+def _format_try_command(record: PodRecord, workloads_in_file: int, kubectl_flags: Sequence[str]) -> str:
+    if 0 < workloads_in_file <= MAX_TRIED and os.path.isfile(record.file):
+        path = f"./{record.file}" if record.file.startswith("-") else record.file
+        return f"lab try {shlex.quote(path)}"
+    args = ["kubectl", *kubectl_flags, "get", "pod", record.incidents[0].pod]
+    if record.namespace:
+        args += ["-n", record.namespace]
+    args += ["-o", "yaml"]
+    return f"{shlex.join(args)} | lab try -"
+
+
+def select_from_cluster(
+    cluster: ClusterReader, selector: str, name: str | None, *, all_namespaces: bool
+) -> PodSelection:
+    """Read the pods of a cluster. ``name`` is that of a pod or of a controller."""
+    selection = PodSelection(kubectl_flags=cluster.flags)
+    walker = selection.walker
+    named = []
+    try:
+        selection.minors = (parse_minor(cluster.get_version()),)
+        pod_name = None if all_namespaces or selector else name
+        pods = _fetch_pods(cluster, selector, pod_name)
+        for workload in _split_pods(walker, pods):
+            record = make_record(workload)
+            if not name or record.has_name(name):
+                selection.records.append(record)
+                if name:
+                    named.append(workload)
+    except KubectlError as error:
+        walker.problems.append(Problem("cluster", None, str(error)))
+        return selection
+    _add_limit_ranges(walker, cluster)
+    records = _place(walker, _mark_workloads(selection.records))
+    selection.records = _add_try_commands(records, {}, cluster.flags)
+    selection.pod = _select_only_pod(named)
+    if selection.pod and (node := selection.pod.spec.get("nodeName")):
+        # The report on the pod names a missing permission.
+        with suppress(KubectlError):
+            selection.node_memory = cluster.get_node(node).memory_bytes
+    return selection
+
+
+def _split_pods(walker: Walker, pods: Iterable[Object]) -> Iterator[Workload]:
+    for pod in pods:
+        yield from walker.split(Item(value=pod, file="cluster", kind="Pod"))
+
+
+def _add_limit_ranges(walker: Walker, cluster: ClusterReader) -> None:
+    try:
+        by_namespace = cluster.list_limit_ranges()
+    except KubectlError as error:
+        walker.problems.append(Problem("LimitRanges", None, str(error), harmless=True))
+        return
+    for objects in by_namespace.values():
+        for obj in objects:
+            walker.scopes.add(Item(value=obj, file="cluster"), "LimitRange")
+
+
+def _select_only_pod(pods: Sequence[Workload]) -> Workload | None:
+    """Return the pod if there is only one. Finished pods count only if there is no other."""
+    unfinished = [pod for pod in pods if pod.status.get("phase") not in FINISHED]
+    candidates = unfinished or pods
+    return candidates[0] if len(candidates) == 1 else None
+
+
+def _fetch_pods(cluster: ClusterReader, selector: str, name: str | None) -> Iterator[Object]:
+    if name:
+        _, _, bare_name = name.rpartition("/")
+        if is_named(Title("Pod", bare_name), name):
+            with suppress(KubectlError):
+                return iter([cluster.get_pod(bare_name)])
+    return filter(_is_of_interest, cluster.list_pods(selector, finished=True))
+
+
+def _is_of_interest(pod: Object) -> bool:
+    return get_mapping(pod, "status").get("phase") not in FINISHED or is_eviction_or_oom_kill(pod)

@@ -1,0 +1,246 @@
+"""Outcomes and the screen, on real output. tests/captures/outcomes/pods.yaml has the workloads."""
+
+import json
+import logging
+import re
+from dataclasses import replace
+from types import SimpleNamespace
+
+import pytest
+
+from lab.manifest.pods import make_pod_name
+from lab.observe.timeline import Event, Kind, Limit
+from lab.terminal import console
+from lab.tools.tryout.limits.trials import Target, read_trial
+from lab.tools.tryout.output import all_pods, answer, images
+from lab.tools.tryout.rounds import parse_round
+from lab.workloads.watch import stage
+from lab.workloads.watch.expectations import Expectations, read_expectations
+from lab.workloads.watch.outcome import Cause, Outcome, Verdict, decide
+from lab.workloads.watch.wording import describe_outcome
+from tests.captures_helper import ROOT
+from tests.load_helper import starve
+from tests.manifest_helper import load_workloads
+from tests.raw_helper import edit_pod, read_raw
+
+RAW = read_raw("tests/captures/outcomes/raw")
+WORKLOADS = {workload.name: workload for workload in load_workloads(str(ROOT / "tests/captures/outcomes/pods.yaml"))}
+WATCH = parse_round(RAW)
+
+
+def read_pod(name, raw=None):
+    watch = parse_round(raw) if raw else WATCH
+    return watch.pods[make_pod_name(WORKLOADS[name])]
+
+
+def judge(name, raw=None, **expected):
+    return decide(read_pod(name, raw), replace(read_expectations(WORKLOADS[name]), **expected))
+
+
+def list_causes(outcome):
+    return [finding.cause for finding in (*outcome.findings, *outcome.reservations)]
+
+
+def edit(name, fields):
+    raw = dict(RAW)
+    edit_pod(raw, "pods-1.json", make_pod_name(WORKLOADS[name]), fields)
+    return raw
+
+
+@pytest.fixture
+def show(capsys, monkeypatch):
+    """Return a function that returns the exit code and the screen of 80 columns for some workloads."""
+    monkeypatch.setattr(console, "PIPED_COLUMNS", 80)
+
+    def run(*names, raws=(RAW,)):
+        workloads = [WORKLOADS[name] for name in names]
+        readings = [
+            SimpleNamespace(raw=raw.copy, observation=stage.parse(raw), cell=SimpleNamespace(version=f"v{number}"))
+            for number, raw in enumerate(raws, start=1)
+        ]
+        titles = {make_pod_name(workload): workload.title for workload in workloads}
+        code = images.show(workloads, titles, {"watch": readings})
+        return code, capsys.readouterr().out
+
+    return run
+
+
+def test_the_default_is_that_the_lab_cannot_tell():
+    assert (Outcome().verdict, Outcome().exit_code) == (Verdict.UNKNOWN, 3)
+
+
+@pytest.mark.parametrize(
+    ("name", "verdict", "causes"),
+    [
+        ("wrong-port", Verdict.NOT_READY, [Cause.FAILING_PROBE]),
+        ("unused", Verdict.READY, [Cause.PROBE_NOT_SEEN]),
+        ("used", Verdict.READY, []),
+        ("late", Verdict.FAILED, [Cause.DEADLINE]),
+        ("migrate", Verdict.NOT_READY, [Cause.KEPT_RUNNING]),
+        ("preloaded", Verdict.FAILED, [Cause.OOM_KILL]),
+        ("database", Verdict.FAILED, [Cause.PROBE_KILL, Cause.JOB_COMPLETES]),
+        ("tools", Verdict.FAILED, [Cause.ERROR_EXIT, Cause.IGNORED_SUB_PATH]),
+    ],
+)
+def test_the_verdict_and_its_evidence(name, verdict, causes):
+    outcome = judge(name)
+    assert (outcome.verdict, list_causes(outcome)) == (verdict, causes)
+
+
+@pytest.mark.parametrize("status", ["False", "Unknown"])
+def test_ready_containers_do_not_make_a_pod_ready(status):
+    raw = edit("used", {"status.conditions": [{"type": "Ready", "status": status}]})
+    assert judge("used", raw).verdict is Verdict.UNKNOWN
+
+
+def test_a_readiness_gate_is_named():
+    raw = edit("used", {"status.conditions": [], "spec.readinessGates": [{"conditionType": "example.com/a"}]})
+    assert list_causes(judge("used", raw)) == [Cause.READINESS_GATE]
+
+
+def test_a_job_that_only_runs_has_not_completed():
+    outcome = judge("used", is_job=True)
+    assert (outcome.exit_code, list_causes(outcome)) == (3, [Cause.UNFINISHED])
+
+
+@pytest.mark.parametrize(
+    ("deadline_s", "turns", "verdict"),
+    [(5, 1, Verdict.FAILED), (17, 1, Verdict.UNKNOWN), (120, 1, Verdict.COMPLETED), (120, 10, Verdict.UNKNOWN)],
+)
+def test_a_job_is_judged_by_its_deadline(deadline_s, turns, verdict):
+    assert judge("late", deadline_s=deadline_s, turns=turns).verdict is verdict
+
+
+def test_a_container_that_always_restarts_has_not_completed():
+    raw = edit("late", {"spec.restartPolicy": "Always", "status.phase": "Running"})
+    outcome = decide(read_pod("late", raw), Expectations())
+    assert (outcome.exit_code, list_causes(outcome)) == (1, [Cause.COMING_RESTART])
+
+
+@pytest.mark.parametrize("name", ["wrong-port", "late"])
+def test_a_starved_node_is_not_blamed_on_a_probe_or_a_deadline(name):
+    raw = starve(RAW, json.loads(RAW["controller-1.json"])["snapshots"][0]["wall"], lambda time_s: True)
+    assert judge(name, raw).verdict is Verdict.UNKNOWN
+
+
+def test_a_container_that_got_its_stop_signal_is_not_ready_although_the_event_was_dropped():
+    pod = read_pod("used")
+    container = pod.containers["httpd"]
+    signal = Event(kind=Kind.SIGNALLED, time_s=pod.end_s, pod="", uid="", container_id=container.status.id)
+    outcome = decide(replace(pod, containers={**pod.containers, "httpd": replace(container, events=[signal])}))
+    assert (outcome.exit_code, list_causes(outcome)) == (1, [Cause.BEING_KILLED])
+
+
+@pytest.mark.parametrize(("deadline_s", "cause"), [(5, Cause.DEADLINE), (None, Cause.JOB_COMPLETES)])
+def test_a_job_completes_after_a_restart_only_within_its_deadline(deadline_s, cause):
+    raw = edit("late", {"spec.restartPolicy": "OnFailure", "status.containerStatuses.0.restartCount": 1})
+    assert list_causes(judge("late", raw, deadline_s=deadline_s))[-1] is cause
+
+
+def test_a_pod_on_the_nodes_network_shows_no_load():
+    watch = parse_round(edit("used", {"spec.hostNetwork": True}))
+    assert not watch.list_idle(make_pod_name(WORKLOADS["used"]))["httpd"].is_counted
+
+
+def test_a_pod_that_is_ready_for_less_than_its_minimum_says_so():
+    assert Cause.NOT_YET_AVAILABLE in list_causes(judge("used", min_ready_s=600))
+    assert list_causes(judge("used", min_ready_s=5)) == []
+
+
+@pytest.mark.parametrize(
+    ("fields", "unapplied"),
+    [
+        ({}, ()),
+        ({"completions": 1, "suspend": False}, ()),
+        ({"activeDeadlineSeconds": "5"}, ("activeDeadlineSeconds",)),
+        ({"completions": 4, "parallelism": 2}, ("completions", "parallelism")),
+        ({"suspend": True, "podFailurePolicy": {"rules": []}}, ("suspend", "podFailurePolicy")),
+    ],
+)
+def test_fields_that_could_change_the_outcome_are_named(fields, unapplied):
+    job = WORKLOADS["migrate"]
+    expected = read_expectations(replace(job, owner={**job.owner, "spec": {**job.owner["spec"], **fields}}))
+    assert expected.unapplied == unapplied
+    assert all(field in describe_outcome(read_pod("late"), decide(read_pod("late"), expected)) for field in unapplied)
+
+
+def test_an_oom_kill_names_the_pods_limit_and_the_volume(show):
+    assert judge("preloaded").findings[0].limit is Limit.POD
+    text = " ".join(show("preloaded")[1].split())
+    assert "was OOM-killed at the pod's limit" in text
+    assert "Memory-backed volume files held 60 MiB" in text
+
+
+def test_a_probe_comes_with_a_duration_that_outlasts_it(show):
+    for name, kill_s in {"wrong-port": 12 * 8, "unused": 120 + 3 * 10}.items():
+        assert int(re.search(r"--duration (\d+) decides", " ".join(show(name)[1].split()))[1]) > kill_s
+
+
+def test_only_a_server_that_served_nothing_but_probes_is_idle():
+    idle = {name: list(WATCH.list_idle(make_pod_name(workload))) for name, workload in WORKLOADS.items()}
+    assert {name: containers for name, containers in idle.items() if containers} == {"unused": ["httpd"]}
+
+
+def test_a_low_request_and_a_variable_of_the_nodes_size_are_named(show):
+    text = " ".join(show("used", "unused")[1].split())
+    assert re.search(r"Container client uses 4\d MiB but requests 8Mi", text)
+    assert "$GOMAXPROCS (limits.cpu) gets the node's allocatable amount" in text
+
+
+def test_a_long_log_gets_the_rest_of_the_screen(show):
+    identifier = read_pod("preloaded").containers["app"].status.id
+    *records, end = RAW["watch-1.jsonl"].splitlines(keepends=True)
+    log = [{"kind": "log", "t": 0, "id": identifier, "text": f"line {number}", "tail": True} for number in range(45)]
+    raw = {**RAW, "watch-1.jsonl": "".join([*records, *(json.dumps(line) + "\n" for line in log), end])}
+
+    _, screen = show("preloaded", "used", raws=[raw])
+
+    assert 35 <= len(screen.splitlines()) <= 40
+    assert "line 44" in screen
+
+
+def test_a_healthy_pod_has_details_only_with_verbose(show, caplog):
+    assert "throttled periods" not in show("used")[1]
+    caplog.set_level(logging.DEBUG, "lab")
+    assert "throttled periods" in show("used")[1]
+
+
+def test_a_backoff_limit_of_zero_in_a_custom_workload_is_named():
+    job = WORKLOADS["database"]
+    custom = replace(job, owner={**job.owner, "apiVersion": "example.com/v1"})
+    assert read_expectations(custom).unapplied == ("backoffLimit",)
+
+
+def test_the_templates_of_one_object_have_distinct_titles():
+    twins = [WORKLOADS["used"], replace(WORKLOADS["used"], number=99)]
+    assert len(set(answer._choose_titles(twins).values())) == 2
+
+
+def test_a_job_that_is_kept_running_says_so_although_its_deadline_is_in_doubt():
+    assert list_causes(judge("migrate", deadline_s=300, turns=99)) == [Cause.KEPT_RUNNING]
+
+
+def test_a_failing_probe_is_no_survival_beside_a_failed_container():
+    name = make_pod_name(WORKLOADS["wrong-port"])
+    pod = read_pod("wrong-port")
+    both = replace(pod, containers={"other": read_pod("tools").containers["app"], **pod.containers})
+    trial = read_trial(replace(WATCH, pods={name: both}), Target(name, "app"), has_pod_limit=False)
+    assert not trial.outcome.is_survival
+
+
+def test_a_peak_is_never_below_a_sample():
+    pod = make_pod_name(WORKLOADS["used"])
+    key = (WATCH.stored[pod].uid, "client")
+    late = replace(WATCH.samples[key][-1], used_mib=300.04)
+    assert replace(WATCH, samples={key: [late]}).read_usage(pod, "client").peak_mib == 300.1
+
+
+def test_only_a_pod_that_may_need_its_peers_gets_the_commands_for_all_pods(capsys):
+    alone = WORKLOADS["wrong-port"]
+    spec = {"replicas": 3, "podManagementPolicy": "Parallel"}
+    member = replace(alone, kind="StatefulSet", owner={**alone.owner, "spec": spec})
+
+    all_pods.show([alone], [WATCH])
+    assert capsys.readouterr().out == ""
+    all_pods.show([member], [WATCH])
+    assert f"{all_pods.DELETE_MEASURED} && kubectl apply -f " in capsys.readouterr().out
