@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import partial
-from itertools import zip_longest
 from typing import TYPE_CHECKING, Any
 
-from lab.core.model import ParseError, UsageError
-from lab.core.texts import printable
+from lab.core.model import UsageError
 from lab.core.version import parse_minor
 from lab.manifest.podspecs import search
 from lab.manifest.read import (
@@ -22,7 +18,6 @@ from lab.manifest.read import (
     KeyPath,
     Problem,
     SourceText,
-    format_path,
     read,
 )
 from lab.manifest.workloads import Object, Workload, get_mapping, get_namespace, is_built_in
@@ -33,25 +28,19 @@ from lab.tools.common.unevaluated import Unevaluated, UnevaluatedReason
 from lab.tools.helm import charts
 from lab.tools.helm.known_charts import Charts
 from lab.tools.inputs.origins import HELM
-from lab.tools.inputs.quantities import fill_placeholders, find_invalid_quantity
 from lab.tools.inputs.walk import Source, Walker
 from lab.tools.scan.answer import Report
-from lab.tools.scan.candidates import LimitRangeTrial, Trials, qualify
 from lab.tools.scan.cure import POLICY
-from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster, diagnose, format_title
-from lab.tools.scan.facts import is_running
+from lab.tools.scan.diagnosis import ScanDiagnosis, format_title
 from lab.tools.scan.gitlab.config import Runner, is_toml, may_configure_runners, read_runners
-from lab.tools.scan.gitlab.context import Place, RunnerContext
+from lab.tools.scan.pods import PodDiagnoses
+from lab.tools.scan.rendered import RenderedFindings
 from lab.tools.scan.terraform import find_runner_version, split_heredocs
 from lab.tools.scan.unapplied import doubt_unapplied
 
 if TYPE_CHECKING:
     from lab.tools.cluster.client import ClusterReader
     from lab.tools.helm.values_files import ValuesFile
-    from lab.tools.scan.named_charts import NamedChart
-    from lab.tools.scan.other_values import OtherValues
-
-_CERTAINTY = {False: 0, None: 1, True: 2}
 
 
 class Scan:
@@ -78,18 +67,8 @@ class Scan:
             minor=minor, namespace=namespace, problems=self._walker.problems, omissions=self._walker.omissions
         )
         self._templates = templates
-        self._reached: set[tuple[str, str]] = set()
-        """The file and the member of each template that other values have rendered."""
-        self._gitlab = RunnerContext()
-        self._trials = Trials(self._walker.scopes)
-        self._cluster_ranges: dict[str, list[Object]] = {}
-        self._results: list[ScanDiagnosis | Workload] = []
-        """In input order. A workload waits for the LimitRanges that may come later in the input."""
-        self._places: set[tuple[str, str | None]] = set()
-        """The file and namespace of all pod specs."""
-        self._evaluated = 0
-        self._named_charts: dict[str, NamedChart] = {}
-        """By the name under which their output is read."""
+        self._pods = PodDiagnoses(self._walker, self.report)
+        self._rendered = RenderedFindings(self._walker, self.report)
         for source in self._walker.open():
             self.add_text(*source)
         self._plain: list[ScanDiagnosis] = []
@@ -149,7 +128,7 @@ class Scan:
         heredocs, rest = split_heredocs(text, is_wanted)
         self._walker.skip_text(rest, file)
         if version := find_runner_version(text):
-            self._gitlab.versions[file, None].add(version)
+            self._pods.gitlab.versions[file, None].add(version)
         return heredocs
 
     def _is_worth_reading(self, file: str, *, is_part: bool) -> bool:
@@ -186,7 +165,7 @@ class Scan:
         if not values:
             self._note_default_values(chart)
         file = f"{HELM}{chart}"
-        self._named_charts[file] = named
+        self._rendered.named[file] = named
         self._walker.scopes.origins.add_named(file)
         self.add_text(named.manifests, file)
         for entry in named.list_unevaluated():
@@ -197,7 +176,7 @@ class Scan:
         from lab.tools.cluster.client import KubectlError
 
         # The cluster's version and policy do not apply to manifests.
-        self._resolve()
+        self._pods.resolve()
         self.report.live = True
         self.report.flags = tuple(cluster.flags)
         try:
@@ -206,7 +185,7 @@ class Scan:
         except KubectlError as error:
             self.report.problems.append(Problem("cluster", None, str(error)))
             return
-        self._cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
+        self._pods.cluster_ranges = {name: list(entries) for name, entries in ranges.items()}
         self.report.cured = 34 <= self.report.minor <= 36 and cluster.has_policy(POLICY, self.report.minor)
         for item in cluster.list_items():
             if isinstance(item, Problem):
@@ -219,116 +198,31 @@ class Scan:
 
     def finish(self, *, is_final: bool = True) -> Report:
         """Apply the LimitRanges and GitLab Runner versions from all inputs, and return the report."""
-        for diagnosis in self._diagnose_runners():
-            self._add(diagnosis)
-        self._resolve()
-        self.report.diagnoses = [entry for entry in self._results if isinstance(entry, ScanDiagnosis)]
-        self._locate_named_findings()
-        self._keep_plain_findings()
-        self._try_other_values()
+        self.report.diagnoses = self._pods.finish()
+        self._rendered.complete(self._plain)
         if is_final:
             self.report.diagnoses = [
                 doubt_unapplied(entry, self._walker, self.report.minor) for entry in self.report.diagnoses
             ]
-        self.report.runners = len(self._gitlab.runners)
+        self.report.runners = len(self._pods.gitlab.runners)
         # A LimitRange matters only next to pod-level resources.
         if self.report.diagnoses and self._walker.scopes.objects:
-            for place in self._places:
+            for place in self._pods.places:
                 self._walker.place(*place)
             self._walker.skip_context()
         self.report.unevaluated = list(filter(self._may_hide_findings, self._walker.unevaluated))
         return self.report
 
-    def _locate_named_findings(self) -> None:
-        if not self._named_charts:
-            return
-        from lab.tools.scan.templates import locate_in_chart
-
-        for index, diagnosis in enumerate(self.report.diagnoses):
-            if named := self._named_charts.get(diagnosis.file):
-                self.report.diagnoses[index] = locate_in_chart(diagnosis, named.templates)
-        rendered = {line for diagnosis in self.report.diagnoses if diagnosis.affected for line in diagnosis.sources}
-        self.report.diagnoses = [
-            entry for entry in self.report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
-        ]
-
-    def _keep_plain_findings(self) -> None:
-        """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
-        rendering = self._walker.rendering
-        if rendering is None:
-            return
-        from lab.tools.scan import carryover, markers
-        from lab.tools.scan.templates import locate_in_chart
-
-        diagnoses = []
-        for diagnosis in markers.locate_in_builds(self.report.diagnoses, self._plain, rendering):
-            unit = rendering.find_origin(diagnosis.file)
-            if unit and unit.is_chart:
-                diagnosis = locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
-            diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self.report.minor))
-        self.report.diagnoses = [*diagnoses, *carryover.carry_over(self._plain, diagnoses, rendering)]
-
-    def _try_other_values(self) -> None:
-        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
-        if not self._named_charts and not (self._walker.rendering and self._walker.rendering.list_charts()):
-            return
-        from lab.tools.scan.other_values import try_all
-
-        with ExitStack() as stack:
-            trials = dict(self._prepare_trials(stack))
-            try_all(list(trials))
-            for chart, files in trials.items():
-                self._add_trial_findings(chart, files)
-        templates = {entry.location for chart in trials for entry in chart.templates.by_source.values()}
-        unreached = {location for chart in trials for location in chart.list_unreached()}
-        self._reached = {(location.name, location.member) for location in templates - unreached}
-
-    def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
-        """Yield the trials of each chart without values of the user, and the files that its output is read as."""
-        from lab.tools.helm.accounting import list_excluded
-        from lab.tools.inputs.render import list_commands
-        from lab.tools.scan.other_values import OtherValues
-
-        for file, named in self._named_charts.items():
-            if not named.has_values:
-                yield named.prepare_trials(stack), [file]
-        rendering = self._walker.rendering
-        if rendering is None:
-            return
-        for unit in rendering.list_charts():
-            templates = self._walker.charts.open(unit.root)
-            excluded = list_excluded(templates, self._walker.exclusions)
-            if not self._walker.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
-                sources = templates.by_source.items()
-                excluded |= {name for name, entry in sources if not self._walker.is_listed(entry.location.file)}
-            command = list_commands(unit, self._walker.charts, stack)[-1]
-            yield OtherValues(templates, command, unit.by_source, excluded, self.namespace, stack), unit.outputs
-
-    def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
-        from lab.tools.scan.templates import diagnose_chart
-
-        known = [entry for entry in self.report.diagnoses if entry.file in files and entry.template]
-        entries = chart.conclude(known, self._walker.exclusions)
-        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
-        kept = [entry for entry in self.report.diagnoses if _is_decided(entry) or entry.location not in replaced]
-        decided = {entry.location for entry in kept if entry.line}
-        self.report.diagnoses = kept
-        for entry in entries:
-            if isinstance(entry, Unevaluated):
-                self._walker.ledger.add(entry)
-            elif entry.location not in decided:
-                kept.append(adjust_to_cluster(entry, self.report.minor))
-
     def _may_hide_findings(self, entry: Unevaluated) -> bool:
         """Return whether input that the walker did not evaluate matters to a scan."""
-        if entry.reason is UnevaluatedReason.ADMISSION or self._gitlab.has_evaluated(entry):
+        if entry.reason is UnevaluatedReason.ADMISSION or self._pods.gitlab.has_evaluated(entry):
             return False
         if entry.reason is UnevaluatedReason.DISABLED:
-            return (entry.file, entry.title) not in self._reached
+            return (entry.file, entry.title) not in self._rendered.reached
         if entry.reason is UnevaluatedReason.SCOPE:
             return entry.subject is not None and entry.subject.kind == "LimitRange"
         if entry.reason is UnevaluatedReason.CHART:
-            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._named_charts]
+            rendered = [os.path.realpath(file.removeprefix(HELM)) for file in self._rendered.named]
             return os.path.realpath(entry.file) not in rendered
         return True
 
@@ -349,7 +243,7 @@ class Scan:
         if runners and parent is None:
             self.report.objects += 1
         self.report.problems += [entry for entry in runners if isinstance(entry, Problem)]
-        self._gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
+        self._pods.gitlab.runners += [entry for entry in runners if isinstance(entry, Runner)]
         return ()
 
     def _add_object(self, item: Item) -> None:
@@ -357,9 +251,9 @@ class Scan:
         if not self._walker.scopes.is_selected(item.file, get_namespace(item.value)):
             self.report.other_namespaces += 1
             return
-        before = self._evaluated + len(self._gitlab.runners)
+        before = self._pods.count + len(self._pods.gitlab.runners)
         matches = self._add_item(item)
-        is_evaluated = self._evaluated + len(self._gitlab.runners) > before
+        is_evaluated = self._pods.count + len(self._pods.gitlab.runners) > before
         for workload in self._walker.account(item, matches, is_evaluated=is_evaluated):
             if not _is_written(workload):
                 continue
@@ -378,109 +272,13 @@ class Scan:
                 if isinstance(match, Workload):
                     workloads.append(match)
                     workload = replace(match, context=context) if context else match
-                    self._add_workload(workload, namespace, **options)
+                    self._pods.add_workload(workload, namespace, **options)
                 else:
                     path, text = match
                     self._add_embedded(item, path, text, namespace)
         except UsageError as error:
             self.report.problems.append(Problem(item.file, item.line(), str(error)))
         return workloads
-
-    def _add_workload(self, workload: Workload, namespace: str | None, **options: Any) -> None:
-        self._gitlab.observe(workload, namespace)
-        self._evaluated += 1
-        self._places.add((workload.item.file, namespace))
-        if workload.spec.get("resources") is not None and not options and not workload.is_stored:
-            self._results.append(workload)
-        elif diagnosis := self._diagnose(workload, **options):
-            self._results.append(diagnosis)
-
-    def _resolve(self) -> None:
-        """Diagnose the waiting workloads with the LimitRanges read so far."""
-        # Taking the entries out one by one frees each workload as soon as it is diagnosed.
-        entries = self._results[::-1]
-        self._results = []
-        while entries:
-            entry = entries.pop()
-            if not isinstance(entry, Workload):
-                self._results.append(entry)
-            elif diagnosis := self._diagnose_placed(entry):
-                self._results.append(diagnosis)
-
-    def _diagnose_placed(self, workload: Workload) -> ScanDiagnosis | None:
-        """Diagnose a workload with the LimitRanges that reach it, and then with those that might."""
-        placements = self._walker.place(workload.item.file, workload.namespace)
-        variants = [replace(workload, context=entry.context, placed_in=entry.namespace) for entry in placements]
-        chosen = _select_affected(variants or [workload])
-        diagnosis = self._diagnose(chosen)
-        if diagnosis is None:
-            return None
-        if diagnosis.affected and diagnosis.defaults:
-            warnings = self._walker.scopes.describe_spread(chosen.item.file, chosen.namespace, chosen.context)
-            return replace(diagnosis, warning=printable("; ".join(warning.text for warning in warnings)))
-        if diagnosis.affected is not False or diagnosis.after_upgrade:
-            return diagnosis
-        for variant in variants:
-            if possible := self._trials.diagnose(variant, self.report.minor):
-                return possible
-        return diagnosis
-
-    def _diagnose_runners(self) -> list[ScanDiagnosis]:
-        """Diagnose the runners with the LimitRanges that reach their jobs, and then with those that might."""
-        diagnoses = list(self._gitlab.diagnose(self._find_limit_ranges, self.namespace))
-        places = [(runner.file, runner.job_namespace) for runner in self._gitlab.runners]
-        trials = {place: self._list_runner_trials(*place) for place in places}
-        decided: dict[int, ScanDiagnosis] = {}
-        for row in zip_longest(*trials.values()):
-            current = dict(zip(trials, row, strict=True))
-            results = self._gitlab.diagnose(partial(self._extend_limit_ranges, current), self.namespace)
-            for index, result in enumerate(results):
-                trial = current[places[index]]
-                if trial and _CERTAINTY[result.affected] > _CERTAINTY[diagnoses[index].affected]:
-                    decided.setdefault(index, qualify(result, trial))
-        return [decided.get(index, diagnosis) for index, diagnosis in enumerate(diagnoses)]
-
-    def _list_runner_trials(self, file: str, namespace: str | None) -> list[LimitRangeTrial]:
-        placements = self._walker.place(file, namespace)
-        return self._trials.select(file, placements[0].namespace) if placements else []
-
-    def _extend_limit_ranges(
-        self, trials: Mapping[Place, LimitRangeTrial | None], file: str, namespace: str | None
-    ) -> list[Object]:
-        trial = trials[file, namespace]
-        limit_ranges = self._find_limit_ranges(file, namespace)
-        if trial:
-            limit_ranges += trial.limit_ranges
-        return limit_ranges
-
-    def _find_limit_ranges(self, file: str, namespace: str | None) -> list[Object]:
-        limit_ranges: list[Object] = []
-        placements = self._walker.place(file, namespace)
-        if placements:
-            limit_ranges += [obj for obj in placements[0].context if obj["kind"] == "LimitRange"]
-        limit_ranges += self._cluster_ranges.get(str(namespace), ())
-        return limit_ranges
-
-    def _diagnose(self, workload: Workload, **options: Any) -> ScanDiagnosis | None:
-        item = workload.item
-        try:
-            diagnosis = diagnose(workload, minor=self.report.minor, cured=self.report.cured, **options)
-        except ParseError as error:
-            spec: Any = workload.spec
-            if fill_placeholders(spec):
-                return self._diagnose(workload, **options)
-            if workload.context:
-                # If the pod spec can be read alone, the error is in a LimitRange.
-                if diagnosis := self._diagnose(replace(workload, context=()), **options):
-                    self.report.problems.append(Problem(item.file, item.line(), f"LimitRange: {error}"))
-                return diagnosis
-            self.report.problems.append(_describe_invalid_spec(workload, error))
-            return None
-        if "status" in workload.owner and is_running(workload, live="live" in options):
-            self.report.pods += 1
-        else:
-            self.report.specs += 1
-        return diagnosis
 
     def _add_embedded(self, item: Item, path: KeyPath, text: str, namespace: str | None) -> None:
         """Scan a string in an object, which may be a runner configuration, a manifest, a script or a template."""
@@ -498,43 +296,10 @@ class Scan:
 
         for hit in diagnose_template(text, file):
             if inside:
-                self._add(replace(hit, namespace=namespace, inside=inside))
+                self._pods.add(replace(hit, namespace=namespace, inside=inside))
             else:
                 note = f"{hit.note}; for a definite answer: lab scan --helm CHART -f values.yaml"
-                self._add(replace(hit, namespace=namespace, note=note))
-
-    def _add(self, diagnosis: ScanDiagnosis) -> None:
-        cured = self.report.cured and diagnosis.file == "cluster"
-        self._results.append(adjust_to_cluster(diagnosis, self.report.minor, cured=cured))
-
-
-def _describe_invalid_spec(workload: Workload, error: ParseError) -> Problem:
-    """Point to the invalid quantity of a pod spec, or else to the spec."""
-    spec: Any = workload.spec
-    path = workload.path
-    cause = f"invalid pod spec: {error}"
-    if invalid := find_invalid_quantity(spec):
-        quantity_path, quantity = invalid
-        path = (*path, *quantity_path)
-        cause = f"{format_path(path)} is not a Kubernetes quantity: {quantity!r}"
-    title = format_title({**workload.owner, "kind": workload.kind}) or "a pod spec"
-    return Problem(workload.item.file, workload.item.line(path), f"{title}: {cause}")
-
-
-def _select_affected(variants: Sequence[Workload]) -> Workload:
-    """Of the placements of a workload, return one in which it is affected, or else the last."""
-    for variant in variants[:-1]:
-        with suppress(ParseError):
-            diagnosis = diagnose(variant)
-            if diagnosis and diagnosis.affected:
-                return variant
-    return variants[-1]
-
-
-def _is_decided(diagnosis: ScanDiagnosis) -> bool:
-    """Return whether a diagnosis is about helm's output, or needs no rendering."""
-    is_possible = diagnosis.affected is None or diagnosis.depends or diagnosis.reason == TEMPLATE
-    return bool(diagnosis.template) or not is_possible
+                self._pods.add(replace(hit, namespace=namespace, note=note))
 
 
 def _is_written(workload: Workload) -> bool:

@@ -1,0 +1,122 @@
+"""Complete the findings in the output of helm and Kustomize: their lines, and what other values would render."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+from lab.tools.common.unevaluated import Unevaluated
+from lab.tools.helm import charts
+from lab.tools.inputs.walk import Walker
+from lab.tools.scan.answer import Report
+from lab.tools.scan.diagnosis import TEMPLATE, ScanDiagnosis, adjust_to_cluster
+
+if TYPE_CHECKING:
+    from lab.tools.scan.named_charts import NamedChart
+    from lab.tools.scan.other_values import OtherValues
+
+
+class RenderedFindings:
+    """Changes the diagnoses of a report. A scan that renders nothing imports none of the code for that."""
+
+    def __init__(self, walker: Walker, report: Report) -> None:
+        self._walker = walker
+        self._report = report
+        self.named: dict[str, NamedChart] = {}
+        """The charts of ``--helm``, by the name under which their output is read."""
+        self.reached: set[tuple[str, str]] = set()
+        """The file and the member of each template that other values have rendered."""
+
+    def complete(self, plain: Sequence[ScanDiagnosis]) -> None:
+        """Locate the findings, and add the possible ones. ``plain`` is what a scan without rendering finds."""
+        self._locate_named_findings()
+        self._keep_plain_findings(plain)
+        self._try_other_values()
+
+    def _locate_named_findings(self) -> None:
+        if not self.named:
+            return
+        from lab.tools.scan.templates import locate_in_chart
+
+        for index, diagnosis in enumerate(self._report.diagnoses):
+            if named := self.named.get(diagnosis.file):
+                self._report.diagnoses[index] = locate_in_chart(diagnosis, named.templates)
+        rendered = {line for diagnosis in self._report.diagnoses if diagnosis.affected for line in diagnosis.sources}
+        self._report.diagnoses = [
+            entry for entry in self._report.diagnoses if entry.reason != TEMPLATE or entry.location not in rendered
+        ]
+
+    def _keep_plain_findings(self, plain: Sequence[ScanDiagnosis]) -> None:
+        """Rendering only adds knowledge, so what it cannot refute remains a possible finding."""
+        rendering = self._walker.rendering
+        if rendering is None:
+            return
+        from lab.tools.scan import carryover, markers
+        from lab.tools.scan.templates import locate_in_chart
+
+        diagnoses = []
+        for diagnosis in markers.locate_in_builds(self._report.diagnoses, plain, rendering):
+            unit = rendering.find_origin(diagnosis.file)
+            if unit and unit.is_chart:
+                diagnosis = locate_in_chart(diagnosis, self._walker.charts.open(unit.root))
+            diagnoses.append(carryover.doubt_defaults(diagnosis, rendering, self._report.minor))
+        self._report.diagnoses = [*diagnoses, *carryover.carry_over(plain, diagnoses, rendering)]
+
+    def _try_other_values(self) -> None:
+        """Add what helm renders with other values than the defaults. That replaces the check of a chart's lines."""
+        if not self.named and not (self._walker.rendering and self._walker.rendering.list_charts()):
+            return
+        from lab.tools.scan.other_values import try_all
+
+        with ExitStack() as stack:
+            trials = dict(self._prepare_trials(stack))
+            try_all(list(trials))
+            for chart, files in trials.items():
+                self._add_trial_findings(chart, files)
+        templates = {entry.location for chart in trials for entry in chart.templates.by_source.values()}
+        unreached = {location for chart in trials for location in chart.list_unreached()}
+        self.reached = {(location.name, location.member) for location in templates - unreached}
+
+    def _prepare_trials(self, stack: ExitStack) -> Iterator[tuple[OtherValues, Collection[str]]]:
+        """Yield the trials of each chart without values of the user, and the files that its output is read as."""
+        from lab.tools.helm.accounting import list_excluded
+        from lab.tools.inputs.render import list_commands
+        from lab.tools.scan.other_values import OtherValues
+
+        for file, named in self.named.items():
+            if not named.has_values:
+                yield named.prepare_trials(stack), [file]
+        rendering = self._walker.rendering
+        if rendering is None:
+            return
+        for unit in rendering.list_charts():
+            templates = self._walker.charts.open(unit.root)
+            excluded = list_excluded(templates, self._walker.exclusions)
+            if not self._walker.is_listed(os.path.join(unit.root, charts.CHART_FILE)):
+                sources = templates.by_source.items()
+                excluded |= {name for name, entry in sources if not self._walker.is_listed(entry.location.file)}
+            command = list_commands(unit, self._walker.charts, stack)[-1]
+            yield OtherValues(templates, command, unit.by_source, excluded, self._report.namespace, stack), unit.outputs
+
+    def _add_trial_findings(self, chart: OtherValues, files: Collection[str]) -> None:
+        from lab.tools.scan.templates import diagnose_chart
+
+        known = [entry for entry in self._report.diagnoses if entry.file in files and entry.template]
+        entries = chart.conclude(known, self._walker.exclusions)
+        replaced = {diagnosis.location for *_, diagnosis in diagnose_chart(chart.templates.chart)}
+        kept = [entry for entry in self._report.diagnoses if _is_decided(entry) or entry.location not in replaced]
+        decided = {entry.location for entry in kept if entry.line}
+        self._report.diagnoses = kept
+        for entry in entries:
+            if isinstance(entry, Unevaluated):
+                self._walker.ledger.add(entry)
+            elif entry.location not in decided:
+                kept.append(adjust_to_cluster(entry, self._report.minor))
+
+
+def _is_decided(diagnosis: ScanDiagnosis) -> bool:
+    """Return whether a diagnosis is about helm's output, or needs no rendering."""
+    is_possible = diagnosis.affected is None or diagnosis.depends or diagnosis.reason == TEMPLATE
+    return bool(diagnosis.template) or not is_possible
