@@ -185,3 +185,30 @@ def test_only_the_unchanged_chart_gives_a_finding(line, refused, settings):
     write_chart(web=HEALTHY + only_if(".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n"), keys=keys)
 
     assert list_settings(line) == settings
+
+
+@needs_helm
+def test_a_pod_that_reads_a_generated_key_is_searched_in_the_unchanged_chart():
+    reader = '# {{ index (include (print $.Template.BasePath "/keys.yaml") . | fromYaml).metadata "name" }}\n'
+    block = only_if(".Values.extra", "  {{- toYaml .Values.spec | nindent 2 }}\n")
+    write_chart(web=reader + HEALTHY + block, keys=KEYS)
+
+    assert list_settings("scan . --render") == ["extra=true"]
+
+
+@needs_helm
+def test_two_kinds_of_one_document_do_not_stand_for_another_document():
+    kind = '{{ ternary "Deployment" "StatefulSet" .Values.extra }}'
+    spec = "{template: {spec: {containers: [{name: a, image: a}]} } }"
+    switched = f"apiVersion: apps/v1\nkind: {kind}\nmetadata: {{name: a}}\nspec: {spec}\n"
+    job = only_if("gt (len .Values.mode) 9", "apiVersion: batch/v1\nkind: Job\nmetadata: {name: a}\n")
+    write_chart(web=switched + "---\n" + job)
+
+    assert list_disabled("scan . --render") == [("app/templates/web.yaml", "")]
+
+
+@needs_helm
+def test_a_loop_beside_a_pod_of_the_same_kind_is_evaluated():
+    write_chart(web=HEALTHY + "{{- range .Values.other }}\n---\n" + HEALTHY + "{{- end }}\n")
+
+    assert run("scan . --render --strict")[0] == 0

@@ -81,19 +81,27 @@ class ChartTemplates:
 
 
 def _lacks_pod(documents: Sequence[Document], texts: Sequence[str]) -> bool:
-    """Return whether the output of a template has fewer objects that may contain a pod than its text has."""
+    """Return whether a document may contain a pod, and the output has no object of its kind left for it."""
     doubtful = [document for document in documents if document.may_contain_pod]
     # Helm also prints a template that has only a comment.
     if not doubtful or not any(map(_CONTENT.search, texts)):
         return bool(doubtful)
-    if len(documents) == 1:
+    if len(documents) == 1 and len(documents[0].kinds) < 2:
         return False
     rendered: Counter[str] = Counter()
     for text in texts:
         rendered |= Counter(str(item.value.get("kind")) for item in read(text, "") if isinstance(item, Item))
-    harmless = {kind for document in documents for kind in document.kinds}
-    harmless -= {kind for document in doubtful for kind in document.kinds}
-    counts = [total for kind, total in rendered.items() if kind not in harmless]
-    # One loop may have made all the objects of a kind.
-    has_loop = any(scope.startswith("range") for document in doubtful for scope in document.scopes or ())
-    return (len(counts) if has_loop else sum(counts)) < len(doubtful)
+    literal = {kind for document in documents for kind in document.kinds}
+    foreign = [kind for kind in rendered if kind not in literal]
+    # The certain sources of an object come first, and then the loops, which may have made all the rest.
+    for document in sorted(doubtful, key=lambda entry: (bool(entry.scopes), not _is_repeated(entry))):
+        own = document.pod_kinds or [*document.kinds, *foreign]
+        kind = next((kind for kind in own if rendered[kind]), None)
+        if kind is None:
+            return True
+        rendered[kind] = 0 if _is_repeated(document) else rendered[kind] - 1
+    return False
+
+
+def _is_repeated(document: Document) -> bool:
+    return any(scope.startswith("range") for scope in document.scopes or ())

@@ -112,6 +112,11 @@ class Document:
         return has_name and any(_may_print(own, kind) for own in self.kinds)
 
     @property
+    def pod_kinds(self) -> list[str]:
+        """The literal kinds that are not known to have no pod."""
+        return [kind for kind in self.kinds if "{{" not in kind and not self._is_kind_without_pods(kind)]
+
+    @property
     def may_contain_pod(self) -> bool:
         """Whether anything is unknown about its type, or that type may have a pod."""
         if self.scopes is None:

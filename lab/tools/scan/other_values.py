@@ -112,8 +112,9 @@ class OtherValues:
         return ["helm", "template", path, *self._command[3:], *(f"--set={setting}" for setting in settings)]
 
     def record(self, settings: Settings, result: programs.ToolResult) -> None:
-        """Take note of what helm has printed. Only the unchanged chart can give a finding."""
-        if self._keyless_copy and any(self._read(*output).findings for output in self._list_pod_outputs(result)):
+        """Take note of what helm has printed. Only the unchanged chart can give a finding or an error."""
+        has_finding = any(self._read(*output).findings for output in self._list_pod_outputs(result))
+        if self._keyless_copy and (has_finding or result.error):
             [result] = programs.run_all([self.format_command(settings)], may_blame_helm=False)
         if result.error:
             self._retries += _list_retries(settings, result.error)
